@@ -14,7 +14,7 @@ import (
 
 // Shards rebuilds what cannot be copied.
 type Shards interface {
-	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
+	RebuildCompared(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
 }
 
 // Config is what a Rebalancer is made of.

@@ -4,8 +4,8 @@
 //
 //	survey     walks the data records of the groups led here and compares the drives of each with those that
 //	           placement would choose among all that stay, alive or not
-//	relocate   copies shard i from drive a to drive b (or rebuilds it, where a does not answer), swaps
-//	           the drives in the record, and leaves the old shard for a while
+//	relocate   copies shard i from drive a to drive b (or rebuilds it from more than k, where a does not answer),
+//	           swaps the drives in the record, and leaves the old shard for a while
 //	leftovers  deletes what was left behind
 //	replicas   moves replicas of the groups led here, one at a time
 //	retire     retires a drive that was to leave, or was lost, when nothing names it any more

@@ -99,10 +99,11 @@ func (b *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m
 	return err
 }
 
-// transfer brings a shard to its new drive: a copy, or rebuilt where the old one does not answer.
+// transfer brings a shard to its new drive: a copy, or rebuilt where the old one does not answer. A rebuild that cannot be compared is left to repair.
 func (b *Rebalancer) transfer(ctx context.Context, p *planner, ref fanout.Ref, m relocation, at *atomic.Pointer[id.Drive]) error {
 	at.Store(&m.to)
-	if p.fleet.Alive(m.from) && !b.hung.By(m.from) {
+	there := p.fleet.Alive(m.from) && !b.hung.By(m.from)
+	if there {
 		if readable, err := b.copy(ctx, ref, m, at); readable || ctx.Err() != nil {
 			return err
 		}
@@ -111,7 +112,11 @@ func (b *Rebalancer) transfer(ctx context.Context, p *planner, ref fanout.Ref, m
 	if err := b.pace.take(ctx, int(min(ref.Layout.ShardLen(), 1<<30))); err != nil {
 		return err
 	}
-	return b.cfg.Shards.Rebuild(ctx, b.hung.Without(ref), []int{m.index}, []id.Drive{m.to})
+	err := b.cfg.Shards.RebuildCompared(ctx, b.hung.Without(ref), []int{m.index}, []id.Drive{m.to})
+	if err != nil && there { // a drive that stays away is given up, which queues its data
+		err = errors.Join(err, b.keeper().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
+	}
+	return err
 }
 
 // copy streams a shard from one drive to another, a block at a time. The checksum that each block got when it was
@@ -119,11 +124,11 @@ func (b *Rebalancer) transfer(ctx context.Context, p *planner, ref fanout.Ref, m
 func (b *Rebalancer) copy(ctx context.Context, ref fanout.Ref, m relocation, at *atomic.Pointer[id.Drive]) (readable bool, err error) {
 	from, ok := b.cfg.Drives.Drive(m.from)
 	if !ok {
-		return false, kind.New(kind.Unavailable, "rebalance: no way to drive %s", m.from)
+		return false, kind.New(kind.Unavailable, "rebalance: drive %s is unreachable", m.from)
 	}
 	to, ok := b.cfg.Drives.Drive(m.to)
 	if !ok {
-		return true, kind.New(kind.Unavailable, "rebalance: no way to drive %s", m.to)
+		return true, kind.New(kind.Unavailable, "rebalance: drive %s is unreachable", m.to)
 	}
 	spec := ref.Layout.Spec(ref.Data, m.index)
 	w, err := to.Create(ctx, spec)

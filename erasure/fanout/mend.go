@@ -96,7 +96,7 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 // errMended is why repair looks at data again.
 var errMended = errors.New("it was stored with wrong bytes, and has just been put right")
 
-// correct writes shard i once more, with other blocks in the stripes where it is wrong.
+// correct writes shard i once more, with other blocks in the stripes where it is wrong or rotten.
 func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.of(ref.Drives[i]).stuck.Load() > 0 {
@@ -112,7 +112,7 @@ func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Ve
 	for n := range ref.Layout.Stripes() {
 		block := buf[:ref.Layout.BlockSize(n)]
 		sum, err := drive.ReadBlock(ctx, spec, n, 0, block)
-		if err == nil && slices.Contains(stripes[n].Wrong, i) {
+		if kind.Is(err, kind.Damaged) || err == nil && slices.Contains(stripes[n].Wrong, i) {
 			block, err = f.right(ctx, ref, n, i, stripes[n].Right)
 			sum = node.SumOf(block)
 		}
@@ -126,13 +126,19 @@ func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Ve
 	return w.Commit(ctx)
 }
 
-// right is block i of a stripe, as the right ones tell it: an error if too few of them can be read now.
+// right is block i of a stripe, as the right ones tell it: an error if too few of them can be read now. If nobody has said which
+// are right, all are, provided that they agree.
 func (f *Fanout) right(ctx context.Context, ref Ref, n, i int, right []int) ([]byte, error) {
 	s, err := f.ReadStripe(ctx, ref, n)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Close()
+	if right == nil {
+		if _, v, one := s.Only(false); one {
+			right = v.Right
+		}
+	}
 	for i := range s.blocks {
 		if !slices.Contains(right, i) {
 			s.blocks[i] = nil

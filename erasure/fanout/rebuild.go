@@ -16,9 +16,20 @@ import (
 
 // Rebuild reconstructs the missing shards of ref from the others and writes missing[i] to the
 // drive to[i], which may be the one that held it. Where a block more than K can be read, it is
-// decoded too and compared. If it differs, all blocks are read, and those that the others outvote are left out and reported. On an
+// decoded too and compared. If it differs, all blocks are read, and those that the others outvote are left out and reported. Where only K
+// can be read, what is left of the missing shards is compared, and a difference is erasure.ErrContradiction. On an
 // error some of the shards may have been written.
 func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
+	return f.rebuild(ctx, ref, missing, to, false)
+}
+
+// RebuildCompared is Rebuild that fails, with kind Unavailable, where only K blocks can be read. It is for shards that are not lost: one
+// that was made from a wrong source must not take their place.
+func (f *Fanout) RebuildCompared(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
+	return f.rebuild(ctx, ref, missing, to, true)
+}
+
+func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive, compared bool) error {
 	if err := ref.validate(); err != nil {
 		return err
 	}
@@ -33,12 +44,15 @@ func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 		return err
 	}
 	defer stop()
-	b := &rebuild{g: g, missing: missing, want: make([]bool, len(g.shards))}
+	b := &rebuild{g: g, missing: missing, want: make([]bool, len(g.shards)), compared: compared}
 	for _, i := range missing {
 		if i < 0 || i >= len(g.shards) || b.want[i] {
 			return kind.New(kind.InvalidArgument, "fanout: rebuild %s: no shard %d, or twice", ref.Data, i)
 		}
 		b.want[i] = true
+		if s := &g.shards[i]; !s.dead && !s.drive.Status().Out {
+			b.remains = append(b.remains, i)
+		}
 		g.shards[i].dead, g.shards[i].unreachable = true, false
 	}
 	defer b.abort()
@@ -55,10 +69,13 @@ func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 }
 
 type rebuild struct {
-	g       *get
-	missing []int
-	want    []bool
-	writers []node.Writer // one a missing shard
+	g        *get
+	missing  []int
+	want     []bool
+	compared bool          // see RebuildCompared
+	remains  []int         // missing shards of which blocks may be left
+	old      []byte        // for such a block
+	writers  []node.Writer // one a missing shard
 }
 
 // create opens the targets. A drive on which an abandoned write is still under way is refused: it hangs.
@@ -118,15 +135,40 @@ func (b *rebuild) stripe(ctx context.Context, st *gather) error {
 	if err := g.codec.Reconstruct(blocks, want); err != nil {
 		return kind.Wrap(kind.Damaged, err, "fanout: rebuild stripe %d of %s", st.n, g.ref.Data)
 	}
-	if check >= 0 && !bytes.Equal(blocks[check], checkBlock) {
-		if err := b.dispute(ctx, st.n, blocks); err != nil {
-			return fmt.Errorf("fanout: rebuild stripe %d of %s: %w", st.n, g.ref.Data, err)
-		}
+	var err error
+	switch {
+	case check < 0 && b.compared:
+		err = kind.New(kind.Unavailable, "too few shards can be read to compare them")
+	case check < 0:
+		err = b.compareRemains(ctx, st, blocks)
+	case !bytes.Equal(blocks[check], checkBlock):
+		err = b.dispute(ctx, st.n, blocks)
+	}
+	if err != nil {
+		return fmt.Errorf("fanout: rebuild stripe %d of %s: %w", st.n, g.ref.Data, err)
 	}
 	return b.all(func(j int) error {
 		block := blocks[b.missing[j]]
 		return b.writers[j].WriteBlock(ctx, block, node.SumOf(block))
 	})
+}
+
+// compareRemains compares blocks that were made from exactly K with those that they replace. A shard with one rotten block has others, which
+// may be all that shows a source to be wrong.
+func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte) error {
+	for _, i := range slices.Clone(b.remains) {
+		if b.old == nil {
+			b.old = node.AllocBlock(st.size) // no later one is larger
+		}
+		s, old := &b.g.shards[i], b.old[:st.size]
+		switch _, err := s.drive.ReadBlock(ctx, s.spec, st.n, 0, old); {
+		case err == nil && !bytes.Equal(old, made[i]):
+			return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "shard %d has another block than the others give", i)
+		case err != nil && !kind.Is(err, kind.Damaged):
+			b.remains = slices.DeleteFunc(b.remains, func(j int) bool { return j == i })
+		}
+	}
+	return nil
 }
 
 // dispute decodes the missing blocks of a stripe whose blocks contradict each other into made.

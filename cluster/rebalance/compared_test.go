@@ -1,0 +1,69 @@
+package rebalance
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/cluster"
+	"holdfast/cluster/upkeep"
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/node"
+	"holdfast/proto/metapb"
+)
+
+// TestAMoveRebuildsNothingThatItCannotCompare: a node that is drained is down for a moment, with two shards of 4+2. One of the other four is
+// wrong. Shards rebuilt from these would agree with it, and take the place of right ones.
+func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, scheme42, 4, 2)
+		w.fill(1, 300_000)
+		ref := w.refs()[0]
+		var leaving []id.Drive
+		for i, d := range ref.Drives {
+			if j := slices.IndexFunc(ref.Drives[:i], func(o id.Drive) bool { return o[2] == d[2] }); j >= 0 { // of one node
+				leaving = []id.Drive{ref.Drives[j], d}
+			}
+		}
+		wrong := slices.IndexFunc(ref.Drives, func(d id.Drive) bool { return !slices.Contains(leaving, d) })
+		w.drives[ref.Drives[wrong]].Forge(node.Shard{Data: ref.Data, Index: uint8(wrong)}, 0)
+		down := func(is bool) {
+			for _, name := range leaving {
+				w.drives[name].SetOut(is)
+				w.layout.set(name, func(d *cluster.DriveView) { d.Alive, d.State = !is, metapb.Drive_DRAINING })
+			}
+		}
+		down(true)
+		b, stop := w.start(w.config())
+		defer stop()
+		time.Sleep(30 * time.Second)
+		down(false)
+		time.Sleep(5 * time.Minute)
+		if moved := b.Progress().MovedShards; moved != 2 {
+			t.Errorf("%d shards have moved, want 2", moved)
+		}
+		_ = w.read(t.Context(), "key0") // finds the wrong shard, if it is one of the data
+		if err := w.read(t.Context(), "key0"); err != nil {
+			t.Errorf("five shards of six were right: %v", err)
+		}
+	})
+}
+
+// TestARottenShardThatMustLeaveGoesToRepair: with one parity shard, nothing that is rebuilt can be compared.
+func TestARottenShardThatMustLeaveGoesToRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, erasure.Scheme{K: 2, M: 1}, 4, 1)
+		w.fill(1, 300_000)
+		ref := w.refs()[0]
+		w.drives[ref.Drives[0]].Flip(node.Shard{Data: ref.Data}, 0, 9)
+		w.layout.set(ref.Drives[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		_, stop := w.start(w.config())
+		defer stop()
+		time.Sleep(30 * time.Second)
+		if a, err := w.meta.Ask(t.Context(), ref.Data.Group(), upkeep.ScanRepair(nil)); err != nil || len(a.Data) != 1 {
+			t.Errorf("on the repair queue: %v, %v", a, err)
+		}
+	})
+}
