@@ -31,7 +31,7 @@ func TestDamageThatIsReportedWhileARepairIsAcknowledgedIsRepaired(t *testing.T) 
 				w.drives[on].Drop(s)
 			}
 		}
-		must(t, w.repair.enqueue(t.Context(), data.Group(), [][]byte{data[:]}))
+		must(t, w.repair.keeper().QueueRepair(t.Context(), data.Group(), [][]byte{data[:]}))
 	}
 	damage(0)
 	w.repair.cfg.Metadata = &meanwhile{Metadata: w.meta, do: func() { damage(1) }}

@@ -14,7 +14,7 @@ func TestDrivesThatComeUpSlowlyCostNothing(t *testing.T) {
 	l := w.layout
 	for _, d := range w.drives { // a heal was under way when the power went
 		for _, s := range w.shards(d) {
-			must(t, w.repair.enqueue(t.Context(), s.Data.Group(), [][]byte{s.Data[:]}))
+			must(t, w.repair.keeper().QueueRepair(t.Context(), s.Data.Group(), [][]byte{s.Data[:]}))
 		}
 	}
 	for _, d := range w.drives {

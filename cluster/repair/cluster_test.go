@@ -156,7 +156,7 @@ func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 	away.SetOut(true)
 	l.set(away.Status().ID, dead)
 	w.drives[victim].Drop(data)
-	must(t, w.repair.enqueue(t.Context(), data.Data.Group(), [][]byte{data.Data[:]}))
+	must(t, w.repair.keeper().QueueRepair(t.Context(), data.Data.Group(), [][]byte{data.Data[:]}))
 	w.repair.look(t.Context())
 	if st := w.repair.Stats(); st.Rebuilt != 0 || st.Queued != 1 || w.repair.Idle() {
 		t.Fatalf("%+v: want nothing rebuilt, and the data on the queue", st)
@@ -306,7 +306,9 @@ func TestNodesShareTheWork(t *testing.T) {
 		dropped++
 	}
 	for _, r := range nodes { // reports go to the groups' queues, wherever they are led
-		r.queueReports(t.Context())
+		for g := range w.meta.Groups() {
+			must(t, r.queueReports(t.Context(), g+1))
+		}
 	}
 	var sum int64
 	for n, r := range nodes {

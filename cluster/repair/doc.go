@@ -20,7 +20,7 @@
 // b". All are idempotent: two processes that do the same at once waste work and harm nothing,
 // because a swap is conditional on what its proposer saw and a rebuilt shard equals the lost one.
 //
-// With exactly k shards to read, a rebuilt shard cannot be verified, and a wrong source would make it wrong. So the rebuild waits for absent
+// With exactly k shards to read, a rebuilt shard cannot be verified, and a wrong source would make it wrong. So only repair does that, and waits for absent
 // drives, which may bring more shards, but no longer than Config.RepairAfter. Then redundancy counts more, even if a drive that returns later
 // is outvoted.
 //

@@ -46,6 +46,7 @@ func TestNotIdleAfterScrubFoundDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 20)
 		w.repair.cfg.Shards, c.slow = gap{c}, time.Second
+		w.repair.cfg.Groups = leading(0) // others lead
 		w.looks(1)
 		var scrub sync.WaitGroup
 		scrub.Go(func() { w.repair.scrub(t.Context(), false) })
@@ -56,7 +57,7 @@ func TestNotIdleAfterScrubFoundDamage(t *testing.T) {
 		if time.Sleep(interval); w.repair.Idle() {
 			t.Error("idle before a leader had to look at its queue")
 		}
-		if time.Sleep(interval); !w.repair.Idle() { // this node has not looked: others lead, for all it knows
+		if time.Sleep(interval); !w.repair.Idle() {
 			t.Error("not idle after that")
 		}
 	})

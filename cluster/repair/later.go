@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -28,16 +29,16 @@ type queue struct {
 }
 
 type delay struct {
-	since time.Time
+	since time.Time // from when it waits for a comparison; zero: it does not
 	until time.Time
 	last  time.Duration
 	pass  int    // the last that met it
 	mark  uint64 // under which it was looked at
-	why   error  // errLost, errStuck or nil
+	why   error  // errLost, errStuck, errAwaited or nil
 }
 
 type overflow struct {
-	since time.Time // of data that may wait for a comparison; zero: there is none
+	since time.Time // of data that waits for a comparison; zero: there is none
 	lost  int64
 	bytes int64 // read in this turn
 }
@@ -138,16 +139,17 @@ func (q *queue) lostData() int64 {
 	return n
 }
 
-// putOff has a data ID wait, twice as long each time. why is errLost, errStuck or nil.
+// putOff has a data ID wait, twice as long each time.
 func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q, now := r.queueOf(groupOf(d)), r.cfg.Now()
 	p, known := q.postponed[string(d.DataId)]
 	if !known { // it may have been in the overflow
-		if p.since = q.overflowBefore.since; p.since.IsZero() {
-			p.since = now
-		}
+		p.since = q.overflowBefore.since
+	}
+	if p.since = cmp.Or(p.since, now); why != errAwaited {
+		p.since = time.Time{}
 	}
 	if known || !r.full(q) {
 		p.last = min(maxDelay, max(firstDelay, 2*p.last))
@@ -155,9 +157,7 @@ func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
 		q.postponed[string(d.DataId)] = p
 		return
 	}
-	if why == nil && q.overflow.since.IsZero() {
-		q.overflow.since = p.since
-	}
+	q.overflow.since = cmp.Or(q.overflow.since, p.since)
 	if why == errLost {
 		q.overflow.lost++
 	} else if ref, err := upkeep.RefOf(d); err == nil {
@@ -165,7 +165,7 @@ func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
 	}
 }
 
-// delayed is for how long a data ID has been put off.
+// delayed is for how long a data ID has waited for a comparison.
 func (r *Repairer) delayed(data id.Data) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()

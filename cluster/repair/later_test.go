@@ -13,8 +13,11 @@ import (
 func TestPostponedDataIsForgottenWithTheLead(t *testing.T) {
 	w := newWorld(t, 6)
 	data := w.refs()[0].Data
+	lost := data
+	lost[id.Size-1]++
 	w.repair.recall()
-	w.repair.putOff(&metapb.DataRecord{DataId: data[:]}, errLost)
+	w.repair.putOff(&metapb.DataRecord{DataId: lost[:]}, errLost)
+	w.repair.putOff(&metapb.DataRecord{DataId: data[:]}, errAwaited)
 	w.clock.pass(time.Hour)
 	w.repair.cfg.Groups = leading(data.Group())
 	if w.repair.recall(); w.repair.Stats().Lost != 1 || w.repair.delayed(data) != time.Hour {
@@ -28,7 +31,7 @@ func TestPostponedDataIsForgottenWithTheLead(t *testing.T) {
 
 // Data that is lost, or that lacks a drive, waits for no comparison. However much of it there is, new damage has its own wait.
 func TestOverflowLeavesNewDamageItsWait(t *testing.T) {
-	for why, want := range map[error]time.Duration{errLost: 0, errStuck: 0, nil: time.Hour} {
+	for why, want := range map[error]time.Duration{errLost: 0, errStuck: 0, nil: 0, errAwaited: time.Hour} {
 		w, c := newCrowd(t, 3)
 		c.groups, w.repair.cfg.Now = maxPostponed, w.clock.now // room for one per group
 		w.repair.putOff(c.records[0], why)

@@ -113,7 +113,7 @@ func (r *Repairer) queueDrive(ctx context.Context, d id.Drive, group uint32, s *
 				ids = append(ids, rec.DataId)
 			}
 		}
-		if err := r.enqueue(ctx, group, ids); err != nil {
+		if err := r.keeper().QueueRepair(ctx, group, ids); err != nil {
 			return err
 		}
 		s.after, s.queued, s.stuck = after, s.queued+int64(len(ids)), s.stuck+int64(len(a.Data)-len(ids))

@@ -124,7 +124,7 @@ type Stats struct {
 	Damaged   int64   // shards found damaged or missing by the scrub
 	Wrong     int64   // shards that were stored with wrong bytes: they contradict the others
 	Undecided int64   // data IDs whose shards contradict each other, after the last scrub while it is undecided which are wrong
-	Objects   Objects // that the last scrub has read, if it was a deep one
+	Objects   Objects // that the last scrub has read, if it was a deep one; Damaged stands until the next deep one
 	Scrubs    int64   // complete scrubs
 	LastScrub time.Time
 	Resumed   bool // that scrub began before the start
@@ -157,7 +157,7 @@ type Repairer struct {
 
 	mu       sync.Mutex
 	stats    Stats
-	reported map[id.Data]struct{}  // damage reports not yet on a queue, at most maxReports
+	reported map[id.Data]struct{}  // damage that is not yet on a queue
 	recent   map[id.Data]time.Time // those of the last minute
 	// unverified has, by data ID, the shards that could not be read when others were rebuilt that nothing was compared with.
 	unverified map[id.Data][]int
@@ -165,12 +165,12 @@ type Repairer struct {
 	takers     []id.Drive // the drives that took shards at the last look
 	absent     absences
 	scrubs     scrubbing
-	idleFrom   time.Time // Idle is false until then: the leaders may not know yet what the scrub has found
+	idleFrom   time.Time // Idle is false until then: the leaders may not know yet what was queued from here
 	idle       bool      // the last look found no lost drive that records name
 	looked     []uint32  // the groups that the last look was at
 }
 
-// maxReports bounds the damage reports held in memory; the scrub finds what is dropped.
+// maxReports bounds the readers' reports held in memory; the scrub finds what is dropped.
 const maxReports = 10_000
 
 // reportAgain is how long another report of the same data adds nothing: its repair is under way.
@@ -202,6 +202,9 @@ func (r *Repairer) Run(ctx context.Context) {
 
 // Damage reports a shard that a reader found bad. It never blocks.
 func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
+	if g := s.Data.Group(); g == 0 || g > r.cfg.Metadata.Groups() { // no queue would take it
+		return
+	}
 	now := r.cfg.Now()
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
@@ -240,12 +243,6 @@ func (r *Repairer) Idle() bool {
 	defer r.mu.Unlock()
 	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(r.looked, g) })
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
-}
-
-func (r *Repairer) notIdleFor(d time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.idleFrom = r.cfg.Now().Add(d)
 }
 
 func (r *Repairer) count(f func(s *Stats)) {

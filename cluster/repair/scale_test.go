@@ -190,7 +190,7 @@ func TestStuckDataIsReadPerReport(t *testing.T) {
 	s, other := w.shards(w.drives[1])[0], w.drives[2]
 	for want := range int64(2) {
 		w.drives[1].Flip(s, 0, 1)
-		must(t, w.repair.enqueue(t.Context(), s.Data.Group(), [][]byte{s.Data[:]}))
+		must(t, w.repair.keeper().QueueRepair(t.Context(), s.Data.Group(), [][]byte{s.Data[:]}))
 		before := 0
 		for i := range 5 {
 			if i == 2 {
@@ -249,7 +249,7 @@ func TestLongQueueIsWorkedInTurns(t *testing.T) {
 		if left, said := len(c.queue), int(w.repair.Stats().Queued); left < 50 || said < left-5 || said > left+5 {
 			t.Fatalf("%d are left after a look, and %d are said to be", left, said)
 		}
-		must(t, w.repair.enqueue(t.Context(), 1, [][]byte{c.records[0].DataId}))
+		must(t, w.repair.keeper().QueueRepair(t.Context(), 1, [][]byte{c.records[0].DataId}))
 		if w.looks(8); len(c.queue) != 0 || c.read() != 101 || !w.repair.Idle() {
 			t.Errorf("%d are left, %d were read", len(c.queue), c.read())
 		}
@@ -389,7 +389,8 @@ func TestNotIdleWhileReportIsRepaired(t *testing.T) {
 		if synctest.Wait(); w.repair.Idle() {
 			t.Error("idle while the reported data is on the queue")
 		}
-		if look.Wait(); !w.repair.Idle() {
+		look.Wait()
+		if time.Sleep(2 * interval); !w.repair.Idle() {
 			t.Error("not idle after the repair")
 		}
 	})

@@ -130,6 +130,7 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 		every = 100 * 365 * 24 * time.Hour // only when asked
 	}
 	at, next := r.firstScrub(ctx, every)
+	r.count(func(s *Stats) { s.Undecided, s.Objects.Damaged = at.Undecided, at.Objects.Damaged }) // a restart heals nothing
 	for inVain := false; wait(ctx, next, r.scrb); {
 		run, stop := context.WithCancel(ctx)
 		r.mu.Lock()
@@ -166,6 +167,9 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 // scrubFrom has every shard of this node's share of the groups read and verified, and compares the shards of each data ID with each other. It reports
 // whether everything was read. It begins at a position, and moves that.
 func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
+	if !at.Deep { // only a deep scrub finds out what has become of them
+		at.Objects.Damaged = r.Stats().Objects.Damaged
+	}
 	r.count(func(s *Stats) { s.Undecided, s.Unread, s.Objects = at.Undecided, at.Unread, at.Objects })
 	begin, before, resumed := r.cfg.Now(), r.Stats(), at.Group != 0
 	if !resumed {
@@ -257,17 +261,11 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 	if at.Deep && r.cfg.ReadObjects != nil {
 		share = 0.5
 	}
-	var mu sync.Mutex
-	var bad [][]byte
 	var undecided []*metapb.DataRecord
 	var tasks sync.WaitGroup
 	flush := func() error {
 		tasks.Wait()
-		ids := bad
-		if bad = nil; len(ids) > 0 {
-			defer r.notIdleFor(2 * interval) // by then the group's leader has met them
-		}
-		return r.enqueue(ctx, group, ids)
+		return r.queueReports(ctx, group)
 	}
 	slots := make(chan struct{}, r.cfg.parallel)
 	_, err := upkeep.Each(ctx, r.cfg.Metadata, group, from(at.After, upkeep.ScanData(id.Drive{})), func(d *metapb.DataRecord) error {
@@ -275,21 +273,17 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 		tasks.Go(func() {
 			defer func() { <-slots }()
 			whole, decided := r.scrubData(ctx, d)
-			mu.Lock()
-			defer mu.Unlock()
+			r.mu.Lock()
+			defer r.mu.Unlock()
 			if !whole {
-				bad = append(bad, d.DataId)
-				r.notIdleFor(math.MaxInt64) // until flush
+				r.reported[id.Data(d.DataId)] = struct{}{}
 			}
 			if !decided && len(undecided) < maxUndecided {
 				undecided = append(undecided, d)
 			}
 		})
 		report(share * placeOf(d.DataId))
-		mu.Lock()
-		full := len(bad) >= pageSize
-		mu.Unlock()
-		if !full && r.cfg.Now().Sub(at.savedAt) < saveEvery {
+		if r.cfg.Now().Sub(at.savedAt) < saveEvery {
 			return ctx.Err()
 		}
 		if err := flush(); err != nil {
@@ -381,8 +375,8 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 		s.Verified += int64(len(ref.Drives) - len(found.silent) - found.alone)
 		s.Damaged += int64(len(found.bad))
 		s.Wrong += int64(len(found.wrong))
-		if s.Unread += int64(len(found.silent) + found.alone); len(found.silent)+found.alone == 0 && found.blind {
-			s.Unread += int64(len(ref.Drives)) // they are compared once the bad ones are rebuilt
+		if s.Unread += int64(len(found.silent) + found.alone); len(found.silent)+found.alone == 0 && found.blind && len(found.bad) <= ref.Layout.M {
+			s.Unread += int64(len(ref.Drives)) // they are compared once the bad ones are rebuilt; those of lost data never are
 		}
 		if err != nil {
 			s.Undecided++

@@ -34,7 +34,11 @@ func (r *Repairer) workLoop(ctx context.Context) {
 
 // look serves reports and lost drives, and gives the queue of each group led here a turn.
 func (r *Repairer) look(ctx context.Context) {
-	r.queueReports(ctx)
+	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
+		if err := r.queueReports(ctx, g); err != nil {
+			r.cfg.Logger.Debug("queueing damaged shards failed and is tried again", "group", g, "error", err)
+		}
+	}
 	r.recall()
 	total := r.queueLost(ctx)
 	var looked []uint32 // of the others nobody knows what they have
@@ -52,33 +56,27 @@ func (r *Repairer) look(ctx context.Context) {
 	r.looked, r.stats.Queued = looked, total
 }
 
-// queueReports puts the damage that readers reported on the groups' queues, where a crash does
-// not lose it, and where whoever leads the group finds it.
-func (r *Repairer) queueReports(ctx context.Context) {
+// queueReports puts the damage that readers and the scrub found in a group on its queue, where a crash does
+// not lose it, and where whoever leads the group finds it. It stays reported until that has succeeded.
+func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
+	var ids [][]byte
 	r.mu.Lock()
-	reports := r.reported
-	r.reported = map[id.Data]struct{}{}
-	if len(reports) > 0 {
-		r.looked = nil // the last look says nothing of them
-	}
-	r.mu.Unlock()
-	byGroup := map[uint32][][]byte{}
-	for d := range reports {
-		byGroup[d.Group()] = append(byGroup[d.Group()], d[:])
-	}
-	for g, ids := range byGroup {
-		if err := r.enqueue(ctx, g, ids); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn("could not queue damaged shards for repair; the next scrub finds them", "group", g, "data_ids", len(ids), "error", err)
+	for d := range r.reported {
+		if d.Group() == group {
+			ids = append(ids, d[:])
 		}
 	}
-}
-
-// enqueue puts data on the repair queue of their group.
-func (r *Repairer) enqueue(ctx context.Context, group uint32, ids [][]byte) error {
-	if group == 0 || group > r.cfg.Metadata.Groups() {
-		return nil
+	r.mu.Unlock()
+	if err := r.keeper().QueueRepair(ctx, group, ids); err != nil || len(ids) == 0 {
+		return err
 	}
-	return r.keeper().QueueRepair(ctx, group, ids)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range ids {
+		delete(r.reported, id.Data(d))
+	}
+	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // by then the group's leader has met them
+	return nil
 }
 
 var (
@@ -207,7 +205,7 @@ func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 	switch {
 	case ctx.Err() != nil:
 		return false
-	case err == errLost, err == errStuck:
+	case err == errLost, err == errStuck, err == errAwaited:
 		r.putOff(d, err)
 		return false
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound): // changed or deleted meanwhile
@@ -227,6 +225,9 @@ var errLost = errors.New("repair: the data is lost")
 
 // errStuck: no drive can take the shards that the record lacks, and all others are right.
 var errStuck = errors.New("repair: the data waits for a drive")
+
+// errAwaited: a rebuild could not be compared, and waits for a drive that has another shard.
+var errAwaited = errors.New("repair: the data waits for a comparison")
 
 // lacking are the shards that have no drive, or a lost one.
 func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
@@ -275,7 +276,7 @@ func (r *Repairer) forgetLost(ctx context.Context, ref fanout.Ref) error {
 }
 
 // repair looks at all shards of a data ID and rebuilds what is bad. whole is false when a shard
-// has no drive to go to yet, or is on a drive that does not answer and may come back, or is rebuilt only when it can be compared.
+// has no drive to go to yet, or is on a drive that does not answer and may come back.
 func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool, err error) {
 	if d.Placement == nil || d.Placement.Layout == nil {
 		return true, nil // deleted since
@@ -308,7 +309,7 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 		return len(found.bad) == 0 && len(found.silent) == 0, nil
 	}
 	if r.awaited(ref, len(missing), found.silent) {
-		return false, nil
+		return false, errAwaited
 	}
 	if len(found.wrong) > 0 {
 		defer r.cfg.Shards.Changed(ref.Data) // also after an error: some of them may have been written

@@ -1,0 +1,191 @@
+package repair
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/cluster/upkeep"
+	"holdfast/erasure/fanout"
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/proto/metapb"
+)
+
+// restart replaces the Repairer, as a restart or another leader does.
+func (w *world) restart() {
+	var err error
+	w.repair, err = New(w.repair.cfg)
+	must(w.t, err)
+}
+
+// healDeeply has everything decided and rebuilt, and fails unless all objects are whole then.
+func (w *world) healDeeply() {
+	w.t.Helper()
+	for range 3 {
+		w.repair.scrub(w.t.Context(), true)
+		w.clock.pass(maxDelay)
+		w.repair.look(w.t.Context())
+	}
+	if st := w.repair.Stats(); st.Objects.Damaged > 0 || st.Undecided > 0 || st.Incomplete {
+		w.t.Fatalf("%+v: each stripe had enough right blocks", st)
+	}
+	w.census()
+	w.readAll()
+}
+
+// TestAWaitForADecisionIsNoWaitForADrive: data with a wrong shard and a missing one has been put off for long when a drive is away for a moment.
+func TestAWaitForADecisionIsNoWaitForADrive(t *testing.T) {
+	w := newWorld(t, 6)
+	w.readObjects()
+	w.forge(1)
+	for _, s := range w.shards(w.drives[0]) {
+		w.drives[0].Drop(s)
+	}
+	w.repair.scrub(t.Context(), false)
+	for range 5 {
+		w.repair.look(t.Context())
+		w.pass(w.repair, maxDelay)
+	}
+	away := w.drives[5]
+	away.SetOut(true)
+	w.layout.set(away.Status().ID, dead)
+	w.pass(w.repair, interval)
+	w.repair.look(t.Context())
+	if n := w.repair.Stats().Rebuilt; n != 0 {
+		t.Errorf("%d shards were rebuilt from a wrong one", n)
+	}
+	away.SetOut(false)
+	w.layout.set(away.Status().ID, alive)
+	w.restart()
+	w.repair.look(t.Context())
+	w.healDeeply()
+}
+
+// TestWhatIsLeftOfARottenShardIsCompared: shard 0 has a flipped bit in its first stripe, shard 5 is missing, and the third stripe has a wrong block.
+func TestWhatIsLeftOfARottenShardIsCompared(t *testing.T) {
+	for _, wrong := range []int{1, 0} {
+		w := newWorld(t, 6)
+		w.readObjects()
+		body := bytes.Repeat([]byte("abcdefg"), 900_000)
+		w.put("large", body)
+		for _, ref := range w.refs() {
+			if ref.Layout.Length == int64(len(body)) {
+				w.rot(ref, wrong)
+			}
+		}
+		w.repair.scrub(t.Context(), false)
+		w.repair.look(t.Context())
+		w.healDeeply()
+	}
+}
+
+func (w *world) rot(ref fanout.Ref, wrong int) {
+	for _, d := range w.drives {
+		for i, name := range ref.Drives {
+			if name != d.Status().ID {
+				continue
+			}
+			shard := ref.Layout.Spec(ref.Data, i).Shard
+			if i == wrong {
+				d.Forge(shard, 2)
+			}
+			if i == 0 {
+				d.Flip(shard, 0, 9)
+			}
+			if i == 5 {
+				d.Drop(shard)
+			}
+		}
+	}
+}
+
+// TestAScrubEndsAlthoughDataIsLost: no repetition would read more.
+func TestAScrubEndsAlthoughDataIsLost(t *testing.T) {
+	for _, deep := range []bool{false, true} {
+		w := newWorld(t, 6)
+		w.readObjects()
+		refs := w.refs()
+		must(t, upkeep.Swap(t.Context(), w.meta, 1, refs[0], []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}})) // given up
+		for _, d := range w.drives[:3] {
+			for _, s := range w.shards(d) {
+				if s.Data == refs[1].Data {
+					d.Drop(s)
+				}
+			}
+		}
+		whole := w.repair.scrub(t.Context(), deep)
+		w.repair.look(t.Context())
+		if st := w.repair.Stats(); !whole || st.Lost != 1 || deep && st.Objects.Damaged != 2 {
+			t.Errorf("deep %v: complete: %v, %+v", deep, whole, st)
+		}
+	}
+}
+
+// TestDamagedObjectsAreCountedUntilADeepScrubFindsNone: neither an ordinary scrub nor a restart says anything about them.
+func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 6)
+		w.readObjects()
+		w.repair.cfg.ScrubInterval = 24 * time.Hour
+		counted := func(after string, do func(), want int64) {
+			ctx, stop := context.WithCancel(t.Context())
+			var loop sync.WaitGroup
+			loop.Go(func() { w.repair.scrubLoop(ctx) })
+			synctest.Wait()
+			do()
+			time.Sleep(time.Minute)
+			stop()
+			if loop.Wait(); w.repair.Stats().Objects.Damaged != want {
+				t.Errorf("after %s: %+v, want %d damaged", after, w.repair.Stats().Objects, want)
+			}
+		}
+		w.forge(0, 2, 3)
+		counted("a deep scrub", func() { w.repair.Scrub(true) }, sharded)
+		counted("an ordinary scrub", func() { w.repair.Scrub(false) }, sharded)
+		w.restart()
+		counted("a restart", func() {}, sharded)
+		for key, body := range w.bodies {
+			w.put(key, body)
+		}
+		counted("they were restored", func() { w.repair.Scrub(true) }, 0)
+	})
+}
+
+// leaderless refuses to queue repairs while it is set.
+type leaderless struct {
+	Metadata
+	is *bool
+}
+
+func (m leaderless) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
+	if *m.is && c.GetQueueRepair() != nil {
+		return nil, kind.New(kind.Unavailable, "no leader")
+	}
+	return m.Metadata.Apply(ctx, group, c)
+}
+
+// TestDamageIsRememberedUntilItIsQueued, whether the scrub found it or a reader.
+func TestDamageIsRememberedUntilItIsQueued(t *testing.T) {
+	for _, byScrub := range []bool{true, false} {
+		w, refuses := newWorld(t, 6), true
+		w.repair.cfg.Metadata = leaderless{w.repair.cfg.Metadata, &refuses}
+		s := w.shards(w.drives[0])[0]
+		w.drives[0].Drop(s)
+		if byScrub {
+			w.repair.scrub(t.Context(), false)
+		} else {
+			w.repair.Damage(s, id.Drive{}, nil)
+		}
+		w.clock.pass(time.Minute)
+		if w.repair.look(t.Context()); w.repair.Idle() {
+			t.Errorf("by scrub %v: nothing is to be repaired, it says", byScrub)
+		}
+		refuses = false
+		w.repair.look(t.Context())
+		w.census()
+	}
+}
