@@ -4,11 +4,10 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/hex"
+	"hash"
 	"io"
 	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/kind"
 	"holdfast/meta"
@@ -162,60 +161,49 @@ const mendPatience = 10 * time.Minute
 // examineTries is how often an object is read whose shards turn out wrong: each time, a few of them are rebuilt.
 const examineTries = 10
 
-// examinePlain compares plain parts with their MD5.
+// examinePlain compares a plain object with its MD5: each part of a multipart upload with its own, any other as a whole.
 func (e *Engine) examinePlain(ctx context.Context, f found, sink io.Writer) error {
 	m := f.manifest
 	defer e.readers.begin(m.Parts)()
-	if !m.Multipart && len(m.Parts) > 1 { // by PutWithTail: the MD5 is that of the whole
-		sum := md5.New()
-		for _, p := range m.Parts {
-			if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), f.wrong); err != nil {
-				return err
-			}
+	if !m.Multipart {
+		// The parts of PutWithTail have random ETags, and an adopted object has the ETag of its source, which need not be an MD5.
+		etags := []string{m.Etag}
+		if len(m.Parts) == 1 {
+			etags = append(etags, m.Parts[0].Etag)
 		}
-		if got := hex.EncodeToString(sum.Sum(nil)); got != m.Etag {
-			return kind.New(kind.Damaged, "its MD5 is %s, not %s", got, m.Etag)
-		}
-		return nil
+		return e.examineSpan(ctx, md5Span{m.Parts, etags}, sink, f.wrong)
 	}
-	whole := "" // the object's MD5, if it has one and one part: that part may have a random ETag, by PutWithTail
-	if !m.Multipart && len(m.Etag) == 2*md5.Size {
-		whole = m.Etag
-	}
-	for _, p := range m.Parts {
-		if err := e.examinePart(ctx, p, whole, sink, f.wrong); err != nil {
+	for i, p := range m.Parts {
+		if err := e.examineSpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, f.wrong); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (e *Engine) examinePart(ctx context.Context, p *metapb.Part, whole string, sink io.Writer, wrong *wrongData) error {
+// md5Span is the consecutive plain parts that one MD5 covers.
+type md5Span struct {
+	parts []*metapb.Part
+	etags []string // one of them is the MD5
+}
+
+func (s md5Span) matches(sum hash.Hash) bool {
+	return slices.Contains(s.etags, hex.EncodeToString(sum.Sum(nil)))
+}
+
+func (e *Engine) examineSpan(ctx context.Context, span md5Span, sink io.Writer, wrong *wrongData) error {
 	sum := md5.New()
-	if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), wrong); err != nil {
-		return err
-	}
-	got := hex.EncodeToString(sum.Sum(nil))
-	right := got == p.Etag || got == whole
-	if len(p.Etag) != 2*md5.Size {
-		return nil // no MD5 was kept
-	}
-	if right && !e.doubts.has(p) { // else its parity may be wrong
-		return nil
-	}
-	if len(p.DataId) == 0 {
-		return kind.New(kind.Damaged, "part %d has another MD5 than %s", p.Number, p.Etag)
-	}
-	ref, err := refOf(p)
-	if err != nil {
-		return err
-	}
-	if whole != "" && whole != p.Etag && got != p.Etag {
-		other := proto.CloneOf(p)
-		other.Etag = whole
-		if err := e.settlePlain(ctx, ref, other, right, sink, wrong); !kind.Is(err, kind.Damaged) {
+	for _, p := range span.parts {
+		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), wrong); err != nil {
 			return err
 		}
 	}
-	return e.settlePlain(ctx, ref, p, right, sink, wrong)
+	if !slices.ContainsFunc(span.etags, func(etag string) bool { return len(etag) == 2*md5.Size }) {
+		return nil // no MD5 was kept
+	}
+	right := span.matches(sum)
+	if right && !slices.ContainsFunc(span.parts, e.doubts.has) { // else its parity may be wrong
+		return nil
+	}
+	return e.settlePlain(ctx, span, right, sink, wrong)
 }
