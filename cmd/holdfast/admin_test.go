@@ -702,6 +702,32 @@ func TestScrubThatCouldNotReadAllIsAnError(t *testing.T) {
 	}
 }
 
+// TestScrubThatLeavesDamageIsAnError, also with --json. Damage that it has repaired is none, nor are objects whose key it lacks.
+func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
+	for _, c := range []struct {
+		args  string
+		found operate.ScrubFound
+		code  int
+		says  string
+	}{
+		{"--deep", operate.ScrubFound{DamagedObjects: 2}, 1, "found 2 damaged objects; the logs of the nodes name them: restore them"},
+		{"--deep", operate.ScrubFound{Undecided: 1, ClosedObjects: 1}, 1, "read those under SSE-C with their keys"},
+		{"start", operate.ScrubFound{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
+		{"--deep", operate.ScrubFound{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
+	} {
+		office(t, &fakeCluster{allThere: true, status: func(int) *operate.Status {
+			s := healthyStatus()
+			s.Scrub.ScrubFound = c.found
+			return s
+		}})
+		for _, asJSON := range []string{"--json=false", "--json"} {
+			if code, out, errs := tool(t, "scrub", c.args, "--wait", asJSON); code != c.code || !strings.Contains(errs, c.says) {
+				t.Errorf("%s %s, %+v: exit %d\n%s%s", c.args, asJSON, c.found, code, out, errs)
+			}
+		}
+	}
+}
+
 // watched is an output that does something once it has seen a text so many times.
 type watched struct {
 	mu    sync.Mutex

@@ -261,7 +261,9 @@ func (f *adminFlags) newScrub() *cobra.Command {
 		Use:   "scrub",
 		Short: "Verify all stored data",
 		Long: `A scrub reads and verifies every shard, compares the shards of each object with each other, and rebuilds what is damaged, missing or
-wrong. Each node runs one every --scrub-interval, and goes on with it five minutes after a restart. Use these commands to start one now.`,
+wrong. Each node runs one every --scrub-interval, and goes on with it five minutes after a restart. Use these commands to start one now.
+
+Exit status with --wait: 1 if something could not be read, if objects are damaged, or if shards still contradict each other; else 0.`,
 		Example: `  holdfast admin scrub start --wait
   holdfast admin scrub --deep
   holdfast admin scrub status`,
@@ -278,8 +280,10 @@ wrong. Each node runs one every --scrub-interval, and goes on with it five minut
 		Use:   "start",
 		Short: "Start a scrub on all nodes",
 		Long: `Starts a scrub on every node that does not run one already. With --wait, the command shows the progress and returns when all nodes
-are done; it fails if something could not be read. If you interrupt it, the scrub continues. With --deep, it also decides where the shards alone do not tell which of them are
-wrong: by the checksums of objects. Those under SSE-C are decided when a client reads them.`,
+are done. If you interrupt it, the scrub continues. With --deep, it also decides where the shards alone do not tell which of them are
+wrong: by the checksums of objects. Those under SSE-C are decided when a client reads them.
+
+Exit status with --wait: 1 if something could not be read, if objects are damaged, or if shards still contradict each other; else 0.`,
 		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
 		Args:    cobra.NoArgs,
 		RunE:    run,
@@ -314,20 +318,12 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 	defer line.end()
 	var speed pace
 	return s.wait(ctx, func(st *operate.Status) (bool, error) {
-		var unread error
-		switch {
-		case st.Scrub.Running:
-		case st.Scrub.Incomplete:
-			unread = errors.New("the scrub could not read everything; repeat it when all drives respond")
-		case len(st.Scrub.Nodes) < len(started.Nodes):
-			unread = errors.New("a node stopped responding before its scrub ended; repeat it when all nodes are back")
-		case st.Scrub.Oldest.IsZero():
-			unread = errors.New("a node was restarted before its scrub ended: it goes on five minutes after its start, or repeat the scrub now")
-		case len(started.Failed) > 0:
-			unread = fmt.Errorf("the share of %s was not scrubbed; repeat it when all nodes respond", plural(len(started.Failed), "node"))
+		var failed error
+		if !st.Scrub.Running {
+			failed = errors.Join(scrubGaps(&st.Scrub, &started), scrubDamage(&st.Scrub.ScrubFound, deep))
 		}
 		if s.json {
-			return !st.Scrub.Running, errors.Join(s.printJSON(&st.Scrub), unread)
+			return !st.Scrub.Running, errors.Join(s.printJSON(&st.Scrub), failed)
 		}
 		text := scrubLine(&st.Scrub)
 		left := st.Scrub.Total - st.Scrub.Done
@@ -335,8 +331,41 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 			text += fmt.Sprintf(", %s shards/s, about %s left", countText(int64(rate)), timeText(timeLeft(left, rate)))
 		}
 		line.show(text)
-		return !st.Scrub.Running, unread
+		return !st.Scrub.Running, failed
 	})
+}
+
+// scrubGaps is an error if a scrub has ended without reading everything.
+func scrubGaps(r *operate.ScrubStatus, started *operate.Started) error {
+	switch {
+	case r.Incomplete:
+		return errors.New("the scrub could not read everything; repeat it when all drives respond")
+	case len(r.Nodes) < len(started.Nodes):
+		return errors.New("a node stopped responding before its scrub ended; repeat it when all nodes are back")
+	case r.Oldest.IsZero():
+		return errors.New("a node was restarted before its scrub ended: it goes on five minutes after its start, or repeat the scrub now")
+	case len(started.Failed) > 0:
+		return fmt.Errorf("the share of %s was not scrubbed; repeat it when all nodes respond", plural(len(started.Failed), "node"))
+	}
+	return nil
+}
+
+// scrubDamage is an error if a scrub has found damage that the cluster does not repair by itself.
+func scrubDamage(r *operate.ScrubFound, deep bool) error {
+	var damaged, undecided error
+	if r.DamagedObjects > 0 {
+		damaged = fmt.Errorf("the scrub found %s; the logs of the nodes name them: restore them from a backup, write them again, or delete them",
+			plural(r.DamagedObjects, "damaged object"))
+	}
+	if r.Undecided > 0 {
+		advice := `run "holdfast admin scrub --deep --wait", which decides by their checksums`
+		if deep {
+			advice = "read those under SSE-C with their keys (the logs of the nodes name them), enable disabled KMS keys, " +
+				"and complete or abort unfinished uploads; then repeat the scrub"
+		}
+		undecided = fmt.Errorf("the shards of %s still contradict each other; %s", plural(r.Undecided, "object"), advice)
+	}
+	return errors.Join(damaged, undecided)
 }
 
 func scrubLine(r *operate.ScrubStatus) string {
