@@ -83,7 +83,7 @@ func TestAccessToAFolder(t *testing.T) {
 	}
 }
 
-// A drive beside another one is added only after a question. When the node stops, what the page shows is marked as old.
+// A drive beside another one is added only after a question. What a scrub leaves open is shown. When the node stops, what the page shows is marked as old.
 func TestClusterPageTellsTheTruth(t *testing.T) {
 	s := newAuditedStage(t)
 	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
@@ -104,6 +104,7 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	if code, text := s.Ask(t, servertest.Root, "s3", http.MethodGet, "/-/admin/v1/status", ""); !strings.Contains(text, path) {
 		t.Errorf("the server does not have the drive: %d %s", code, text)
 	}
+	scrubFindings(t, s, p)
 	if err := s.End(); err != nil {
 		t.Fatal(err)
 	}
@@ -115,4 +116,27 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	if colour != "grayscale(1)true" {
 		t.Errorf("the old state of redundancy looks like the present one: %q", colour)
 	}
+}
+
+// scrubFindings starts a deep scrub, and adds to the server's status what such a one may find.
+func scrubFindings(t *testing.T, s *stage, p *browsertest.Page) {
+	t.Helper()
+	p.Eval(`(() => {
+		const real = fetch;
+		globalThis.fetch = async (url, how) => {
+			const response = await real(url, how);
+			globalThis.deep ||= url.includes('/v1/scrub?deep=true') && response.ok;
+			if (!globalThis.deep || !url.includes('/v1/status') || !response.ok) {
+				return response;
+			}
+			const status = await response.json();
+			Object.assign(status.scrub, {running: false, incomplete: true, damaged_objects: 2, undecided_data: 1});
+			return Response.json(status);
+		};
+	})()`, nil)
+	p.Click("Start deep scrub")
+	p.See("2 objects damaged.")
+	p.See("The shards of 1 object contradict each other.")
+	p.See("The last scrub could not read everything.")
+	s.shoot(p, "scrub-findings")
 }

@@ -83,7 +83,7 @@ export async function follow(session, what, signal) {
  * @property {{full: boolean, below: number, away_drives: number, away_shards: number, lost_drives: number, may_fail: {drives: Tolerance, nodes?: Tolerance, zones?: Tolerance}}} redundancy
  * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number, waiting?: {drive: string, given_up_at: string, node?: string, path?: string}[]}} repair
  * @property {{paused: boolean, limit_bytes_per_second: number, surveyed: boolean, moved_bytes: number, left_shards: number, left_bytes: number, left_replicas: number, waiting_shards: number, bytes_per_second: number, eta_seconds?: number}} rebalance
- * @property {{running: boolean, done_shards: number, total_shards: number, damaged_shards: number, wrong_shards?: number, last_complete?: string, nodes?: {began?: string}[]}} scrub
+ * @property {{running: boolean, done_shards: number, total_shards: number, damaged_shards: number, wrong_shards?: number, undecided_data?: number, damaged_objects?: number, incomplete?: boolean, last_complete?: string, nodes?: {began?: string}[]}} scrub
  * @property {{total_bytes: number, free_bytes: number, away_bytes: number, usable_bytes: number, usable_free_bytes: number}} capacity
  * @property {string[]} [placement]
  * @property {string[]} [trouble]

@@ -4,7 +4,7 @@ import { html, t, useState } from '../language.js';
 import { changeAdmin } from '../api/admin.js';
 import { Dialog } from '../ui/dialog.js';
 import { bytes, duration, moment, plural } from '../ui/format.js';
-import { Button, Field, Row } from '../ui/parts.js';
+import { Button, Field, Note, Row } from '../ui/parts.js';
 import { toast } from '../ui/toast.js';
 import { progress } from './progress.js';
 
@@ -13,10 +13,10 @@ import { progress } from './progress.js';
 /** @param {Act} props */
 export function Work({ session, status, reload }) {
   const [setting, setSetting] = useState(false);
-  /** @param {string} what @param {string} done */
-  const run = async (what, done) => {
+  /** @param {string} what @param {string} done @param {Record<string, string>} [query] */
+  const run = async (what, done, query) => {
     try {
-      await changeAdmin(session, what);
+      await changeAdmin(session, what, query);
       toast(done);
     } catch (error) {
       toast(error instanceof Error ? error.message : String(error));
@@ -32,8 +32,10 @@ export function Work({ session, status, reload }) {
       <${Job} title="Rebalance" busy=${r.left_shards + r.left_replicas > 0} done=${moving.part} text=${rebalanceText(r, moving.text)}>
         ${r.paused ? html`<${Button} onClick=${() => run('rebalance/resume', t`Rebalance resumed`)}>Resume</${Button}>` : html`<${Button} kind="plain" onClick=${() => run('rebalance/pause', t`Rebalance paused`)}>Pause</${Button}>`}</${Job}>
       <${Job} title="Scrub" busy=${scrub.running} done=${scrub.total_shards ? scrub.done_shards / scrub.total_shards : 0} text=${scrubText(status)}>
-        ${!scrub.running && html`<${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`)}>Start</${Button}>`}</${Job}>
+        ${!scrub.running && html`<${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`)}>Start</${Button}>
+          <${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`, { deep: 'true' })}>Start deep scrub</${Button}>`}</${Job}>
     </div>
+    <${Findings} scrub=${scrub} />
     ${setting && html`<${Settings} session=${session} status=${status} reload=${reload} close=${() => setSetting(false)} />`}</section>`;
 }
 
@@ -74,6 +76,17 @@ function scrubText({ scrub, at }) {
   const done = scrub.done_shards / scrub.total_shards;
   const left = done > 0 ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
   return t`${plural(scrub.done_shards, 'shard')} of ${plural(scrub.total_shards, 'shard')} verified${isFinite(left) && left > 0 ? t`, about ${duration(left)} left` : ''}${scrub.damaged_shards ? t`; ${plural(scrub.damaged_shards, 'damaged shard')} found` : ''}${wrong}`;
+}
+
+/** What a scrub has left open. @param {{scrub: import('../api/admin.js').Status['scrub']}} props */
+function Findings({ scrub }) {
+  const { damaged_objects: damaged = 0, undecided_data: undecided = 0 } = scrub;
+  const texts = [
+    damaged > 0 && t`${plural(damaged, 'object')} damaged. The logs of the nodes name them: restore them from a backup, or write them again.`,
+    undecided > 0 && t`The shards of ${plural(undecided, 'object')} contradict each other. A deep scrub decides by checksums. Objects under SSE-C are decided when a client reads them with their key.`,
+    scrub.incomplete && !scrub.running && t`The last scrub could not read everything. It is repeated automatically; check that all drives respond.`,
+  ].filter(Boolean);
+  return texts.length > 0 && html`<div class="below"><${Note} kind=${damaged + undecided > 0 ? 'bad' : 'warn'}><ul>${texts.map((text) => html`<li>${text}</li>`)}</ul></${Note}></div>`;
 }
 
 /** @param {Act & {close: () => void}} props */
