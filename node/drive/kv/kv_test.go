@@ -344,7 +344,6 @@ func TestTablesAreTakenInAfterTheClockWasSetBack(t *testing.T) {
 }
 
 func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
-	t.Parallel()
 	dir, m := filled(t)
 	var told bytes.Buffer
 	d := opened(t, dir)
