@@ -45,7 +45,8 @@ func (o *Operator) Status(ctx context.Context) Status {
 	}
 	s.harm = o.troubles(p, reports, &s)
 	s.Trouble = slices.Concat(s.harm, unplaced, versions(p, reports))
-	s.Redundancy.Full = whole(p, reports, &s)
+	s.repaired = whole(p, reports, &s)
+	s.Redundancy.Full = s.repaired && s.Scrub.Undecided+s.Scrub.DamagedObjects == 0
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	return s
 }
@@ -256,6 +257,7 @@ func (o *Operator) repairStatus(p *picture, reports []report) RepairStatus {
 		r := &reports[i].Repair
 		s.Queued += r.Queued
 		s.LostData += r.LostData
+		s.DisputedData += r.DisputedData
 		s.Rebuilt += r.Rebuilt
 		s.Failed += r.Failed
 		s.Garbage += r.Garbage

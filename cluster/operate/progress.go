@@ -62,7 +62,7 @@ func (o *Operator) Progress() Progress {
 			p.Losses = (*lost)()
 		}
 		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses
-		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
+		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Scrub = o.scrubbing(st)
 	}
 	if o.cfg.Rebalance == nil {

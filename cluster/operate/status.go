@@ -27,6 +27,8 @@ type Status struct {
 	Trouble []string `json:"trouble,omitempty"`
 	// harm is what of Trouble touches data.
 	harm []string
+	// repaired: nothing is left that the cluster would repair by itself. Objects may still be damaged.
+	repaired bool
 }
 
 // The states of nodes and drives.
@@ -127,8 +129,9 @@ type Tolerance struct {
 // RepairStatus is the repair of all nodes together. Counters begin at each node's start.
 type RepairStatus struct {
 	FullRedundancy bool    `json:"full_redundancy"`
-	Queued         int64   `json:"queued"`              // pieces of data
-	LostData       int64   `json:"lost_data,omitempty"` // of it, what has too few shards left
+	Queued         int64   `json:"queued"`                  // pieces of data
+	LostData       int64   `json:"lost_data,omitempty"`     // of it, what has too few shards left
+	DisputedData   int64   `json:"disputed_data,omitempty"` // of it, what waits because its shards contradict each other
 	Rebuilt        int64   `json:"rebuilt_shards"`
 	Failed         int64   `json:"failed_rebuilds"` // tried again later
 	Garbage        int64   `json:"garbage_data"`    // deleted, its shards not yet

@@ -329,3 +329,15 @@ func TestAScrubIsSeenByItsCounters(t *testing.T) {
 		t.Errorf("under way: %+v", s)
 	}
 }
+
+// TestWrongBytesAreNoFullRedundancy, and the status says what to do. No wait would change that, so an upgrade goes on.
+func TestWrongBytesAreNoFullRedundancy(t *testing.T) {
+	for _, stats := range []repair.Stats{{Undecided: 2}, {Objects: repair.Objects{Damaged: 2}}, {Queued: 2, Disputed: 2}} {
+		_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
+		k.stats = stats
+		s := o.Status(t.Context())
+		if s.Redundancy.Full || s.repaired != (stats.Queued == 0) || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "scrub --deep") {
+			t.Errorf("%+v: full %v, repaired %v, %q", stats, s.Redundancy.Full, s.repaired, s.Trouble)
+		}
+	}
+}

@@ -118,6 +118,13 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 	if n := s.Repair.LostData; n > 0 {
 		say("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them", n)
 	}
+	if n := s.Scrub.DamagedObjects; n > 0 {
+		say("the last deep scrub found %d damaged objects, which the logs name: restore or delete them, and run `holdfast admin scrub --deep` again", n)
+	}
+	if n := max(s.Scrub.Undecided, s.Repair.DisputedData); n > 0 {
+		say("the shards of %d objects or parts were found to contradict each other, so they cannot be repaired and may not survive the loss of a drive. "+
+			"Run `holdfast admin scrub --deep`; if its logs name objects under SSE-C, read them with their keys and run it again", n)
+	}
 	for i := range reports {
 		if r := &reports[i]; r.err != nil {
 			why := "is unreachable"

@@ -155,6 +155,38 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 	})
 }
 
+// TestNoObjectIsCalledDamagedWhileRightShardsAreAway: two shards are wrong, and one of the four right ones cannot be read.
+func TestNoObjectIsCalledDamagedWhileRightShardsAreAway(t *testing.T) {
+	w := newWorld(t, 6)
+	w.readObjects()
+	w.forge(1, 4)
+	w.drives[5].SetOut(true)
+	if whole := w.repair.scrub(t.Context(), true); whole || w.repair.Stats().Objects.Damaged > 0 {
+		t.Errorf("complete: %v, %+v", whole, w.repair.Stats().Objects)
+	}
+	w.drives[5].SetOut(false)
+	w.healDeeply()
+}
+
+// TestARepairThatWaitsForADecisionSaysSo, and goes on as soon as there is one.
+func TestARepairThatWaitsForADecisionSaysSo(t *testing.T) {
+	w := newWorld(t, 6)
+	w.readObjects()
+	w.forge(1)
+	lost := w.shards(w.drives[0])
+	for _, s := range lost {
+		w.drives[0].Drop(s)
+	}
+	w.repair.scrub(t.Context(), false)
+	if w.repair.look(t.Context()); w.repair.Stats().Disputed != sharded {
+		t.Errorf("%+v, want %d disputed", w.repair.Stats(), sharded)
+	}
+	w.repair.scrub(t.Context(), true)
+	if w.repair.look(t.Context()); w.repair.Stats().Disputed != 0 || len(w.shards(w.drives[0])) != len(lost) {
+		t.Errorf("after a deep scrub: %+v", w.repair.Stats())
+	}
+}
+
 // leaderless refuses to queue repairs while it is set.
 type leaderless struct {
 	Metadata

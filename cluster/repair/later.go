@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/cluster/upkeep"
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
 )
@@ -34,7 +35,7 @@ type delay struct {
 	last  time.Duration
 	pass  int    // the last that met it
 	mark  uint64 // under which it was looked at
-	why   error  // errLost, errStuck, errAwaited or nil
+	why   error  // errLost, errStuck, errAwaited, erasure.ErrContradiction or nil
 }
 
 type overflow struct {
@@ -111,7 +112,7 @@ func (r *Repairer) due(d *metapb.DataRecord) bool {
 	if stuck && p.why == errStuck && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < stuckDelay {
 		return false
 	}
-	return !r.cfg.Now().Before(p.until)
+	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark // who puts a shard right reports it
 }
 
 // stuck is how many shards of a data ID have no drive, or a lost one, if its record shows that enough others are left and that
@@ -128,11 +129,10 @@ func (r *Repairer) stuck(d *metapb.DataRecord) int {
 	return len(lacking)
 }
 
-// lostData is how many data IDs on the queue cannot be rebuilt.
-func (q *queue) lostData() int64 {
-	n := max(q.overflow.lost, q.overflowBefore.lost)
+// waiting is how many data IDs were put off for a reason.
+func (q *queue) waiting(why error) (n int64) {
 	for _, one := range q.postponed {
-		if one.why == errLost {
+		if one.why == why {
 			n++
 		}
 	}

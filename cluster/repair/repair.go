@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/cluster/upkeep"
+	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/beat"
 	"holdfast/internal/id"
@@ -94,6 +95,9 @@ func (c *Config) validate() error {
 	if c.Local == nil {
 		c.Local = c.Drives.All
 	}
+	if c.Doubt == nil {
+		c.Doubt = func(id.Data) {}
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -114,6 +118,7 @@ const (
 type Stats struct {
 	Queued    int64   // data IDs on the repair queues, or waiting for a drive, at the last look; estimated for long queues
 	Lost      int64   // those of them of which too few shards are left
+	Disputed  int64   // those of them whose shards contradict each other
 	Garbage   int64   // data IDs on the garbage lists at the last look
 	Rebuilt   int64   // shards
 	Failed    int64   // repairs that could not be done and wait for the next look
@@ -231,7 +236,8 @@ func (r *Repairer) Stats() Stats {
 	defer r.mu.Unlock()
 	s := r.stats
 	for _, q := range r.queues {
-		s.Lost += q.lostData()
+		s.Lost += max(q.overflow.lost, q.overflowBefore.lost) + q.waiting(errLost)
+		s.Disputed += q.waiting(erasure.ErrContradiction)
 	}
 	return s
 }

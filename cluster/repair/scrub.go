@@ -298,6 +298,10 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 	}
 	sink := pace(func(bytes float64) { r.rest(ctx, bytes) })
 	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { report(share + (1-share)*part) })
+	away := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
+	if slices.ContainsFunc(r.fleet().View.Drives, away) { // the right shards may be there
+		objects.Unread, objects.Damaged = objects.Unread+objects.Damaged, 0
+	}
 	r.count(func(s *Stats) {
 		s.Objects.Read += objects.Read
 		s.Objects.Damaged += objects.Damaged
@@ -383,13 +387,16 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 		}
 	})
 	if err != nil {
-		if r.cfg.Doubt != nil {
-			r.cfg.Doubt(ref.Data)
-		}
-		r.cfg.Logger.Error("shards were stored with wrong bytes, and the others are too few to tell which; \"holdfast admin scrub start --deep\", or reading the object with its key, decides",
-			"data", ref.Data, "error", err)
+		r.undecided(ref.Data, err)
 	}
 	r.rest(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.parallel))
 	// Stuck data is found again when there is a drive, but nothing else looks for the shards of a retired one.
 	return len(found.bad) == 0 || len(found.bad) == r.stuck(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
+}
+
+// undecided tells readers and operators of data whose shards contradict each other.
+func (r *Repairer) undecided(data id.Data, err error) {
+	r.cfg.Doubt(data)
+	r.cfg.Logger.Error("shards were stored with wrong bytes, and the others are too few to tell which; \"holdfast admin scrub start --deep\", or reading the object with its key, decides",
+		"data", data, "error", err)
 }

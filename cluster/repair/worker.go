@@ -199,14 +199,15 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.D
 // workOn repairs a data ID, or puts it off. It reports whether the data is whole.
 func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 	whole, err := r.repair(ctx, d)
-	if data, idErr := id.FromBytes[id.Data](d.DataId); idErr == nil && errors.Is(err, erasure.ErrContradiction) && r.cfg.Doubt != nil {
-		r.cfg.Doubt(data)
-	}
 	switch {
 	case ctx.Err() != nil:
 		return false
 	case err == errLost, err == errStuck, err == errAwaited:
 		r.putOff(d, err)
+		return false
+	case errors.Is(err, erasure.ErrContradiction):
+		r.undecided(id.Data(d.DataId), err)
+		r.putOff(d, erasure.ErrContradiction)
 		return false
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound): // changed or deleted meanwhile
 		r.count(func(s *Stats) { s.Failed++ })

@@ -139,6 +139,9 @@ func redundancyText(s *operate.Status) string {
 	if r.Below > 0 {
 		why = append(why, plural(r.Below, "object")+" to repair")
 	}
+	if s.Scrub.Undecided+s.Scrub.DamagedObjects > 0 {
+		why = append(why, "objects with wrong bytes")
+	}
 	if r.AwayDrives > 0 {
 		why = append(why, fmt.Sprintf("%s offline with %s", plural(r.AwayDrives, "drive"), plural(r.AwayShards, "shard")))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -320,7 +321,7 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 	return s.wait(ctx, func(st *operate.Status) (bool, error) {
 		var failed error
 		if !st.Scrub.Running {
-			failed = errors.Join(scrubGaps(&st.Scrub, &started), scrubDamage(&st.Scrub.ScrubFound, deep))
+			failed = errors.Join(scrubGaps(st, &started), scrubDamage(&st.Scrub.ScrubFound, deep))
 		}
 		if s.json {
 			return !st.Scrub.Running, errors.Join(s.printJSON(&st.Scrub), failed)
@@ -336,8 +337,10 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 }
 
 // scrubGaps is an error if a scrub has ended without reading everything.
-func scrubGaps(r *operate.ScrubStatus, started *operate.Started) error {
-	switch {
+func scrubGaps(st *operate.Status, started *operate.Started) error {
+	switch r := &st.Scrub; {
+	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
+		return errors.New("the scrub cannot compare shards on nodes of 0.2.0; repeat it when all nodes are upgraded")
 	case r.Incomplete:
 		return errors.New("the scrub could not read everything; repeat it when all drives respond")
 	case len(r.Nodes) < len(started.Nodes):
@@ -377,7 +380,7 @@ func scrubLine(r *operate.ScrubStatus) string {
 		damaged += fmt.Sprintf(" (%s stored with wrong bytes)", countText(r.Wrong))
 	}
 	if r.Undecided > 0 {
-		damaged += "; of " + plural(r.Undecided, "object") + " the shards contradict each other: use \"holdfast admin scrub --deep\", or read them with their keys"
+		damaged += "; of " + plural(r.Undecided, "object") + " the shards contradict each other"
 	}
 	if r.ReadObjects > 0 {
 		damaged += "; " + plural(r.ReadObjects, "object") + " read"

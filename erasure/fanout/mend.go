@@ -126,8 +126,8 @@ func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Ve
 	return w.Commit(ctx)
 }
 
-// right is block i of a stripe, as the right ones tell it: an error if too few of them can be read now. If nobody has said which
-// are right, all are, provided that they agree.
+// right is block i of a stripe, as the right ones tell it: an error if too few of them can be read now. Without a verdict,
+// all are right, provided that they agree.
 func (f *Fanout) right(ctx context.Context, ref Ref, n, i int, right []int) ([]byte, error) {
 	s, err := f.ReadStripe(ctx, ref, n)
 	if err != nil {

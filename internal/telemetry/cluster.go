@@ -38,7 +38,7 @@ type Repair struct {
 	WrongShards    int64     // counter: those of them that only the other shards accuse
 	LostData       int64     // data IDs of which too few shards are left
 	UndecidedData  int64     // data IDs whose shards contradict each other, after the last scrub
-	DamagedObjects int64     // found by the last scrub, if it was a deep one
+	DamagedObjects int64     // found by the last deep scrub
 	Scrubs         int64     // counter: complete ones
 	LastScrub      time.Time // end of the last complete one; zero: none
 	GarbageData    int64     // data IDs that wait to be reclaimed
@@ -132,7 +132,7 @@ func repairCollector(read func() Repair) prometheus.Collector {
 		{"orphan_shards_total", "Shards removed because no manifest named them.", prometheus.CounterValue},
 		{"scrub_wrong_shards_total", "Shards that were stored with wrong bytes, found by scrub: they contradict the others of their object.", prometheus.CounterValue},
 		{"scrub_undecided_data", "Objects and parts whose shards contradict each other after the last scrub, with too few right ones to tell which are wrong.", prometheus.GaugeValue},
-		{"scrub_damaged_objects", "Objects whose bytes are not those of their checksum, found by the last scrub, if it was a deep one.", prometheus.GaugeValue},
+		{"scrub_damaged_objects", "Objects whose bytes are not those of their checksum, found by the last deep scrub.", prometheus.GaugeValue},
 		{"lost_data", "Objects and parts of which too few shards are left to read them.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
