@@ -69,8 +69,8 @@ type Config struct {
 	// Logger takes what operators should know; default none.
 	Logger *slog.Logger
 
-	// HeartbeatTicks between a leader's heartbeats. Default 5: one may be lost before anyone campaigns, or a leader steps
-	// down, and an idle group costs next to nothing.
+	// HeartbeatTicks between a leader's heartbeats. Default 5: an idle group costs next to nothing. That leaves no slack for a round
+	// that all followers miss: the next is due just as the shortest election timeout ends, so it may cost an election.
 	HeartbeatTicks int
 	// ElectionTicks without a heartbeat, and up to twice as many, make a follower campaign; a
 	// leader that hears no quorum for so long steps down. Default 10.
