@@ -69,10 +69,11 @@ func (l *loop) onControl(m *Message) {
 
 // onDecline notes that a drive wants to lead nothing. Hand-overs that began before this was known are chosen again.
 func (l *loop) onDecline(drive id.Drive) {
-	known := l.declined[drive] > l.tick
-	if l.declined[drive] = l.tick + declinedTicks; known {
+	repeated := l.declined[drive]+2*trimTicks > l.tick+declinedTicks // after a longer silence it has crashed anew
+	if l.declined[drive] = l.tick + declinedTicks; repeated {
 		return
 	}
+	l.crashed[drive] = l.tick + hesitateTicks
 	for _, r := range l.replicas {
 		if to, handed := r.driveOf(r.node.BasicStatus().LeadTransferee); handed && to == drive {
 			r.node.TransferLeader(r.id) // ends the hand-over

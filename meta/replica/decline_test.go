@@ -27,3 +27,31 @@ func TestDeclinedHandOverEndsAtOnce(t *testing.T) {
 		})
 	}
 }
+
+// TestMoveWaitsForCautiousSuccessor: a leader whose replica is to move serves on while the only other member has just crashed, and then goes.
+func TestMoveWaitsForCautiousSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1, 4, 3, 1) // group 1 is on the hosts 1 to 3
+		s.put(1, 5)
+		leader := s.waitLeads(1)
+		away, crashed := leader%3+1, (leader+1)%3+1
+		s.crash(away)
+		time.Sleep(5 * time.Second)
+		s.crash(crashed)
+		s.startCrashed(crashed)
+		s.put(1, 1)
+		go s.host(leader).MoveReplica(t.Context(), 1, s.drives[leader].ID, s.drives[0].ID)
+		for range 40 {
+			time.Sleep(100 * time.Millisecond)
+			begin := time.Now()
+			s.put(1, 1)
+			if took := time.Since(begin); took > 500*time.Millisecond {
+				t.Errorf("a write took %s", took)
+			}
+		}
+		if now := s.waitLeads(1); now != crashed {
+			t.Errorf("host %d leads, want %d", now, crashed)
+		}
+		s.close()
+	})
+}

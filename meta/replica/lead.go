@@ -20,8 +20,8 @@ const (
 	// keepTicks is how long a leader keeps a group before it hands it to another for balance's sake: time
 	// for what it was made the leader for, such as a move of the one who led before.
 	keepTicks = 600
-	// hesitateTicks is how long a leader whose host is about to stop waits for a member that does not decline: longer than one that has
-	// crashed is cautious. Until then that one would not take the group, and nobody would take commands.
+	// hesitateTicks is how long a member gets no group after it has begun to decline: longer than one that has crashed is cautious. Until
+	// then that one would not take the group, and nobody would take commands. One that declines for longer has a slow disk, and takes it.
 	hesitateTicks = 25
 	// stuckTicks is how long a leader may stand still behind what its group has committed: longer than two syncs of a slow disk, and
 	// shorter than requests wait.
@@ -42,22 +42,11 @@ func (l *loop) chooseLeader(r *replica, asked string) {
 		next = l.successor(r, must)
 	}
 	busy := r.config.joint() || len(r.sending) > 0 // another leader would restart the transfers
-	if next == raft.None || !must && busy || l.patient.Load() && l.hesitates(r, next) {
+	if next == raft.None || !must && busy || l.tick < l.crashed[r.config.members[next]] {
 		return
 	}
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "handing over a group", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", why)
 	l.handOver(r, next)
-}
-
-// hesitates reports whether a leader whose host is about to stop still hopes for a better successor.
-func (l *loop) hesitates(r *replica, next uint64) bool {
-	if l.declined[r.config.members[next]] <= l.tick {
-		return false
-	}
-	if r.hesitant == 0 {
-		r.hesitant = l.tick
-	}
-	return l.tick-r.hesitant < hesitateTicks
 }
 
 // unfit returns why a leader here should go. If it must, any member that is able to lead will do; else only one that is fit.
@@ -155,14 +144,7 @@ func (h *Host) askToGo(group uint32) {
 // Resign hands the groups that are led here over to members in other processes, so that a host that is
 // about to close costs its groups no election. It returns when they are led elsewhere or have nobody to
 // go to, or when ctx ends: what is left then is found out by timeouts, as after a crash.
-func (h *Host) Resign(ctx context.Context) {
-	loops := slices.Collect(maps.Values(h.here()))
-	for _, l := range loops {
-		l.patient.Store(true)
-		defer l.patient.Store(false)
-	}
-	h.resign(ctx, loops...)
-}
+func (h *Host) Resign(ctx context.Context) { h.resign(ctx, slices.Collect(maps.Values(h.here()))...) }
 
 func (h *Host) resign(ctx context.Context, loops ...*loop) {
 	for _, l := range loops {

@@ -54,7 +54,6 @@ type replica struct {
 	// A leader's: when it last heard of members, and those that told that they are lost.
 	heardFrom  map[uint64]heard
 	ledFrom    uint64 // tick since which it leads
-	hesitant   uint64 // tick since which it is about to stop, and all who could lead decline; 0: never
 	inStep     bool   // its heartbeats leave with those of others
 	lost       map[uint64]bool
 	needy      map[uint64]uint64 // members without state, and the tick until which that counts
