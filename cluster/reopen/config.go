@@ -29,7 +29,7 @@ type Groups interface {
 type Config struct {
 	Drives Drives
 	Groups Groups
-	// Fleet returns the state of all drives of the cluster, as far as this node knows: the others must take writes meanwhile.
+	// Fleet returns the state of all drives of the cluster, as far as this node knows, but for those that were given up.
 	Fleet func() []node.Status
 	// Serve puts an open drive into service, in place of the one with its ID.
 	Serve func(*drive.Drive)

@@ -1,19 +1,16 @@
 package reopen
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/erasure"
-	"holdfast/internal/beat"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta"
-	"holdfast/meta/replica"
 	"holdfast/node/drive"
 )
 
@@ -26,26 +23,30 @@ type Opener struct {
 	life   context.Context // nil until Start
 	cancel context.CancelFunc
 	busy   chan struct{} // holds one while it is the turn of a drive
-	turns  sync.Map      // the same for each drive, until it is done
 	work   sync.WaitGroup
 
 	mu        sync.Mutex
 	stopped   bool
-	suspected map[id.Drive]bool // are being examined, or wait for Start; true: suspected since the examination began
+	suspected map[id.Drive]*task // are being handled, or wait for Start
 }
 
-const (
-	// sparePatience is how long a scrub waits until the others can do without a corrupt drive, as when
-	// another one was reopened just now and its replicas are still being rebuilt. The opener itself tries on, and says so as often.
-	sparePatience = 15 * time.Minute
-	// sparePoll is how often it asks.
-	sparePoll = time.Second
-	// closePatience bounds the closing of a drive, whose database writes its memory out.
-	closePatience = time.Minute
-)
+// task is the work on a suspected drive. One goroutine does it, and nobody else reopens that drive.
+type task struct {
+	drive id.Drive
+	since time.Time
+	done  chan struct{}
+	err   error // why the drive was not repaired; set before done is closed
 
-// errNeeded says that a drive is corrupt still. It serves meanwhile, and is tried again.
-var errNeeded = errors.New("a corrupt drive was not repaired, because the other drives needed this one")
+	cause error                 // the damage that was found
+	group uint32                // the next to ask
+	retry time.Duration         // pause after the last failed reopening; 0: none has failed
+	again bool                  // it was suspected since the examination began; under Opener.mu
+	waits atomic.Pointer[error] // why a corrupt drive is not repaired yet
+}
+
+// sparePatience is how long a scrub waits until the others can do without a corrupt drive, as when
+// another one was reopened just now and its replicas are still being rebuilt. The opener itself tries on, and says so as often.
+const sparePatience = 15 * time.Minute
 
 // Start begins to work, with the drives that were suspected before.
 func (o *Opener) Start(cfg Config) {
@@ -53,8 +54,8 @@ func (o *Opener) Start(cfg Config) {
 	defer o.mu.Unlock()
 	o.cfg, o.busy = cfg, make(chan struct{}, 1)
 	o.life, o.cancel = context.WithCancel(context.Background())
-	for d := range o.suspected {
-		o.begin(d)
+	for _, t := range o.suspected {
+		o.begin(t)
 	}
 }
 
@@ -75,195 +76,86 @@ func (o *Opener) SetScheme(s erasure.Scheme) { o.scheme.Store(&s) }
 // Healed returns how many drives were repaired since Start.
 func (o *Opener) Healed() int64 { return o.healed.Load() }
 
-// Suspect has a drive examined, on which a replica found damage, or that went out. It does not block.
-func (o *Opener) Suspect(d id.Drive, _ error) {
+// Waiting returns the corrupt drives that are not repaired yet, each with the reason.
+func (o *Opener) Waiting() map[id.Drive]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	all := map[id.Drive]error{}
+	for d, t := range o.suspected {
+		if why := t.waits.Load(); why != nil {
+			all[d] = *why
+		}
+	}
+	return all
+}
+
+// Suspect has a drive examined, on which a replica found damage, or that went out. It does not block.
+func (o *Opener) Suspect(d id.Drive, _ error) { o.suspect(d, nil) }
+
+// suspect returns the task of a drive. found is damage that a verification has found, or nil.
+func (o *Opener) suspect(d id.Drive, found error) *task {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if t := o.suspected[d]; t != nil {
+		t.again = true
+		return t
+	}
 	if o.suspected == nil {
-		o.suspected = map[id.Drive]bool{}
+		o.suspected = map[id.Drive]*task{}
 	}
-	_, handled := o.suspected[d] // once at a time
-	if o.suspected[d] = handled; !handled {
-		o.begin(d)
-	}
+	t := &task{drive: d, since: time.Now(), done: make(chan struct{}), cause: found}
+	o.suspected[d] = t
+	o.begin(t)
+	return t
 }
 
 // begin has a drive handled, between Start and Stop. The caller has the lock.
-func (o *Opener) begin(d id.Drive) {
+func (o *Opener) begin(t *task) {
 	if o.life != nil && !o.stopped {
-		o.work.Go(func() { o.handle(d) })
+		o.work.Go(func() { o.handle(t) })
 	}
 }
 
 // handle does for a suspected drive what it needs.
-func (o *Opener) handle(d id.Drive) {
+func (o *Opener) handle(t *task) {
+	defer close(t.done)
 	for again := true; again; {
-		err := o.restore(o.life, d)
-		needed := errors.Is(err, errNeeded)
-		if err != nil && !needed && o.life.Err() == nil {
-			o.cfg.Logger.Error("metadata on a drive is corrupt and was not repaired: check the drive, then restart the server, which tries again", "drive", d, "error", err)
+		if t.err = o.restore(o.life, t); t.err != nil && o.life.Err() == nil {
+			o.cfg.Logger.Error("metadata on a drive is corrupt and was not repaired: check the drive, then restart the server, which tries again", "drive", t.drive, "error", t.err)
 		}
 		o.mu.Lock()
-		if again = needed || err == nil && (o.suspected[d] || o.outOfRoom(d) != nil); again {
-			o.suspected[d] = false
-		} else {
-			delete(o.suspected, d)
+		if again = t.again && !o.stopped; !again {
+			delete(o.suspected, t.drive)
 		}
+		t.again, t.cause, t.retry = false, nil, 0
 		o.mu.Unlock()
 	}
 }
 
-// restore brings a drive back, whatever is wrong with it.
-func (o *Opener) restore(ctx context.Context, d id.Drive) error {
-	if open := o.outOfRoom(d); open != nil {
-		return o.reopenWhenRoom(ctx, open)
+// Examine verifies the metadata on a drive, and has it repaired if it is corrupt. It returns nil if the drive is sound in the end.
+func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
+	found := verify(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for room
+	if !kind.Is(found, kind.Damaged) {
+		return found
 	}
-	return o.Examine(ctx, d)
+	t := o.suspect(d, found)
+	select {
+	case <-t.done:
+		return t.err
+	case <-time.After(sparePatience - time.Since(t.since)):
+		return fmt.Errorf("a corrupt drive still waits for its repair: %w", cmp.Or(o.Waiting()[d], found))
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
-// Examine verifies the metadata on a drive, and repairs it if it is corrupt. It returns nil if the drive is sound in the end.
-func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
-	open := o.cfg.Drives.Find(d)
-	if open == nil || open.OutOfRoom() { // its OnDamage has said so, and a scrub does not wait for room
+// verify reads the metadata on a drive. One without room is not read: it is opened again anyway.
+func verify(ctx context.Context, d *drive.Drive) error {
+	if d == nil || d.OutOfRoom() {
 		return nil
 	}
-	if err := verify(ctx, open); err == nil || !kind.Is(err, kind.Damaged) {
-		return err
-	}
-	patience := time.Now().Add(sparePatience)
-	for warned := false; ; {
-		done, why, err := o.tryRepair(ctx, d)
-		if done || err != nil {
-			return err
-		}
-		if !warned {
-			warned = true
-			o.cfg.Logger.Warn("metadata on a drive is corrupt: it is rebuilt when the other drives can do without this one", "drive", d, "waiting", why)
-		}
-		if time.Now().After(patience) {
-			return fmt.Errorf("%w: %w", errNeeded, why)
-		}
-		if err := beat.Pause(ctx, sparePoll); err != nil {
-			return err
-		}
-	}
-}
-
-// tryRepair repairs a drive unless the others need it: why says so. One that is out serves nobody until it is opened again, so it is not
-// needed. While a drive waits, others may be repaired.
-func (o *Opener) tryRepair(ctx context.Context, d id.Drive) (done bool, why, err error) {
-	if open := o.cfg.Drives.Find(d); open != nil && open.Failed() == nil {
-		if why := o.needed(ctx, d); why != nil {
-			return false, why, nil
-		}
-	}
-	end, err := o.turn(ctx, d)
-	if err != nil {
-		return false, nil, err
-	}
-	defer end()
-	open := o.cfg.Drives.Find(d)
-	if open == nil {
-		return true, nil, nil
-	}
-	cause := verify(ctx, open) // another call may have repaired it; and one reading is not enough to give up replicas
-	if cause == nil || !kind.Is(cause, kind.Damaged) {
-		return true, nil, cause
-	}
-	if open.Failed() == nil { // to verify it took a while
-		if why := o.needed(ctx, d); why != nil {
-			return false, why, nil
-		}
-	}
-	return true, nil, o.reopen(ctx, open, cause)
-}
-
-func verify(ctx context.Context, d *drive.Drive) error {
 	if err := d.VerifyTables(ctx); err != nil {
 		return err
 	}
 	return d.VerifyRaftLog(ctx)
-}
-
-// needed returns why the others cannot do without the drive now; nil if they can.
-func (o *Opener) needed(ctx context.Context, d id.Drive) error {
-	scheme := o.scheme.Load()
-	if scheme == nil {
-		return errors.New("the cluster's scheme is not known yet")
-	}
-	others := 0
-	for _, st := range o.cfg.Fleet() {
-		if st.ID != d && !st.Out && !st.ReadOnly {
-			others++
-		}
-	}
-	if want := scheme.WriteQuorum(); others < want {
-		return fmt.Errorf("%d other drives take writes, %d are needed for scheme %s", others, want, scheme)
-	}
-	for group := range meta.DefaultGroups + 1 {
-		if err := o.cfg.Groups.Spare(ctx, group, d); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// reopen takes the drive out of service, closes it, opens it and puts it back. When that fails the drive stays out, and its
-// status says why.
-func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) error {
-	d, path, begin, log := old.ID(), old.Status().Path, time.Now(), o.cfg.Logger
-	if old.OutOfRoom() {
-		log.Info("the file system of a drive has room again: opening the drive", "drive", d, "path", path)
-	} else {
-		log.Warn("metadata on a drive is corrupt: rebuilding it", "drive", d, "path", path, "damage", cause)
-	}
-	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
-		return err
-	} else if err != nil {
-		log.Warn("the replicas on a corrupt drive did not stop cleanly", "drive", d, "error", err)
-	}
-	fresh, err := o.closeAndOpen(ctx, old)
-	if ctx.Err() != nil {
-		return ctx.Err() // the server is stopping
-	}
-	if err != nil {
-		err = fmt.Errorf("%w; and it could not be opened again: %w", cause, err)
-		old.Fail(err)
-		o.cfg.Serve(old) // refuses everything, and tells why
-		return err
-	}
-	o.cfg.Serve(fresh)
-	took := time.Since(begin).Round(time.Millisecond).String()
-	if old.OutOfRoom() {
-		log.Info("a drive serves again after its file system was full", "drive", d, "path", path, "took", took)
-		return nil
-	}
-	o.healed.Add(1)
-	log.Info("a corrupt drive serves again; metadata replicas that it lost are rebuilt from the others", "drive", d, "path", path, "took", took)
-	return nil
-}
-
-// closeAndOpen closes a drive and opens it again.
-func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	if old.OutOfRoom() { // without room it does not close, and then it cannot be opened by this process
-		if err := old.Room(); err != nil {
-			return nil, err
-		}
-	}
-	closed := make(chan error, 1)
-	go func() { closed <- old.Close() }()
-	select {
-	case err := <-closed:
-		if errors.Is(err, drive.ErrStuck) {
-			return nil, err
-		}
-		if err != nil {
-			o.cfg.Logger.Warn("a corrupt drive did not close cleanly", "drive", old.ID(), "error", err)
-		}
-	case <-time.After(closePatience):
-		return nil, fmt.Errorf("it did not close within %s", closePatience)
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	return o.cfg.Drives.Reopen(ctx, old)
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,7 +33,7 @@ type single struct {
 	fs      vfs.FS             // of the drive
 	others  []node.Status      // drives of other nodes
 	needed  error              // why groups need their replicas here
-	spare   func() error       // the same, if set
+	spare   func(uint32) error // the same, if set
 	asked   func()             // each time when that is asked
 	opened  func(*drive.Drive) // at the end of each Reopen
 	mu      sync.Mutex
@@ -67,7 +68,7 @@ func (s *single) open(ctx context.Context, path string, create bool) (*drive.Dri
 func (s *single) start() {
 	s.opener.SetScheme(erasure.Scheme{K: 1})
 	s.opener.Start(Config{
-		Drives: s, Groups: s, Fleet: func() []node.Status { return append(s.others, s.current.Status()) },
+		Drives: s, Groups: s, Fleet: func() []node.Status { return append(slices.Clone(s.others), s.current.Status()) },
 		Serve: func(d *drive.Drive) { s.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
@@ -99,12 +100,12 @@ func (s *single) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, er
 	return fresh, err
 }
 
-func (s *single) Spare(context.Context, uint32, id.Drive) error {
+func (s *single) Spare(_ context.Context, group uint32, _ id.Drive) error {
 	if s.asked != nil {
 		s.asked()
 	}
 	if s.spare != nil {
-		return s.spare()
+		return s.spare(group)
 	}
 	return s.needed
 }
@@ -121,6 +122,14 @@ func (s *single) next() *drive.Drive {
 }
 
 func errFull() error { return kind.New(kind.Full, "a test says that there is no room") }
+
+// noSpace has a file system say that it is full.
+func noSpace(c vfs.Call) vfs.Fault {
+	if c.Op == vfs.OpSpace {
+		return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
+	}
+	return vfs.Fault{}
+}
 
 // TestScrubSkipsFullDrive: it neither waits for room nor opens the drive a second time.
 func TestScrubSkipsFullDrive(t *testing.T) {
@@ -178,12 +187,7 @@ func TestRoomIsThatOfTheDrive(t *testing.T) {
 		fs := vfs.NewFaulty(vfs.OS{}, nil)
 		s := newSingleOn(t, fs)
 		s.start()
-		fs.Decide(func(c vfs.Call) vfs.Fault {
-			if c.Op == vfs.OpSpace {
-				return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
-			}
-			return vfs.Fault{}
-		})
+		fs.Decide(noSpace)
 		s.current.Fail(errFull())
 		time.Sleep(time.Minute)
 		fs.Decide(nil)
@@ -191,27 +195,6 @@ func TestRoomIsThatOfTheDrive(t *testing.T) {
 			t.Errorf("it is still out: %v", d.Failed())
 		}
 	})
-}
-
-// TestNeededDriveStaysInService: a drive that the others cannot do without serves on, corrupt as it is.
-func TestNeededDriveStaysInService(t *testing.T) {
-	s := newSingle(t)
-	s.start()
-	d := s.current.ID()
-	if err := s.opener.needed(t.Context(), d); err == nil {
-		t.Error("the only drive is not needed")
-	}
-	s.others = []node.Status{{ID: id.Drive{9}, ReadOnly: true}}
-	if err := s.opener.needed(t.Context(), d); err == nil {
-		t.Error("a full drive is enough for writes")
-	}
-	s.others[0].ReadOnly = false
-	if err := s.opener.needed(t.Context(), d); err != nil {
-		t.Errorf("another drive takes writes: %v", err)
-	}
-	if s.needed = errors.New("no majority"); !errors.Is(s.opener.needed(t.Context(), d), s.needed) {
-		t.Error("a group without a majority is not asked")
-	}
 }
 
 // corrupt changes bytes in the middle of the drive's raft log.
@@ -263,7 +246,7 @@ func TestNeededDriveIsRepairedInTheEnd(t *testing.T) {
 		s := newSingle(t)
 		s.others = []node.Status{{ID: id.Drive{9}}}
 		free := time.Now().Add(5 * time.Hour)
-		s.spare = func() error {
+		s.spare = func(uint32) error {
 			if time.Now().Before(free) {
 				return errors.New("no majority without it")
 			}

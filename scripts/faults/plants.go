@@ -133,9 +133,9 @@ var planted = []plant{
 	{"a new leader that takes all members for well", "meta/replica/peers.go", "unsettled{open: true, changed: true}, reached{}", "unsettled{}, reached{}", simulated, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
 	{"a group that is whole before its members know who they are", "meta/replica/view.go", "r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || ", "", simulated, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
 	{"a group that is handed to a replica which has just crashed", "meta/replica/control.go", "tell(l.cautious() || ", "tell(", simulated, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
-	{"a drive that is out, and stays because others need it", "cluster/reopen/opener.go", "open != nil && open.Failed() == nil", "open != nil", simulated, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
-	{"a drive that waits to be healed, and holds up all others", "cluster/reopen/opener.go", "return false, why, nil\n\t\t}\n\t}\n\tend, err := o.turn(ctx, d)\n",
-		"o.busy <- struct{}{}\n\t\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, d) {\n\t\t\t\ttime.Sleep(sparePoll)\n\t\t\t}\n\t\t\t<-o.busy\n\t\t}\n\t}\n\tend, err := o.turn(ctx, d)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
+	{"a drive that is out, and stays because others need it", "cluster/reopen/restore.go", "if old.Failed() != nil {", "if old.OutOfRoom() {", simulated, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
+	{"a drive that waits to be healed, and holds up all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
+		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
 	{"replicas that leave a drive which is being opened again", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
 	{"two who make the same key through two nodes", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }

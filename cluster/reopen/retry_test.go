@@ -1,0 +1,156 @@
+package reopen
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/erasure"
+	"holdfast/internal/id"
+	"holdfast/internal/vfs"
+	"holdfast/node"
+	"holdfast/node/drive"
+)
+
+// newCorrupt is a node whose drive is corrupt and not yet suspected. Another node takes writes.
+func newCorrupt(t *testing.T, fs vfs.FS) (*single, id.Drive) {
+	t.Helper()
+	s := newSingleOn(t, fs)
+	s.others = []node.Status{{ID: id.Drive{9}}}
+	s.start()
+	s.corrupt()
+	return s, s.current.ID()
+}
+
+// TestWaitingDriveSurvivesFullFileSystem: a corrupt drive waits for the others, goes out for want of room, and comes back with the room.
+func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewFaulty(vfs.OS{}, nil)
+		s, d := newCorrupt(t, fs)
+		s.needed = errors.New("no majority without it")
+		s.opener.Suspect(d, nil)
+		time.Sleep(5 * time.Second)
+		fs.Decide(noSpace)
+		s.Find(d).Fail(errFull())
+		time.Sleep(5 * time.Second)
+		fs.Decide(nil)
+		time.Sleep(5 * time.Second)
+		if err := s.Find(d).Failed(); err != nil || s.opener.Healed() != 1 {
+			t.Errorf("%d drives were repaired; the drive is out: %v", s.opener.Healed(), err)
+		}
+	})
+}
+
+// TestFailedOpeningIsTriedAgain: whatever the error was, unless the drive cannot be closed.
+func TestFailedOpeningIsTriedAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		err   error
+		out   bool
+		tries int
+	}{
+		"no room":                 {errFull(), false, 3},
+		"no room, out before":     {errFull(), true, 3},
+		"too many files are open": {syscall.EMFILE, false, 3},
+		"stuck":                   {drive.ErrStuck, false, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, d := newCorrupt(t, vfs.OS{})
+			tries := 0
+			s.refuse = func() error {
+				if tries++; tries < 3 {
+					return c.err
+				}
+				return nil
+			}
+			if c.out {
+				s.current.Fail(errors.New("a read met the damage"))
+			}
+			s.opener.Suspect(d, nil)
+			time.Sleep(time.Minute)
+			s.opener.Stop()
+			if err := s.Find(d).Failed(); tries != c.tries || (err == nil) != (c.tries == 3) {
+				t.Errorf("%s: %d tries, want %d; the drive is out: %v", name, tries, c.tries, err)
+			}
+		})
+	}
+}
+
+// TestDriveWaitsOnlyForMissingDrives: where all others respond, writes would never do better without it.
+func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
+	well, full, out := node.Status{}, node.Status{ReadOnly: true}, node.Status{Out: true}
+	synctest.Test(t, func(t *testing.T) {
+		s := newSingle(t)
+		s.start()
+		for name, c := range map[string]struct {
+			k, m   int
+			others []node.Status
+			waits  bool
+		}{
+			"the only drive":        {1, 0, nil, true},
+			"k+1 drives":            {2, 1, []node.Status{well, well}, false},
+			"k+1 drives, one out":   {2, 1, []node.Status{well, out}, true},
+			"others are full":       {2, 2, []node.Status{well, full, full}, false},
+			"one full, one out":     {2, 2, []node.Status{well, well, full, out}, true},
+			"one was never opened":  {2, 2, []node.Status{well, well}, true},
+			"enough besides an out": {2, 2, []node.Status{well, well, well, out}, false},
+		} {
+			s.others = c.others
+			s.opener.SetScheme(erasure.Scheme{K: c.k, M: c.m})
+			if why := s.opener.needed(t.Context(), &task{drive: s.current.ID()}, s.current); (why != nil) != c.waits {
+				t.Errorf("%s: waits %v, want %v: %v", name, why != nil, c.waits, why)
+			}
+		}
+	})
+}
+
+// TestWaitingDriveReservesNoOtherGroup: a group that lets a drive go lets no other go for some seconds.
+func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d := newCorrupt(t, vfs.OS{})
+		free, reserved := time.Now().Add(30*time.Second), map[uint32]int{}
+		s.spare = func(group uint32) error {
+			switch {
+			case !time.Now().Before(free):
+				reserved[group] = 0
+			case group == 2:
+				return errors.New("no majority without it")
+			default:
+				if reserved[group]++; reserved[group] == 2 {
+					t.Errorf("group %d is asked again while group 2 refuses", group)
+				}
+			}
+			return nil
+		}
+		s.opener.Suspect(d, nil)
+		s.next()
+		if reserved[0]+reserved[1] > 0 {
+			t.Error("the drive went on answers that were half a minute old")
+		}
+	})
+}
+
+// TestWaitingDriveIsReported: by Waiting until it is repaired, and by scrubs, of which only the first waits.
+func TestWaitingDriveIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d := newCorrupt(t, vfs.OS{})
+		needed, begin := errors.New("no majority without it"), time.Now()
+		s.spare = func(uint32) error {
+			if time.Since(begin) < sparePatience+time.Second {
+				return needed
+			}
+			return nil
+		}
+		for range 2 {
+			if err := s.opener.Examine(t.Context(), d); !errors.Is(err, needed) || !errors.Is(s.opener.Waiting()[d], needed) {
+				t.Errorf("the scrub says %v, and these wait: %v", err, s.opener.Waiting())
+			}
+		}
+		s.next()
+		synctest.Wait()
+		if waiting := s.opener.Waiting(); len(waiting) > 0 {
+			t.Errorf("after the repair these wait: %v", waiting)
+		}
+	})
+}
