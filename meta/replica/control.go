@@ -51,7 +51,7 @@ func (l *loop) onControl(m *Message) {
 	case SpareRequest:
 		l.onSpareRequest(r, m)
 	case SpareReply:
-		r.onSpareReply(c)
+		trySend(r.sparing[c.Drive], c.Reason)
 	case LeadershipOffer:
 		if l.hearsMember(r, c.From, m.From) {
 			l.onOffer(r)

@@ -62,10 +62,10 @@ type replica struct {
 	spared     map[id.Drive]uint64 // drives that were told to go, and until which tick they are believed to
 	unsettled  unsettled
 	reached    reached
-	givenUp    map[uint64]bool     // members that the replica speaks for, and whether one is lost and has no stand-in yet; see goon.go
-	leaving    map[uint64]id.Drive // members that left, and are to be told when it is safe
-	sparing    []*spareQuestion    // a follower's: on their way to the leader
-	termStart  uint64              // leader: first index of its term, until it is applied
+	givenUp    map[uint64]bool            // members that the replica speaks for, and whether one is lost and has no stand-in yet; see goon.go
+	leaving    map[uint64]id.Drive        // members that left, and are to be told when it is safe
+	sparing    map[id.Drive]chan<- string // a follower's: where the answer to the last question about each drive goes
+	termStart  uint64                     // leader: first index of its term, until it is applied
 	staged     *stagedRange
 	installing bool
 	// stateless: it has its log, and waits for the state of another since a tick; see refill.go.

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"holdfast/internal/id"
@@ -14,15 +13,10 @@ import (
 // it is, or the leader would have noticed that it is not.
 const spareTicks = 50
 
-// spareQuestion waits for the leader's answer.
-type spareQuestion struct {
-	drive id.Drive
-	done  chan string // has room for one
-}
-
 // Spare says why a group would lose its majority, or is not sure to keep it, if the replica on a
 // drive went away or were lost now; nil if it would not matter. The leader decides, wherever it is,
-// and lets drives go one after the other. kind.NotLeader: nobody who knows could be asked.
+// and lets drives go one after the other. kind.NotLeader: nobody who knows could be asked, or a later
+// call about the same group and drive got the answer.
 func (h *Host) Spare(ctx context.Context, group uint32, drive id.Drive) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: no group %d", group)
@@ -49,13 +43,12 @@ func (h *Host) askSpare(ctx context.Context, group uint32, drive id.Drive) error
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Duration(h.cfg.ElectionTicks)*tick)
 	defer cancel()
 	for _, l := range h.here() {
-		q := &spareQuestion{drive: drive, done: make(chan string, 1)}
-		defer l.in.call(func(l *loop) { l.forgetSpare(group, q) }) // the answer may never come
-		if asked, _ := onLoop(ctx, l, func(l *loop) bool { return l.askSpare(group, q) }); !asked {
+		answer := make(chan string, 1)
+		if asked, _ := onLoop(ctx, l, func(l *loop) bool { return l.askSpare(group, drive, answer) }); !asked {
 			continue
 		}
 		select {
-		case why := <-q.done:
+		case why := <-answer:
 			return refusedSpare(why)
 		case <-l.stopped:
 		case <-ctx.Done():
@@ -69,23 +62,20 @@ func (h *Host) askSpare(ctx context.Context, group uint32, drive id.Drive) error
 }
 
 // askSpare sends the question; false if there is nobody to ask.
-func (l *loop) askSpare(group uint32, q *spareQuestion) bool {
+func (l *loop) askSpare(group uint32, about id.Drive, answer chan<- string) bool {
 	r := l.replicas[group]
 	if r == nil || r.leads() {
 		return false
 	}
 	drive, ok := r.driveOf(r.lead)
 	if ok {
-		r.sparing = append(r.sparing, q)
-		l.out.add(Message{Group: group, From: l.drive.ID, To: drive, Control: &Control{Kind: SpareRequest, From: r.id, To: r.lead, Drive: q.drive}})
+		if r.sparing == nil {
+			r.sparing = map[id.Drive]chan<- string{}
+		}
+		r.sparing[about] = answer
+		l.out.add(Message{Group: group, From: l.drive.ID, To: drive, Control: &Control{Kind: SpareRequest, From: r.id, To: r.lead, Drive: about}})
 	}
 	return ok
-}
-
-func (l *loop) forgetSpare(group uint32, q *spareQuestion) {
-	if r := l.replicas[group]; r != nil {
-		r.sparing = slices.DeleteFunc(r.sparing, func(other *spareQuestion) bool { return other == q })
-	}
 }
 
 func (l *loop) onSpareRequest(r *replica, m *Message) {
@@ -93,15 +83,6 @@ func (l *loop) onSpareRequest(r *replica, m *Message) {
 		c := &Control{Kind: SpareReply, From: r.id, To: m.Control.From, Drive: m.Control.Drive, Reason: l.spare(r, m.Control.Drive)}
 		l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: c})
 	}
-}
-
-func (r *replica) onSpareReply(c *Control) {
-	r.sparing = slices.DeleteFunc(r.sparing, func(q *spareQuestion) bool {
-		if q.drive == c.Drive {
-			q.done <- c.Reason
-		}
-		return q.drive == c.Drive
-	})
 }
 
 // spare decides as the leader; "" lets the drive go.
