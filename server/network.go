@@ -249,12 +249,13 @@ func (n *network) leaderless(ctx context.Context) (int, error) {
 // fleet is how all drives of the cluster are, as far as is known here.
 func (n *network) fleet() []node.Status {
 	var all []node.Status
-	for _, d := range n.directory.View().Drives {
+	v := n.directory.View()
+	for _, d := range v.Drives {
 		st := d.Status
 		st.ID, st.Out = d.ID, st.Out || !d.Alive
 		all = append(all, st)
 	}
-	return all
+	return withoutGivenUp(all, v)
 }
 
 // members are the drives with a replica of each group, wherever it is led.

@@ -16,7 +16,7 @@ import (
 // condition reports this node to operators.
 func (s *server) condition() operate.Condition {
 	now := time.Now()
-	c := operate.Condition{Started: s.began, Unopened: append(s.core.storage.unopened.list(), s.core.storage.withoutRoom()...)}
+	c := operate.Condition{Started: s.began, Unopened: append(s.core.storage.unopened.list(), s.core.storage.withoutRoom()...), Corrupt: s.core.storage.corrupt()}
 	if text := clockProblem(now, s.directory.Clocks()); text != "" {
 		c.Problems = append(c.Problems, text)
 	}
@@ -41,6 +41,17 @@ func (s *storage) withoutRoom() (all []operate.Unopened) {
 			all = append(all, operate.Unopened{Path: st.Path, Reason: st.Reason, Advice: adviceRoom})
 		}
 	}
+	return all
+}
+
+// corrupt are the drives that wait for the repair of their metadata.
+func (s *storage) corrupt() (all []operate.Corrupt) {
+	for d, why := range s.opener.Waiting() {
+		if open := s.Find(d); open != nil {
+			all = append(all, operate.Corrupt{Path: open.Status().Path, Reason: why.Error()})
+		}
+	}
+	slices.SortFunc(all, func(a, b operate.Corrupt) int { return cmp.Compare(a.Path, b.Path) })
 	return all
 }
 

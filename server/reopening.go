@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"slices"
 
+	"holdfast/cluster"
 	"holdfast/cluster/reopen"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/node"
 	"holdfast/node/drive"
+	"holdfast/proto/metapb"
 )
 
 // startReopening lets drives be repaired: the replicas run. serve puts a drive into service, fleet has the state of all drives of
@@ -34,7 +36,20 @@ func (s *storage) localFleet() (all []node.Status) {
 	for _, d := range s.routes.All() {
 		all = append(all, d.Status())
 	}
+	if directory := s.directory.Load(); directory != nil {
+		return withoutGivenUp(all, directory.View())
+	}
 	return all
+}
+
+// withoutGivenUp leaves out the drives that are away for good: a corrupt drive must not wait for them.
+func withoutGivenUp(all []node.Status, v *cluster.View) []node.Status {
+	givenUp := map[id.Drive]bool{}
+	for i := range v.Drives {
+		d := &v.Drives[i]
+		givenUp[d.ID] = d.State == metapb.Drive_GONE || d.State == metapb.Drive_RETIRED
+	}
+	return slices.DeleteFunc(all, func(st node.Status) bool { return st.Out && givenUp[st.ID] })
 }
 
 // Release implements reopen.Drives.

@@ -12,7 +12,7 @@ type Progress struct {
 	Healed    int64           `json:"healed"`
 	Works     bool            `json:"works"`            // it repairs: it is no front
 	Moves     bool            `json:"moves"`            // it rebalances
-	Idle      bool            `json:"idle"`             // nothing to repair in the groups led there, and no shards lost that are not known yet
+	Idle      bool            `json:"idle"`             // nothing to repair in the groups led there, no shards lost that are not known yet, and no drive corrupt
 	Losses    bool            `json:"losses,omitempty"` // its drives have lost shards that no scrub has found yet
 	Repair    RepairStatus    `json:"repair"`
 	Rebalance RebalanceStatus `json:"rebalance"`
@@ -28,6 +28,8 @@ type Condition struct {
 	Started time.Time `json:"started,omitzero"`
 	// Unopened are the data directories whose drives are not open, or closed down for want of room.
 	Unopened []Unopened `json:"unopened,omitempty"`
+	// Corrupt are the drives whose metadata is corrupt, and that wait for their repair.
+	Corrupt []Corrupt `json:"corrupt,omitempty"`
 	// Problems of the node, each with what to do about it.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -38,6 +40,12 @@ type Unopened struct {
 	Reason string `json:"reason"`
 	// Advice is what to do about it; "" for what helps with a disk that fails.
 	Advice string `json:"advice,omitempty"`
+}
+
+// Corrupt is a drive that waits for the repair of its metadata.
+type Corrupt struct {
+	Path   string `json:"path"`
+	Reason string `json:"reason"` // why it waits
 }
 
 // Left is what is still to leave a drive, of the groups led at one node.
@@ -61,7 +69,7 @@ func (o *Operator) Progress() Progress {
 		if lost := o.losses.Load(); lost != nil {
 			p.Losses = (*lost)()
 		}
-		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses
+		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt) == 0
 		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Scrub = o.scrubbing(st)
 	}

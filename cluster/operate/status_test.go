@@ -37,6 +37,9 @@ func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
 		"a replica has stopped": func(w *world, _ *worker, _ *Operator) {
 			w.status[0].Replicas = []replica.ReplicaStatus{{Drive: w.status[0].Members[0].Drive, Failed: "disk"}}
 		},
+		"a corrupt drive waits": func(_ *world, _ *worker, o *Operator) {
+			o.cfg.Condition = func() Condition { return Condition{Corrupt: []Corrupt{{Path: "/mnt/a", Reason: "no majority"}}} }
+		},
 		"a drive has lost shards":        func(_ *world, _ *worker, o *Operator) { o.UseLosses(func() bool { return true }) },
 		"a node with drives is not here": func(w *world, _ *worker, _ *Operator) { w.addNode(1, 1) },
 	} {
