@@ -21,14 +21,14 @@ check: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # The program knows its version, and its commit by the Go toolchain. VERSION gives a build of your own another one.
 VERSION ?=
 
-.PHONY: build check test race fmt vet lint vulns console helm clients faults receivers bytes cluster sites rescue compose rolling generate power walk plants sim faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check test race fmt vet lint vulns console helm clients faults receivers bytes cluster sites rescue compose rolling generate power walk plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
 
 # The tests come last, so that their summary is the last thing to read. lint does all that vet does. One part runs after the
 # other, because some of them hold pauses and latencies against limits. The whole must stay under 45 minutes on two cores.
-PARTS := fmt lint vulns console helm race dist-check clients faults receivers bytes cluster sites rescue rolling compose test
+PARTS := fmt lint vulns console helm race dist-check clients faults receivers bytes cluster sites rescue rolling compose seeds test
 
 check:
 	@times=; for part in $(PARTS); do \
@@ -129,6 +129,10 @@ faults-short: faults receivers bytes walk power sites rescue
 # of a release: a fifth more seeds in the same time. The others are for go test ./internal/sim.
 sim:
 	go test ./internal/sim -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
+
+# The seeds that each change must pass; go test runs the ten before them.
+seeds:
+	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=11
 
 # The long forms, with other seeds each time, for as long as you like: make faults-long HOURS=8
 faults-long:

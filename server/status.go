@@ -180,8 +180,9 @@ func (s *server) repairFigures() telemetry.Repair {
 		return telemetry.Repair{}
 	}
 	st := c.repair.Stats()
+	sound := st.Undecided+st.Objects.Damaged == 0 && len(c.storage.corrupt()) == 0
 	return telemetry.Repair{
-		FullRedundancy: st.Undecided+st.Objects.Damaged == 0 && c.repair.Idle() && !s.lacksShards(c.storage) && s.drivesServe() && s.replicasWhole(c),
+		FullRedundancy: sound && c.repair.Idle() && !s.lacksShards(c.storage) && s.drivesServe() && s.replicasWhole(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,
 		ScrubbedShards: st.Verified, DamagedShards: st.Damaged, Scrubs: st.Scrubs, LastScrub: st.LastScrub, GarbageData: st.Garbage,
 		ReclaimedData: st.Reclaimed, OrphanShards: st.Orphans, WrongShards: st.Wrong, LostData: st.Lost, UndecidedData: st.Undecided, DamagedObjects: st.Objects.Damaged,
