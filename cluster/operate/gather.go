@@ -55,7 +55,7 @@ func (o *Operator) Status(ctx context.Context) Status {
 func whole(p *picture, reports []report, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
-		if r.err != nil || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), inUse)) {
+		if r.err != nil || r.Unreached > 0 || !r.Idle && (r.Works || slices.ContainsFunc(p.drivesOf(r.node.ID), inUse)) {
 			return false
 		}
 	}

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -252,5 +253,32 @@ func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
 				t.Errorf("node %d: %s started %s", n, x.Name, x.Started)
 			}
 		}
+	}
+}
+
+// behind is the layout as a node has it that has not noticed yet that a drive is back.
+type behind struct {
+	Layout
+	drive id.Drive
+}
+
+func (b behind) View() *cluster.View {
+	v := *b.Layout.View()
+	v.Drives = slices.Clone(v.Drives)
+	for i := range v.Drives {
+		v.Drives[i].Alive = v.Drives[i].ID != b.drive
+	}
+	return &v
+}
+
+// TestRedundancyIsFullWhenAllNodesKnowIt: else requests through one of them fail if another node is stopped at that moment.
+func TestRedundancyIsFullWhenAllNodesKnowIt(t *testing.T) {
+	v := newTown(t, 3)
+	if s := v.operators[0].Status(t.Context()); !s.Redundancy.Full {
+		t.Fatalf("not full: %q", s.Trouble)
+	}
+	v.operators[1].cfg.Layout = behind{v.operators[1].cfg.Layout, driveID(0, 1)}
+	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "does not reach") {
+		t.Errorf("full %v, %q", s.Redundancy.Full, s.Trouble)
 	}
 }

@@ -3,6 +3,7 @@ package operate
 import (
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/repair"
 )
 
@@ -10,10 +11,11 @@ import (
 type Progress struct {
 	Version   string          `json:"version"`
 	Healed    int64           `json:"healed"`
-	Works     bool            `json:"works"`            // it repairs: it is no front
-	Moves     bool            `json:"moves"`            // it rebalances
-	Idle      bool            `json:"idle"`             // nothing to repair in the groups led there, no shards lost that are not known yet, and no drive corrupt
-	Losses    bool            `json:"losses,omitempty"` // its drives have lost shards that no scrub has found yet
+	Works     bool            `json:"works"`               // it repairs: it is no front
+	Moves     bool            `json:"moves"`               // it rebalances
+	Idle      bool            `json:"idle"`                // nothing to repair in the groups led there, no shards lost that are not known yet, and no drive corrupt
+	Losses    bool            `json:"losses,omitempty"`    // its drives have lost shards that no scrub has found yet
+	Unreached int             `json:"unreached,omitempty"` // drives in use that it takes for down: each node finds that out by itself
 	Repair    RepairStatus    `json:"repair"`
 	Rebalance RebalanceStatus `json:"rebalance"`
 	Layout    uint64          `json:"layout,omitempty"`  // the layout's version that rebalancing goes by
@@ -57,7 +59,7 @@ type Left struct {
 
 // Progress is that of this node.
 func (o *Operator) Progress() Progress {
-	p := Progress{Version: o.cfg.Version}
+	p := Progress{Version: o.cfg.Version, Unreached: unreached(o.cfg.Layout.View())}
 	if o.cfg.Condition != nil {
 		p.Condition = o.cfg.Condition()
 	}
@@ -89,6 +91,15 @@ func (o *Operator) Progress() Progress {
 		p.Leaving[d.String()] = Left{Shards: l.Shards, Bytes: l.Bytes, Replicas: l.Replicas}
 	}
 	return p
+}
+
+func unreached(v *cluster.View) (drives int) {
+	for i := range v.Drives {
+		if d := &v.Drives[i]; inUse(d) && !d.Alive {
+			drives++
+		}
+	}
+	return drives
 }
 
 // scrubbing is the scrub of this node. Its share of the groups has about as many shards as its drives.

@@ -135,6 +135,9 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 		} else if r.Losses {
 			say("a drive of node %s has lost shards. A scrub is finding out which, and then they are rebuilt from other drives", p.nodeName(r.node.ID))
 		}
+		if n := reports[i].Unreached - unreached(p.View); n > 0 {
+			say("node %s does not reach %d drives that respond to others. After a restart of their node that takes some seconds; else check the network", p.nodeName(reports[i].node.ID), n)
+		}
 		for _, c := range reports[i].Corrupt {
 			say("metadata on drive %s:%s is corrupt, and waits to be rebuilt: %s. Bring missing drives back; if none is missing, check the disk and restart the node",
 				p.nodeName(reports[i].node.ID), c.Path, c.Reason)
