@@ -211,6 +211,12 @@ func (s *single) corrupt() {
 			s.t.Fatal(err)
 		}
 	}
+	s.flip()
+}
+
+// flip inverts a byte of the raft log: the second call undoes the first.
+func (s *single) flip() {
+	s.t.Helper()
 	files, err := filepath.Glob(filepath.Join(s.current.Status().Path, "raft", "*"))
 	if err != nil || len(files) == 0 {
 		s.t.Fatal(files, err)
@@ -220,7 +226,11 @@ func (s *single) corrupt() {
 		s.t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte{0xFF, 0xFF, 0xFF}, 3000); err != nil {
+	b := make([]byte, 1)
+	if _, err := f.ReadAt(b, 3000); err != nil {
+		s.t.Fatal(err)
+	}
+	if _, err := f.WriteAt([]byte{^b[0]}, 3000); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -48,6 +48,9 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 			t.waits.Store(&err)
 		}
 		if corrupt && t.retry == 0 && time.Since(warned) > sparePatience {
+			if !warned.IsZero() && verify(ctx, old) == nil && old.Failed() == nil { // it was misread, or the file is gone
+				return nil
+			}
 			warned = time.Now()
 			o.cfg.Logger.Warn("metadata on a drive is corrupt: it is rebuilt when the other drives can do without this one", "drive", t.drive, "waiting", err)
 		}

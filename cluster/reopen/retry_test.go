@@ -154,3 +154,19 @@ func TestWaitingDriveIsReported(t *testing.T) {
 		}
 	})
 }
+
+// TestDriveThatWasMisreadStopsWaiting: the others never can do without it.
+func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d := newCorrupt(t, vfs.OS{})
+		s.needed = errors.New("no majority without it")
+		s.opener.Suspect(d, nil)
+		if synctest.Wait(); len(s.opener.Waiting()) != 1 {
+			t.Fatal("it does not wait")
+		}
+		s.flip()
+		if time.Sleep(sparePatience + time.Minute); len(s.opener.Waiting()) > 0 {
+			t.Errorf("a sound drive waits: %v", s.opener.Waiting())
+		}
+	})
+}

@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"io"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -130,7 +131,7 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
 		w.readObjects()
-		w.repair.cfg.ScrubInterval = 24 * time.Hour
+		w.repair.cfg.ScrubInterval = -1
 		counted := func(after string, do func(), want int64) {
 			ctx, stop := context.WithCancel(t.Context())
 			var loop sync.WaitGroup
@@ -155,6 +156,25 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 	})
 }
 
+// TestFindingsStandWhileTheNextScrubRuns, which may take days to come to them.
+func TestFindingsStandWhileTheNextScrubRuns(t *testing.T) {
+	w := newWorld(t, 6)
+	w.readObjects()
+	w.forge(0, 2, 3)
+	w.repair.scrub(t.Context(), true)
+	var atStart Stats
+	w.repair.cfg.ScrubDrive = func(context.Context, id.Drive) error {
+		atStart = w.repair.Stats()
+		return nil
+	}
+	w.repair.scrub(t.Context(), true)
+	for _, st := range []Stats{atStart, w.repair.Stats()} {
+		if st.Undecided != sharded || st.Objects.Damaged != sharded {
+			t.Errorf("%+v, want %d undecided and damaged", st, sharded)
+		}
+	}
+}
+
 // TestNoObjectIsCalledDamagedWhileRightShardsAreAway: two shards are wrong, and one of the four right ones cannot be read.
 func TestNoObjectIsCalledDamagedWhileRightShardsAreAway(t *testing.T) {
 	w := newWorld(t, 6)
@@ -177,13 +197,18 @@ func TestARepairThatWaitsForADecisionSaysSo(t *testing.T) {
 	for _, s := range lost {
 		w.drives[0].Drop(s)
 	}
-	w.repair.scrub(t.Context(), false)
+	for _, s := range lost {
+		w.repair.Damage(s, id.Drive{}, nil)
+	}
 	if w.repair.look(t.Context()); w.repair.Stats().Disputed != sharded {
 		t.Errorf("%+v, want %d disputed", w.repair.Stats(), sharded)
 	}
-	w.repair.scrub(t.Context(), true)
+	for g := range w.meta.Groups() {
+		_, err := w.engine.Examine(t.Context(), g+1, io.Discard, func(float64) {})
+		must(t, err)
+	}
 	if w.repair.look(t.Context()); w.repair.Stats().Disputed != 0 || len(w.shards(w.drives[0])) != len(lost) {
-		t.Errorf("after a deep scrub: %+v", w.repair.Stats())
+		t.Errorf("after the objects were examined: %+v", w.repair.Stats())
 	}
 }
 

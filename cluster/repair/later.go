@@ -89,7 +89,7 @@ func (r *Repairer) queueOf(group uint32) *queue {
 }
 
 func groupOf(d *metapb.DataRecord) uint32 {
-	data, _ := id.FromBytes[id.Data](d.DataId) // a queue has no other keys
+	data, _ := id.FromBytes[id.Data](d.DataId) // records have no other keys
 	return data.Group()
 }
 

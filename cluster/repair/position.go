@@ -11,7 +11,7 @@ import (
 // these positions as JSON in the collection `repair`. Each has one writer. Without one, or with one that cannot be read, the walk starts over.
 //
 //	scrub-NODE   due_ms: when the next scrub begins. While one runs, share: its groups; group and after: the last data ID
-//	             that is done; deep; and what it has met so far: failed, unread, undecided, objects
+//	             that is done; deep; and what it has met so far: failed, unread, undecided, objects. standing: what earlier ones left
 //	sweep-DRIVE  data and index: the last shard that was asked about
 const collection = "repair"
 

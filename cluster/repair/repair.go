@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -170,6 +171,7 @@ type Repairer struct {
 	takers     []id.Drive // the drives that took shards at the last look
 	absent     absences
 	scrubs     scrubbing
+	standing   standing
 	idleFrom   time.Time // Idle is false until then: the leaders may not know yet what was queued from here
 	idle       bool      // the last look found no lost drive that records name
 	looked     []uint32  // the groups that the last look was at
@@ -213,7 +215,7 @@ func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
-	known = known && now.Sub(at) < reportAgain
+	known = known && now.Sub(at) < reportAgain && !errors.Is(err, fanout.ErrMended) // its repair may have waited for that
 	if !known && len(r.reported) < maxReports {
 		if len(r.recent) >= maxReports {
 			clear(r.recent)
@@ -235,6 +237,7 @@ func (r *Repairer) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.stats
+	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.standing.Undecided), max(s.Objects.Damaged, r.standing.Damaged)
 	for _, q := range r.queues {
 		s.Lost += max(q.overflow.lost, q.overflowBefore.lost) + q.waiting(errLost)
 		s.Disputed += q.waiting(erasure.ErrContradiction)

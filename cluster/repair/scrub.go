@@ -84,9 +84,13 @@ type scrubPosition struct {
 	Unread    int64    `json:"unread,omitempty"`
 	Undecided int64    `json:"undecided,omitempty"`
 	Objects   Objects  `json:"objects,omitzero"`
+	Standing  standing `json:"standing,omitzero"`
 
 	savedAt time.Time
 }
+
+// standing is what scrubs have found, until a later one has read everything without finding it. Of damaged objects only a deep one can tell.
+type standing struct{ Undecided, Damaged int64 }
 
 func (r *Repairer) scrubName() string {
 	nodes := r.fleet().View.Nodes
@@ -99,7 +103,8 @@ func (r *Repairer) scrubName() string {
 // saveScrub writes down a position. All that is bad before it must be on the repair queues.
 func (r *Repairer) saveScrub(ctx context.Context, at *scrubPosition) {
 	st := r.Stats()
-	at.Unread, at.Undecided, at.Objects, at.savedAt = st.Unread, st.Undecided, st.Objects, r.cfg.Now()
+	at.Standing, at.savedAt = standing{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
+	r.count(func(s *Stats) { at.Unread, at.Undecided, at.Objects = s.Unread, s.Undecided, s.Objects })
 	if ctx.Err() == nil { // else shards may have been passed over
 		r.save(ctx, r.scrubName(), at)
 	}
@@ -109,18 +114,19 @@ func (r *Repairer) saveScrub(ctx context.Context, at *scrubPosition) {
 func (r *Repairer) firstScrub(ctx context.Context, interval time.Duration) (at scrubPosition, next time.Duration) {
 	// The first one of a node comes earlier, and nodes that start together do not all scrub at once.
 	next = interval/2 + rand.N(interval/4+1)
-	if r.cfg.ScrubInterval < 0 {
-		return at, next
-	}
 	at, err := load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
 	for err != nil && !r.Scrubbing().Running && wait(ctx, repeatAfter, nil) {
 		at, err = load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
+	}
+	r.count(func(*Stats) { r.standing = at.Standing }) // a restart heals nothing
+	if r.cfg.ScrubInterval < 0 {
+		return scrubPosition{}, next
 	}
 	due := time.UnixMilli(at.DueMs).Sub(r.cfg.Now())
 	if at.Group != 0 || at.DueMs != 0 && due <= interval { // else the interval was longer, or the clock wrong
 		return at, max(due, min(resumeAfter, next))
 	}
-	r.save(ctx, r.scrubName(), scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
+	r.saveScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
 	return at, next
 }
 
@@ -130,7 +136,6 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 		every = 100 * 365 * 24 * time.Hour // only when asked
 	}
 	at, next := r.firstScrub(ctx, every)
-	r.count(func(s *Stats) { s.Undecided, s.Objects.Damaged = at.Undecided, at.Objects.Damaged }) // a restart heals nothing
 	for inVain := false; wait(ctx, next, r.scrb); {
 		run, stop := context.WithCancel(ctx)
 		r.mu.Lock()
@@ -167,11 +172,10 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 // scrubFrom has every shard of this node's share of the groups read and verified, and compares the shards of each data ID with each other. It reports
 // whether everything was read. It begins at a position, and moves that.
 func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
-	if !at.Deep { // only a deep scrub finds out what has become of them
-		at.Objects.Damaged = r.Stats().Objects.Damaged
-	}
-	r.count(func(s *Stats) { s.Undecided, s.Unread, s.Objects = at.Undecided, at.Unread, at.Objects })
 	begin, before, resumed := r.cfg.Now(), r.Stats(), at.Group != 0
+	r.count(func(s *Stats) {
+		r.standing, s.Undecided, s.Unread, s.Objects = standing{before.Undecided, before.Objects.Damaged}, at.Undecided, at.Unread, at.Objects
+	})
 	if !resumed {
 		at.DueMs = begin.UnixMilli()
 		r.saveScrub(ctx, at) // a restart must not go on with an older one instead
@@ -210,8 +214,13 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 		r.cfg.Logger.Warn("scrub ended, but not everything could be read; it is repeated soon", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
 		return false
 	}
-	r.count(func(s *Stats) { s.Scrubs, s.LastScrub, s.Resumed = s.Scrubs+1, r.cfg.Now(), resumed })
-	r.cfg.Logger.Info("scrub completed", "took", took, "shards", st.Verified-before.Verified, "bad", st.Damaged-before.Damaged, "wrong", st.Wrong-before.Wrong, "undecided", st.Undecided)
+	r.count(func(s *Stats) {
+		s.Scrubs, s.LastScrub, s.Resumed, r.standing.Undecided = s.Scrubs+1, r.cfg.Now(), resumed, 0
+		if at.Deep {
+			r.standing.Damaged = 0
+		}
+	})
+	r.cfg.Logger.Info("scrub completed", "took", took, "shards", st.Verified-before.Verified, "bad", st.Damaged-before.Damaged, "wrong", st.Wrong-before.Wrong, "undecided", r.Stats().Undecided)
 	return true
 }
 
@@ -334,11 +343,7 @@ func placeOf(data []byte) float64 {
 
 // lookAgain is a data record as it is now: shards are moved and deleted while they are scrubbed. Nil if it is gone.
 func (r *Repairer) lookAgain(ctx context.Context, d *metapb.DataRecord) *metapb.DataRecord {
-	data, err := id.FromBytes[id.Data](d.DataId)
-	if err != nil {
-		return d
-	}
-	a, err := r.cfg.Metadata.Ask(ctx, data.Group(), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
+	a, err := r.cfg.Metadata.Ask(ctx, groupOf(d), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
 	switch {
 	case err != nil: // then by what is known
 		return d

@@ -253,13 +253,7 @@ func (r *Repairer) readable(ctx context.Context, ref fanout.Ref, bad []int) int 
 
 // givenUp reports whether an operator gave up so many shards that nothing can be rebuilt from the others.
 func givenUp(ref fanout.Ref) bool {
-	placed := 0
-	for _, d := range ref.Drives {
-		if !d.IsZero() {
-			placed++
-		}
-	}
-	return placed < ref.Layout.K
+	return len(slices.DeleteFunc(slices.Clone(ref.Drives), id.Drive.IsZero)) < ref.Layout.K
 }
 
 // forgetLost takes lost drives out of the record of such data, so that they can be retired.

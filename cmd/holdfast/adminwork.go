@@ -357,7 +357,7 @@ func scrubGaps(st *operate.Status, started *operate.Started) error {
 func scrubDamage(r *operate.ScrubFound, deep bool) error {
 	var damaged, undecided error
 	if r.DamagedObjects > 0 {
-		damaged = fmt.Errorf("the scrub found %s; the logs of the nodes name them: restore them from a backup, write them again, or delete them",
+		damaged = fmt.Errorf("the last deep scrub found %s; the logs of the nodes name them: restore them from a backup, write them again, or delete them; then repeat the deep scrub",
 			plural(r.DamagedObjects, "damaged object"))
 	}
 	if r.Undecided > 0 {

@@ -64,7 +64,7 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 		err := f.correct(ctx, ref, i, stripes)
 		f.Changed(ref.Data) // also after an error: the answer to a commit can get lost
 		if err == nil {
-			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], errMended) // which compares them once more
+			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], ErrMended) // which compares them once more
 			f.stats.mended.Add(1)
 			f.cfg.Logger.Info("put a shard right that was stored with wrong bytes", "data", ref.Data, "shard", i)
 		}
@@ -93,8 +93,8 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 	return kind.New(kind.Timeout, "fanout: drive %s hangs", ref.Drives[i])
 }
 
-// errMended is why repair looks at data again.
-var errMended = errors.New("it was stored with wrong bytes, and has just been put right")
+// ErrMended is why repair looks at data again.
+var ErrMended = errors.New("it was stored with wrong bytes, and has just been put right")
 
 // correct writes shard i once more, with other blocks in the stripes where it is wrong or rotten.
 func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {

@@ -39,7 +39,7 @@ func (noShards) Apply(context.Context, uint32, *metapb.Command) (*metapb.Result,
 func (noShards) Ask(context.Context, uint32, *metapb.Query) (*metapb.Answer, error) {
 	return &metapb.Answer{}, nil
 }
-func (noShards) Rebuild(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
+func (noShards) RebuildCompared(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
 
 func (e *elastic) View() *cluster.View {
 	e.view.Lock()
