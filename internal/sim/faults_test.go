@@ -274,9 +274,12 @@ func unplug(c *cluster, n *node) bool {
 		return false
 	}
 	name := filepath.Base(n.drives()[c.rand.IntN(len(n.data))])
+	d := filepath.Join(n.home, name)
+	if _, err := os.Stat(d + unplugged); err == nil { // the cluster has not noticed yet, or does without it
+		return false
+	}
 	lasts := c.downTime()
 	c.note("%s of %s is unplugged; it is back after %s, and the node restarts", name, n.name, lasts)
-	d := filepath.Join(n.home, name)
 	if err := os.Rename(d, d+unplugged); err != nil {
 		c.t.Error(err)
 	}
