@@ -15,7 +15,7 @@ type Progress struct {
 	Moves     bool            `json:"moves"`               // it rebalances
 	Idle      bool            `json:"idle"`                // nothing to repair in the groups led there, no shards lost that are not known yet, and no drive corrupt
 	Losses    bool            `json:"losses,omitempty"`    // its drives have lost shards that no scrub has found yet
-	Unreached int             `json:"unreached,omitempty"` // drives in use that it takes for down: each node finds that out by itself
+	Unreached int             `json:"unreached,omitempty"` // drives in use that it considers down: each node finds that out by itself
 	Repair    RepairStatus    `json:"repair"`
 	Rebalance RebalanceStatus `json:"rebalance"`
 	Layout    uint64          `json:"layout,omitempty"`  // the layout's version that rebalancing goes by

@@ -200,8 +200,8 @@ func TestARepairThatWaitsForADecisionSaysSo(t *testing.T) {
 	for _, s := range lost {
 		w.repair.Damage(s, id.Drive{}, nil)
 	}
-	if w.repair.look(t.Context()); w.repair.Stats().Disputed != sharded {
-		t.Errorf("%+v, want %d disputed", w.repair.Stats(), sharded)
+	if w.repair.look(t.Context()); w.repair.Stats().Disputed != sharded || w.repair.Stats().Failed != sharded {
+		t.Errorf("%+v, want %d disputed and failed", w.repair.Stats(), sharded)
 	}
 	for g := range w.meta.Groups() {
 		_, err := w.engine.Examine(t.Context(), g+1, io.Discard, func(float64) {})

@@ -112,7 +112,7 @@ func (r *Repairer) due(d *metapb.DataRecord) bool {
 	if stuck && p.why == errStuck && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < stuckDelay {
 		return false
 	}
-	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark // who puts a shard right reports it
+	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark // a mended shard is reported again, with a new mark
 }
 
 // stuck is how many shards of a data ID have no drive, or a lost one, if its record shows that enough others are left and that

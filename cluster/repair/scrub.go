@@ -90,7 +90,10 @@ type scrubPosition struct {
 }
 
 // standing is what scrubs have found, until a later one has read everything without finding it. Of damaged objects only a deep one can tell.
-type standing struct{ Undecided, Damaged int64 }
+type standing struct {
+	Undecided int64 `json:"undecided,omitempty"`
+	Damaged   int64 `json:"damaged,omitempty"`
+}
 
 func (r *Repairer) scrubName() string {
 	nodes := r.fleet().View.Nodes

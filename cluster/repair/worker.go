@@ -56,8 +56,8 @@ func (r *Repairer) look(ctx context.Context) {
 	r.looked, r.stats.Queued = looked, total
 }
 
-// queueReports puts the damage that readers and the scrub found in a group on its queue, where a crash does
-// not lose it, and where whoever leads the group finds it. It stays reported until that has succeeded.
+// queueReports moves the damage that readers and the scrub found in a group to its repair queue, which survives a crash and
+// which the group's leader works on. A report stays in memory until the queue has it.
 func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	var ids [][]byte
 	r.mu.Lock()
@@ -75,7 +75,7 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	for _, d := range ids {
 		delete(r.reported, id.Data(d))
 	}
-	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // by then the group's leader has met them
+	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // by then the group's leader has looked at its queue
 	return nil
 }
 
@@ -206,6 +206,7 @@ func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 		r.putOff(d, err)
 		return false
 	case errors.Is(err, erasure.ErrContradiction):
+		r.count(func(s *Stats) { s.Failed++ })
 		r.undecided(id.Data(d.DataId), err)
 		r.putOff(d, erasure.ErrContradiction)
 		return false

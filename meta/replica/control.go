@@ -69,7 +69,7 @@ func (l *loop) onControl(m *Message) {
 
 // onDecline notes that a drive wants to lead nothing. Hand-overs that began before this was known are chosen again.
 func (l *loop) onDecline(drive id.Drive) {
-	repeated := l.declined[drive]+2*trimTicks > l.tick+declinedTicks // after a longer silence it has crashed anew
+	repeated := l.declined[drive]+2*trimTicks > l.tick+declinedTicks // a longer gap between two declines means a new crash
 	if l.declined[drive] = l.tick + declinedTicks; repeated {
 		return
 	}
