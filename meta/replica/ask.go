@@ -87,9 +87,6 @@ func (h *Host) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 		a, err = h.cfg.Answer(s, group, q)
 		return err
 	})
-	if errors.Is(err, ErrReadLost) {
-		return nil, err
-	}
 	if err != nil {
 		return nil, h.mistrust(lead, err)
 	}
@@ -104,14 +101,13 @@ const mistrustFor = 10 * time.Second
 // handingOver is how long others who met the same damage are sent on, too: until then somebody else leads.
 const handingOver = time.Second
 
-// mistrust deals with a leader that cannot read what it once wrote: the others have it too. It
-// hands over, and counts as missing until it is rebuilt. The caller tries again.
+// mistrust has a leader hand over that cannot read what it once wrote: the others have it too. The caller tries again.
 func (h *Host) mistrust(lead *leadership, err error) error {
 	r := lead.r
 	now := time.Now()
 	before := r.suspect.Load()
 	switch {
-	case before != nil && now.Sub(*before) < handingOver:
+	case errors.Is(err, ErrReadLost), before != nil && now.Sub(*before) < handingOver:
 		return ErrReadLost
 	case before != nil && now.Sub(*before) < mistrustFor:
 		return kind.Wrap(kind.Unavailable, err, "replica: the metadata of group %d on drive %s cannot be read until it is rebuilt", r.group, lead.l.drive.ID)
@@ -123,6 +119,10 @@ func (h *Host) mistrust(lead *leadership, err error) error {
 	h.askToGo(r.group)
 	return ErrReadLost
 }
+
+// senseless reports whether a replica cannot read its state although its tables are sound: only a successor helps. A drive with
+// damaged tables is opened again instead, and its replicas go on (refill.go).
+func (r *replica) senseless() bool { return r.suspect.Load() != nil && !r.badTables.Load() }
 
 // view runs f on the replica's range as it is now.
 func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
@@ -143,6 +143,7 @@ func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 		}
 		err := f(remembering{&ranged{txn: txn, prefix: rangePrefix(rangeID)}, &r.deleted})
 		if damage := txn.Err(); damage != nil {
+			r.badTables.Store(true)
 			return damage
 		}
 		return err

@@ -22,7 +22,7 @@ const (
 	LeadershipOffer ControlKind = iota + 1
 	// LeadershipDecline: From must not be made the leader, because its disk is slow, or it has just crashed.
 	LeadershipDecline
-	// ReplicaLost: From has lost its log or its state, or cannot read it. It needs a successor with another raft ID.
+	// ReplicaLost: From has lost its log or its state, or the state makes no sense. It needs a successor with another raft ID.
 	ReplicaLost
 	// SpareRequest asks the leader whether the group keeps its majority without the replica on Drive.
 	SpareRequest
@@ -96,6 +96,6 @@ func (l *loop) tellLeader(r *replica) {
 	}
 	tell(l.cautious() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
 	tell(r.stateless, StateRequest) // also while the state is on its way: the replica is not well until it is here
-	tell(r.suspect.Load() != nil || r.stateless && l.tick-r.since >= refillTicks, ReplicaLost)
+	tell(r.senseless() || r.stateless && l.tick-r.since >= refillTicks, ReplicaLost)
 	tell(l.slow[drive] && r.config.isVoter(r.id) && !l.leaves(l.drive.ID) && !l.cautious(), LeadershipOffer)
 }

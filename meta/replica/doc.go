@@ -55,7 +55,7 @@
 //     nothing. The leader sends it a state, and it applies what its log has behind that (refill.go).
 //   - An empty replica begins only by a heartbeat in which the leader says that this learner has nothing
 //     yet. So a replica that was wiped does not come back as if it had never voted.
-//   - A replica that is lost, or cannot read its state, tells the leader, which may be in another
+//   - A replica that is lost, or whose state makes no sense in sound tables, tells the leader, which may be in another
 //     process (see Control). It takes MoveReplica to give it a successor.
 //
 // # The raft log

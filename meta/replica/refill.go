@@ -83,7 +83,7 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	}
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
 	r.needy[from] = l.tick + reportTicks
-	delete(r.lost, from) // it said so when it could not read its tables, and has new ones
+	delete(r.lost, from) // it may have said so before it got new tables
 	if !r.streamsTo(from) {
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(r.hard.term)})
 	}

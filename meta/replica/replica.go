@@ -78,10 +78,11 @@ type replica struct {
 
 	term, committed atomic.Uint64 // as in hard; see near.go
 
-	applied atomic.Uint64 // index, after its transaction committed
-	rangeID atomic.Uint64
-	hint    atomic.Pointer[hint]
-	suspect atomic.Pointer[time.Time] // when it last handed over because it could not read its state
+	applied   atomic.Uint64 // index, after its transaction committed
+	rangeID   atomic.Uint64
+	hint      atomic.Pointer[hint]
+	suspect   atomic.Pointer[time.Time] // when it last handed over because it could not read its state
+	badTables atomic.Bool               // a read has met damage in the KV
 	// The applier's: it found damage and applies nothing more; the newest snapshot swapped in.
 	broken    bool
 	installed uint64

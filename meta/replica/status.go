@@ -34,7 +34,7 @@ type MemberStatus struct {
 	Voter  bool
 	Match  uint64 // index up to which its log is known to agree
 	Active bool   // was heard of lately
-	Lost   bool   // said that it has lost its log or state, or cannot read it
+	Lost   bool   // said that it has lost its log or state, or that the state makes no sense
 	State  string // of replication: StateProbe, StateReplicate, StateSnapshot
 	// Restoring: it has its log, votes, and waits for the state of another.
 	Restoring bool

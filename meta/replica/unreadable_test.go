@@ -3,6 +3,7 @@ package replica_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,6 +39,48 @@ func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 		s.wait("it is well", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() })
 		s.close()
 	})
+}
+
+// TestAReplicaWithDamagedTablesIsNotLost: its node opens the drive again, and it goes on as the same member. Were it lost, repair would
+// begin a successor meanwhile. One whose tables are sound, and whose state makes no sense, is lost: to open its drive again would not help.
+func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
+	for name, tables := range map[string]bool{"damaged tables": true, "a state that makes no sense": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
+					s.cfg.Answer = func(fsm.Reader, uint32, *metapb.Query) (*metapb.Answer, error) { return nil, fsm.ErrDamaged }
+				})
+				time.Sleep(5 * time.Second) // all is applied
+				bad := s.waitLeads(1)
+				before := s.memberOn(1, bad)
+				s.drives[bad].KV.CommitTime = 5 * time.Second // a write that meets the damage takes the drive out
+				s.lateness(func(int, int) time.Duration { return 20 * time.Millisecond })
+				if tables {
+					s.drives[bad].KV.Damage(errors.New("a block of a table has a wrong checksum"))
+				}
+				if _, err := s.host(bad).Ask(t.Context(), 1, &metapb.Query{}); err == nil {
+					t.Fatal("it answers")
+				}
+				lost := map[bool]bool{} // by whether another says so
+				for range 1000 {
+					for i := range s.hosts {
+						for _, m := range s.host(i).Status(t.Context()).Groups[1].Members { // of a leader
+							lost[i != bad] = lost[i != bad] || m.Lost
+						}
+					}
+					time.Sleep(10 * time.Millisecond)
+				}
+				if want := map[bool]bool{false: !tables, true: !tables}; !maps.Equal(lost, want) {
+					t.Fatalf("it was lost, by whether another led: %v; want %v", lost, want)
+				}
+				if tables {
+					s.loseTablesOf(bad, 0)
+					s.wait("it is well", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() && m.RaftID == before.RaftID })
+				}
+				s.close()
+			})
+		})
+	}
 }
 
 // TestDamageEverywhereIsNoFaultOfTheRequest: clients get an answer by which they try again, until the metadata is rebuilt.

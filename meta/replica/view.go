@@ -87,7 +87,7 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 		m.Active = false
 	case other != nil && m.Voter: // no message is needed here
 		here := other.running(r.group)
-		m.Lost = here == nil || here.id != raftID || here.suspect.Load() != nil
+		m.Lost = here == nil || here.id != raftID || here.senseless()
 		m.Restoring = !m.Lost && here.applied.Load() == 0
 	}
 	return m

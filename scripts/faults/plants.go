@@ -137,6 +137,7 @@ var planted = []plant{
 	{"a drive that waits to be healed, and holds up all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
 		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
 	{"replicas that leave a drive which is being opened again", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
+	{"a replica that is rebuilt while its drive is opened again", "meta/replica/ask.go", " && !r.badTables.Load()", "", "./meta/replica", "TestAReplicaWithDamagedTablesIsNotLost"},
 	{"two who make the same key through two nodes", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 

@@ -24,6 +24,7 @@ type KV struct {
 	version uint64
 	flushed uint64
 	crashed bool
+	damage  error
 
 	// AutoFlush is the distance in versions at which the flushed version follows the newest;
 	// 0 = it does not.
@@ -68,6 +69,13 @@ func (m *KV) Reopen() {
 	m.crashed = false
 }
 
+// Damage has all later transactions meet an error, as those of a database with a damaged table do.
+func (m *KV) Damage(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.damage = err
+}
+
 // Flushed implements replica.KV.
 func (m *KV) Flushed() uint64 {
 	m.mu.Lock()
@@ -91,7 +99,7 @@ func (m *KV) Flush(_ context.Context, version uint64) error {
 func (m *KV) Begin(write bool) replica.Txn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &memTxn{kv: m, at: m.version, write: write, writes: map[string][]byte{}}
+	return &memTxn{kv: m, at: m.version, write: write, writes: map[string][]byte{}, err: m.damage}
 }
 
 type memTxn struct {
@@ -101,11 +109,12 @@ type memTxn struct {
 	writes map[string][]byte
 	size   int
 	ended  bool
+	err    error
 }
 
 func (t *memTxn) Version() uint64 { return t.at }
 
-func (t *memTxn) Err() error { return nil }
+func (t *memTxn) Err() error { return t.err }
 
 func (t *memTxn) Get(key []byte) ([]byte, error) {
 	if v, ok := t.writes[string(key)]; ok {
@@ -151,8 +160,8 @@ func (t *memTxn) Commit() error {
 	if m.crashed {
 		return ErrCrashed
 	}
-	if t.ended || len(t.writes) == 0 {
-		return nil
+	if t.ended || len(t.writes) == 0 || t.err != nil {
+		return t.err
 	}
 	t.ended = true
 	m.version++
