@@ -149,6 +149,13 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 		counted("an ordinary scrub", func() { w.repair.Scrub(false) }, sharded)
 		w.restart()
 		counted("a restart", func() {}, sharded)
+		w.restart()
+		w.meta.Silence(kind.New(kind.Unavailable, "the system group has no leader"))
+		counted("a scrub that was asked for before the findings could be read", func() {
+			w.repair.Scrub(false)
+			time.Sleep(repeatAfter + time.Second)
+			w.meta.Silence(nil)
+		}, sharded)
 		for key, body := range w.bodies {
 			w.put(key, body)
 		}

@@ -114,11 +114,11 @@ func (r *Repairer) saveScrub(ctx context.Context, at *scrubPosition) {
 }
 
 // firstScrub is where the first scrub after a start begins, and after how long.
-func (r *Repairer) firstScrub(ctx context.Context, interval time.Duration) (at scrubPosition, next time.Duration) {
+func (r *Repairer) firstScrub(ctx context.Context, every time.Duration) (at scrubPosition, next time.Duration) {
 	// The first one of a node comes earlier, and nodes that start together do not all scrub at once.
-	next = interval/2 + rand.N(interval/4+1)
+	next = every/2 + rand.N(every/4+1)
 	at, err := load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
-	for err != nil && !r.Scrubbing().Running && wait(ctx, repeatAfter, nil) {
+	for err != nil && wait(ctx, interval, nil) { // a scrub that is asked for waits, too: it would overwrite what earlier ones have found
 		at, err = load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
 	}
 	r.count(func(*Stats) { r.standing = at.Standing }) // a restart heals nothing
@@ -126,7 +126,7 @@ func (r *Repairer) firstScrub(ctx context.Context, interval time.Duration) (at s
 		return scrubPosition{}, next
 	}
 	due := time.UnixMilli(at.DueMs).Sub(r.cfg.Now())
-	if at.Group != 0 || at.DueMs != 0 && due <= interval { // else the interval was longer, or the clock wrong
+	if at.Group != 0 || at.DueMs != 0 && due <= every { // else the interval was longer, or the clock wrong
 		return at, max(due, min(resumeAfter, next))
 	}
 	r.saveScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
