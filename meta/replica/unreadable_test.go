@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
 	"holdfast/meta/replica"
+	"holdfast/meta/replica/replicatest"
 	"holdfast/proto/metapb"
 )
 
@@ -81,6 +83,34 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestTheReplicasOfAFailingDriveAreNotLost, not even while its applier ends its work: the drive may be opened again.
+func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSimOf(t, 1, 1, 3, 3, 1)
+		time.Sleep(5 * time.Second)
+		status := func() replica.GroupStatus { return s.host(0).Status(t.Context()).Groups[1] }
+		bad := s.drives[slices.IndexFunc(s.drives, func(d *replicatest.Drive) bool { return d.ID != status().Leader })]
+		bad.KV.CommitTime = 5 * time.Second
+		s.put(1, 1)
+		time.Sleep(time.Second) // it applies that
+		bad.Disk.Crash()
+		s.put(1, 1)
+		missed := false
+		for range 1000 {
+			for _, m := range status().Members {
+				if missed = missed || !m.Active; m.Lost {
+					t.Fatalf("it is lost: %+v", m)
+				}
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		if !missed {
+			t.Error("the drive did not fail")
+		}
+		s.close()
+	})
 }
 
 // TestDamageEverywhereIsNoFaultOfTheRequest: clients get an answer by which they try again, until the metadata is rebuilt.

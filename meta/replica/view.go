@@ -86,9 +86,9 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 	case l.host.endedWith(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
 	case other != nil && m.Voter: // no message is needed here
-		here := other.running(r.group)
-		m.Lost = here == nil || here.id != raftID || here.senseless()
-		m.Restoring = !m.Lost && here.applied.Load() == 0
+		here, over := other.running(r.group), other.over.Load() // in this order: a loop that is over ends its replicas, which are not lost
+		m.Active, m.Lost = m.Active && !over, !over && (here == nil || here.id != raftID || here.senseless())
+		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
 	}
 	return m
 }
