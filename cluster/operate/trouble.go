@@ -139,7 +139,7 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 			say("node %s does not reach %d drives that respond to others. After a restart of their node that takes some seconds; else check the network", p.nodeName(reports[i].node.ID), n)
 		}
 		for _, c := range reports[i].Corrupt {
-			say("metadata on drive %s:%s is corrupt, and waits to be rebuilt: %s. Bring missing drives back; if none is missing, check the disk and restart the node",
+			say("metadata on drive %s:%s is corrupt, and waits to be rebuilt: %s. If this lasts, bring missing drives back; if none is missing, check the disk and restart the node",
 				p.nodeName(reports[i].node.ID), c.Path, c.Reason)
 		}
 	}

@@ -342,7 +342,8 @@ func scrubGaps(st *operate.Status, started *operate.Started) error {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
 		return errors.New("the scrub cannot compare shards on nodes of 0.2.0; repeat it when all nodes are upgraded")
 	case r.Incomplete:
-		return errors.New("the scrub could not read everything; repeat it when all drives respond")
+		return errors.New("the scrub could not read everything: a drive did not respond, or its corrupt metadata was repaired meanwhile " +
+			`(its node's log says so). Repeat the scrub when "holdfast admin status" shows all drives`)
 	case len(r.Nodes) < len(started.Nodes):
 		return errors.New("a node stopped responding before its scrub ended; repeat it when all nodes are back")
 	case r.Oldest.IsZero():
