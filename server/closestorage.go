@@ -52,37 +52,37 @@ func closeShards(f io.Closer, logger *slog.Logger) error {
 	return <-closed
 }
 
-// close stops the replicas, then the drives under them. It takes bounded time, whatever a drive does.
+// close stops the replicas, then the drives under them. It takes bounded time, whatever a drive does. Work that it did not wait
+// for may go on later, and still finds the host, which refuses it.
 func (s *storage) close() error {
 	if !within(replicasLimit, s.opener.Stop) {
 		s.cfg.Logger.Warn("the repair of a drive does not finish; stopping without it", "after", replicasLimit.String())
 	}
+	var stuck []id.Drive
 	var err error
-	if host := s.host; host != nil {
-		s.host = nil
+	if s.host != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), replicasLimit)
 		defer cancel()
-		var stuck []id.Drive
-		stuck, err = host.Stop(ctx)
-		s.drives = slices.DeleteFunc(s.drives, func(d *drive.Drive) bool {
-			hangs := slices.Contains(stuck, d.ID())
-			if hangs { // it stays open, because its replicas still use it
-				s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; the next start recovers them from its logs",
-					"drive", d.ID(), "after", replicasLimit.String())
-			}
-			return hangs
-		})
+		stuck, err = s.host.Stop(ctx)
 	}
-	return errors.Join(err, s.closeDrives(drivesLimit))
+	for _, d := range stuck { // it stays open, because its replicas still use it
+		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; the next start recovers them from its logs",
+			"drive", d, "after", replicasLimit.String())
+	}
+	return errors.Join(err, s.closeDrives(drivesLimit, stuck...))
 }
 
-// closeDrives closes all at once: each may have a table to write. A drive that is out or hangs is left as it is.
-func (s *storage) closeDrives(limit time.Duration) error {
+// closeDrives closes all but some at once: each may have a table to write. A drive that is out or hangs is left as it is.
+func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
+	s.mu.Lock()
+	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(but, d.ID()) })
+	s.drives = nil
+	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	errs := make([]error, len(s.drives))
+	errs := make([]error, len(drives))
 	var wg sync.WaitGroup
-	for i, d := range s.drives {
+	for i, d := range drives {
 		wg.Go(func() {
 			closed := make(chan error, 1)
 			go func() { closed <- d.Close() }()
@@ -99,6 +99,5 @@ func (s *storage) closeDrives(limit time.Duration) error {
 		})
 	}
 	wg.Wait()
-	s.drives = nil
 	return errors.Join(errs...)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/vfs"
 	"holdfast/meta/replica"
+	nodeclient "holdfast/node/client"
 	"holdfast/node/drive"
 )
 
@@ -107,6 +109,38 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 	close(hold)
 	_ = host.Close()
 	_ = hung.Close() // before its directory is removed
+}
+
+// TestWorkThatOutlastsTheStopIsRefused: the stop does not wait for the repair of a drive whose disk hangs. When the disk goes on, so
+// does the repair.
+func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
+	t.Parallel()
+	s := &storage{cfg: &config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, cluster: id.Cluster{1}, routes: nodeclient.NewDrives()}
+	s.cfg.Drive.ReserveBytes = 1 << 20
+	config := s.driveConfig(t.TempDir())
+	config.Create = true
+	d, err := drive.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.drives = append(s.drives, d)
+	groups := s.replicaConfig()
+	groups.Beginning = &replica.Beginning{Replicas: 1, Drives: []id.Drive{d.ID()}}
+	if s.host, err = replica.Open(t.Context(), groups); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Release(d.ID()); !errors.Is(err, replica.ErrClosed) {
+		t.Errorf("Release: %v", err)
+	}
+	if _, err := s.Reopen(t.Context(), d); !errors.Is(err, replica.ErrClosed) {
+		t.Errorf("Reopen: %v", err)
+	}
+	if _, err := s.add(t.Context(), config.Path); !errors.Is(err, replica.ErrClosed) {
+		t.Errorf("add: %v", err)
+	}
 }
 
 type hangingCloser chan struct{}

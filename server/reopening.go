@@ -10,6 +10,7 @@ import (
 	"holdfast/cluster/reopen"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/node/drive"
 	"holdfast/proto/metapb"
@@ -72,7 +73,11 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 		return nil, errors.Join(err, fresh.Close())
 	}
 	s.mu.Lock()
-	s.drives[slices.Index(s.drives, old)] = fresh
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	i := slices.Index(s.drives, old)
+	if i < 0 { // the server has stopped meanwhile; the next start recovers the drive
+		return nil, replica.ErrClosed
+	}
+	s.drives[i] = fresh
 	return fresh, nil
 }
