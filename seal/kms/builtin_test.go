@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -426,5 +427,24 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 	if _, err := kms.NewBucketKeys(kms.BucketConfig{}); err == nil {
 		t.Error("no clock, no error")
+	}
+}
+
+// TestAKeyThatIsMadeBesideCloseOpens, or is not saved: a request may outlast the stop of its server. The race detector sees more.
+func TestAKeyThatIsMadeBesideCloseOpens(t *testing.T) {
+	for i := range 200 {
+		store, clock := newMemory(), newClock()
+		k := node(t, store, clock, "a")
+		var closing sync.WaitGroup
+		closing.Go(func() {
+			for range i {
+				runtime.Gosched()
+			}
+			k.Close()
+		})
+		err := k.Create(t.Context(), "late")
+		if closing.Wait(); err == nil {
+			generate(t, node(t, store, clock, "a"), "late", contextA)
+		}
 	}
 }
