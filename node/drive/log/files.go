@@ -34,6 +34,7 @@ type files struct {
 	byID  map[uint64]*segment
 	open  []*segment
 	clock uint64
+	ended bool // closeAll was called
 
 	spares    []string // names of segments that may be overwritten; see recycle.go
 	maxSpares int
@@ -73,6 +74,9 @@ func (f *files) add(id uint64, file vfs.File, end int64, sealed bool) *segment {
 func (f *files) acquire(id uint64) (*segment, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.ended {
+		return nil, ErrClosed
+	}
 	s := f.byID[id]
 	if s == nil {
 		return nil, fmt.Errorf("%w: %d", ErrNoSegment, id)
@@ -190,10 +194,12 @@ func (f *files) list() []SegmentInfo {
 	return all
 }
 
+// closeAll leaves segments their closed files: who has pinned one gets errors from it.
 func (f *files) closeAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for len(f.open) > 0 {
-		f.shut(f.open[0])
+	for _, s := range f.open {
+		_ = s.file.Close() // whatever mattered was synced
 	}
+	f.open, f.ended = nil, true
 }

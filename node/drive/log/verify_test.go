@@ -39,6 +39,25 @@ func mustAppend(t *testing.T, l *Log, n int) {
 	}
 }
 
+// TestAReaderBesideCloseGetsAnError: a scrub may verify a log while its drive is closed to be opened again.
+func TestAReaderBesideCloseGetsAnError(t *testing.T) {
+	l, _ := filled(t)
+	seg, err := l.files.acquire(l.Segments()[0].ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := seg.file.ReadAt(make([]byte, 1), 0); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("a read that was under way: %v", err)
+	}
+	l.files.release(seg)
+	if err := l.Verify(t.Context()); !errors.Is(err, ErrClosed) {
+		t.Errorf("a verification after Close: %v", err)
+	}
+}
+
 func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 	l, cfg := filled(t)
 	if err := l.Verify(t.Context()); err != nil {
