@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -140,6 +142,24 @@ func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
 	}
 	if _, err := s.add(t.Context(), config.Path); !errors.Is(err, replica.ErrClosed) {
 		t.Errorf("add: %v", err)
+	}
+}
+
+// TestTheStopWaitsAMomentForRequestsThatItBroke: they may have changed something, which the audit log has to say.
+func TestTheStopWaitsAMomentForRequestsThatItBroke(t *testing.T) {
+	for _, takes := range []time.Duration{time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &server{cfg: config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, front: &front{operations: &operations{}}}
+			s.http = httpServer(s.front, s.cfg.Logger)
+			s.front.start(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(takes) }), nil, nil)
+			began := time.Now()
+			go s.front.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodDelete, "/bucket/key", nil))
+			synctest.Wait()
+			if err := s.endClients(); err != nil || time.Since(began) != min(takes, brokenLimit) {
+				t.Errorf("a request takes %s: %v after %s", takes, err, time.Since(began))
+			}
+			time.Sleep(takes)
+		})
 	}
 }
 

@@ -51,13 +51,20 @@ func (s *server) endsWithin(p part, end func()) {
 	}
 }
 
+// brokenLimit is how long the stop waits for requests whose connections it has closed. They end at once, unless a disk hangs.
+const brokenLimit = 2 * time.Second
+
 // endClients lets requests under way finish.
 func (s *server) endClients() error {
 	s.front.operations.stopping.Store(true)
 	if s.running() != nil { // else nobody was sent here yet
 		time.Sleep(s.cfg.ShutdownDelay)
 	}
-	return drain(s.http, s.cfg.Drain, s.cfg.Logger)
+	err := drain(s.http, s.cfg.Drain, s.cfg.Logger)
+	if !within(brokenLimit, s.front.requests.Wait) {
+		s.cfg.Logger.Warn("some requests do not end; stopping without them. What they change may be missing from the audit log", "after", brokenLimit.String())
+	}
+	return err
 }
 
 // endMembership tells the other nodes that this one goes, before it is gone.

@@ -18,6 +18,7 @@ import (
 	"holdfast/api/s3"
 	"holdfast/cluster/forming"
 	"holdfast/internal/audit"
+	"holdfast/internal/underway"
 )
 
 // Limits of the HTTP server. Bodies have their own clock: api/s3 ends a connection on which no
@@ -43,6 +44,8 @@ type front struct {
 	audit  *audit.Log // nil: there is none
 	client func(*http.Request) (address string, secure bool)
 	former atomic.Pointer[forming.Former] // says which nodes a start waits for; nil where there is one process
+
+	requests underway.Count
 }
 
 type handlers struct {
@@ -67,6 +70,8 @@ func (f *front) serveAudited(w http.ResponseWriter, r *http.Request, api http.Ha
 }
 
 func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f.requests.Add(1)
+	defer f.requests.Done()
 	// Clients and proxies decode it in presigned URLs. It separates nothing (RFC 3986), and net/url would leave the argument out.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
 	hosted := s3.Hosted(r.Host, f.domains)

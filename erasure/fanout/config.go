@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/budget"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/underway"
 	"holdfast/node"
 	"holdfast/node/cache"
 	"holdfast/proto/metapb"
@@ -106,7 +107,7 @@ type Fanout struct {
 	health  health
 	stats   counters
 	// background are goroutines that outlive their request because a drive holds them.
-	background sync.WaitGroup
+	background underway.Count
 	mending    atomic.Int32 // calls of Mend under way
 	mended     sync.Map     // id.Data that they are about → chan struct{}, closed at their end
 }
@@ -161,7 +162,7 @@ func (r *Ref) validate() error {
 	return nil
 }
 
-// Close waits for what slow drives still hold of ended requests. No call may be under way.
+// Close waits for what slow drives still hold of ended requests. It does not wait for calls that are under way.
 func (f *Fanout) Close() error {
 	f.background.Wait()
 	return nil

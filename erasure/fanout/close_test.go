@@ -1,0 +1,27 @@
+package fanout
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// TestRequestsMayGoOnBesideClose: a server that stops does not wait for one whose disk hangs.
+func TestRequestsMayGoOnBesideClose(t *testing.T) {
+	const requests = 2000
+	f := newRig(t, 3, nil).f
+	var late sync.WaitGroup
+	var cleaned atomic.Int64
+	late.Go(func() {
+		for range requests {
+			f.clean(t.Context(), func(context.Context) { cleaned.Add(1) })
+		}
+	})
+	for cleaned.Load() < requests {
+		if err := f.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+	late.Wait()
+}
