@@ -72,7 +72,8 @@ func (s *storage) close() error {
 	return errors.Join(err, s.closeDrives(drivesLimit, stuck...))
 }
 
-// closeDrives closes all but some at once: each may have a table to write. A drive that is out or hangs is left as it is.
+// closeDrives closes the drives in parallel, because each may have a table to write. It skips those in but, and leaves a drive that is
+// out or hangs as it is.
 func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
 	s.mu.Lock()
 	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(but, d.ID()) })

@@ -86,7 +86,7 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 	case l.host.endedWith(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
 	case other != nil && m.Voter: // no message is needed here
-		here, over := other.running(r.group), other.over.Load() // in this order: a loop that is over ends its replicas, which are not lost
+		here, over := other.running(r.group), other.over.Load() // in this order: a loop sets over before it ends its replicas, and they are not lost
 		m.Active, m.Lost = m.Active && !over, !over && (here == nil || here.id != raftID || here.senseless())
 		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
 	}

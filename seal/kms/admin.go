@@ -144,7 +144,7 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 	if _, err := io.ReadFull(b.cfg.Rand, key); err != nil {
 		return fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	b.mu.RLock() // Close must not wipe the wrapping key midway: what came of that would be saved, and never open
+	b.mu.RLock() // if Close wiped the wrapping key meanwhile, the saved key could never be opened
 	wrapped, err := wrapping{domain: domainMaster, name: r.name, version: number}.wrap(b.wrapper, key, b.cfg.Rand)
 	b.mu.RUnlock()
 	if err != nil {

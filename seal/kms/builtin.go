@@ -299,7 +299,7 @@ func (m *master) zero() {
 	}
 }
 
-// Close forgets all keys. What runs beside it or after it may fail.
+// Close forgets all keys. Calls during or after it may fail.
 func (b *Builtin) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -194,7 +194,7 @@ func (f *files) list() []SegmentInfo {
 	return all
 }
 
-// closeAll leaves segments their closed files: who has pinned one gets errors from it.
+// closeAll closes all files, but does not set them to nil: a reader that still holds a segment gets an error instead of a panic.
 func (f *files) closeAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
