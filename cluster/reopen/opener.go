@@ -121,7 +121,7 @@ func (o *Opener) handle(t *task) {
 	defer close(t.done)
 	for again := true; again; {
 		if t.err = o.restore(o.life, t); t.err != nil && o.life.Err() == nil {
-			o.cfg.Logger.Error("metadata on a drive is corrupt and was not repaired: check the drive, then restart the server, which tries again", "drive", t.drive, "error", t.err)
+			o.cfg.Logger.Error("a drive was not repaired: check the drive, then restart the server, which tries again", "drive", t.drive, "error", t.err)
 		}
 		o.mu.Lock()
 		if again = t.again && !o.stopped; !again {

@@ -159,7 +159,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
 		return err
 	} else if err != nil {
-		log.Warn("the replicas on a corrupt drive did not stop cleanly", "drive", d, "error", err)
+		log.Warn("the replicas on a drive that is being opened again did not stop cleanly", "drive", d, "error", err)
 	}
 	fresh, err := o.closeAndOpen(ctx, old)
 	if ctx.Err() != nil {
@@ -183,20 +183,15 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 
 // closeAndOpen closes a drive and opens it again.
 func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	if old.OutOfRoom() { // without room it does not close, and then it cannot be opened by this process
-		if err := old.Room(); err != nil {
-			return nil, err
-		}
-	}
 	closed := make(chan error, 1)
 	go func() { closed <- old.Close() }()
 	select {
 	case err := <-closed:
-		if errors.Is(err, drive.ErrStuck) {
+		if errors.Is(err, drive.ErrStuck) || errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}
 		if err != nil {
-			o.cfg.Logger.Warn("a corrupt drive did not close cleanly", "drive", old.ID(), "error", err)
+			o.cfg.Logger.Warn("a drive that is being opened again did not close cleanly", "drive", old.ID(), "error", err)
 		}
 	case <-time.After(closePatience):
 		return nil, fmt.Errorf("it did not close within %s", closePatience)

@@ -2,6 +2,7 @@ package reopen
 
 import (
 	"errors"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -169,4 +170,41 @@ func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
 			t.Errorf("a sound drive waits: %v", s.opener.Waiting())
 		}
 	})
+}
+
+// TestDriveComesBackWheneverRoomGoes: others take the room again after any number of looks at it, also between the opener's and
+// that of the drive which closes. The drive stayed out for good then.
+func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		for looks := range int32(6) {
+			synctest.Test(t, func(t *testing.T) {
+				fs := vfs.NewFaulty(vfs.OS{}, nil)
+				s := newSingleOn(t, fs)
+				s.others = []node.Status{{ID: id.Drive{9}}}
+				old := s.current
+				if corrupt {
+					s.corrupt()
+				} else {
+					old.Fail(errFull())
+				}
+				time.Sleep(2 * time.Second) // what the drive knows of its room is old now
+				var seen atomic.Int32
+				fs.Decide(func(c vfs.Call) vfs.Fault {
+					if c.Op == vfs.OpSpace && seen.Add(1) > looks {
+						return noSpace(c)
+					}
+					return vfs.Fault{}
+				})
+				s.start()
+				s.opener.Suspect(old.ID(), nil)
+				time.Sleep(5 * time.Second)
+				fs.Decide(nil)
+				time.Sleep(time.Minute)
+				s.opener.Stop()
+				if now := s.Find(old.ID()); now == old || now.Failed() != nil {
+					t.Errorf("corrupt: %v, room for %d looks: the drive was not opened again: %v", corrupt, looks, now.Failed())
+				}
+			})
+		}
+	}
 }

@@ -15,15 +15,24 @@ const closeOutWait = 2 * time.Second
 
 // Close stops the drive: what waits is written, Badger's memtables are flushed, and a mark says that the stop was clean.
 // A drive that is out, or goes out meanwhile, has a few seconds to close; then the answer is ErrStuck.
+// After ErrStillOpen the next Close tries again; any other answer stands.
 func (d *Drive) Close() error {
-	if d.closing.CompareAndSwap(false, true) {
-		if d.closeErr = d.closeInTime(); d.closeErr != nil {
-			d.closeErr = fmt.Errorf("drive: close %s: %w", d.cfg.Path, d.closeErr)
-		}
-		close(d.ended)
+	select {
+	case d.closing <- struct{}{}:
+	case <-d.ended:
+		return d.closeErr
 	}
-	<-d.ended
-	return d.closeErr
+	err := d.closeInTime()
+	if err != nil {
+		err = fmt.Errorf("drive: close %s: %w", d.cfg.Path, err)
+	}
+	if errors.Is(err, ErrStillOpen) {
+		<-d.closing
+		return err
+	}
+	d.closeErr = err
+	close(d.ended)
+	return err
 }
 
 func (d *Drive) closeInTime() error {
@@ -54,13 +63,12 @@ func (d *Drive) close() error {
 	d.closed = true
 	d.gate.Unlock()
 	d.underway.Wait()
-	if d.Failed() == nil {
-		_ = d.tableRoom() // Badger is about to write its memory out
+	d.space.forget()
+	// Badger is about to write its memory out. If the process ends instead, the next Open replays the logs.
+	if err := d.tableRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
+		return errors.Join(ErrStillOpen, err, d.condemn())
 	}
-	errs := d.stopParts()
-	if err := d.unsound.Load(); err != nil && d.db.Damage() == nil {
-		errs = append(errs, kv.Condemn(d.path(badgerName), *err))
-	}
+	errs := append(d.closeParts(), d.condemn())
 	if errors.Join(errs...) == nil && d.Failed() == nil {
 		if err := d.writeFile(cleanName, d.rests().encode()); err != nil {
 			errs = append(errs, err)
@@ -69,13 +77,12 @@ func (d *Drive) close() error {
 	return errors.Join(append(errs, d.lock.Close())...)
 }
 
-// stopParts is closeParts, but for a drive that has no room: Badger would write its memory out. Nothing of that is needed, for
-// the next Open replays the logs.
-func (d *Drive) stopParts() []error {
-	if err := d.Failed(); outOfRoom(err) && d.room() != nil {
-		return []error{ErrStuck, err}
+// condemn tells the next Open of damage that only VerifyTables has met.
+func (d *Drive) condemn() error {
+	if err := d.unsound.Load(); err != nil && d.db.Damage() == nil {
+		return kv.Condemn(d.path(badgerName), *err)
 	}
-	return d.closeParts()
+	return nil
 }
 
 // closeParts closes what is open, in the order in which one feeds the other.

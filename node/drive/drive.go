@@ -36,9 +36,14 @@ var (
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// ErrStuck is an error of Close: a part of a drive that is out does not end. Its files may still be written
-// to, so it must not be opened again by this process.
-var ErrStuck = errors.New("drive: does not close")
+// The errors of Close.
+var (
+	// ErrStuck: a part of a drive that is out does not end. Its files may still be written
+	// to, so it must not be opened again by this process.
+	ErrStuck = errors.New("drive: does not close")
+	// ErrStillOpen: there is no room for the tables that Badger writes when it closes. The drive refuses everything, and keeps its lock.
+	ErrStillOpen = errors.New("drive: no room to close")
+)
 
 // The names in a drive's directory.
 const (
@@ -150,7 +155,7 @@ type Drive struct {
 
 	out         atomic.Pointer[error]
 	wentOut     chan struct{}  // closed when the drive goes out
-	ended       chan struct{}  // closed when Close has returned
+	ended       chan struct{}  // closed when Close has given its last answer
 	hangs       atomic.Bool    // what hung last said
 	underway    sync.WaitGroup // operations
 	gate        sync.RWMutex   // guards closed: nothing is under way after it but what was before
@@ -167,7 +172,7 @@ type Drive struct {
 	before      rest   // what the last stop has left
 	summary     []byte // of the raft log, for the next start
 	raftDamaged atomic.Bool
-	closing     atomic.Bool
+	closing     chan struct{} // holds one while a Close is under way, and after the last
 	closeErr    error
 }
 
@@ -190,7 +195,7 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 }
 
 func attempt(ctx context.Context, cfg Config) (*Drive, error) {
-	d := &Drive{cfg: cfg, disk: vfs.Watch(cfg.FS), wentOut: make(chan struct{}), ended: make(chan struct{})}
+	d := &Drive{cfg: cfg, disk: vfs.Watch(cfg.FS), wentOut: make(chan struct{}), ended: make(chan struct{}), closing: make(chan struct{}, 1)}
 	d.cfg.FS = d.disk
 	d.gc.init(d)
 	if err := d.open(ctx); err != nil {

@@ -58,7 +58,7 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 	if !d.OutOfRoom() {
 		t.Errorf("with 300 inodes it goes on: %v", d.Failed())
 	}
-	if err := d.Room(); !kind.Is(err, kind.Full) {
+	if err := Room(d.cfg); !kind.Is(err, kind.Full) {
 		t.Errorf("with 300 inodes it has room: %v", err)
 	}
 	for n := range files {

@@ -71,9 +71,6 @@ func Room(cfg Config) error {
 	return s.admit(0)
 }
 
-// Room is the function Room for this drive, also after it went out.
-func (d *Drive) Room() error { return Room(d.cfg) }
-
 // AwaitRoom is the function AwaitRoom for this drive.
 func (d *Drive) AwaitRoom(ctx context.Context) error { return AwaitRoom(ctx, d.cfg) }
 

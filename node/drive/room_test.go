@@ -148,7 +148,7 @@ func TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem(t *testing.T) {
 		t.Errorf("the database went on to version %d from %d", now, version)
 	}
 	tables, _ := filepath.Glob(filepath.Join(cfg.Path, badgerName, "*.sst"))
-	if err := d.Close(); !errors.Is(err, ErrStuck) {
+	if err := d.Close(); !errors.Is(err, ErrStillOpen) {
 		t.Errorf("close without room: %v", err)
 	}
 	if after, _ := filepath.Glob(filepath.Join(cfg.Path, badgerName, "*.sst")); len(after) != len(tables) {
@@ -260,4 +260,41 @@ func TestAwaitRoomTakesAMoment(t *testing.T) {
 			t.Errorf("it took %s", took)
 		}
 	})
+}
+
+// TestADriveClosesAsSoonAsThereIsRoom: whatever it saw a moment ago, and however often it was asked in vain.
+func TestADriveClosesAsSoonAsThereIsRoom(t *testing.T) {
+	t.Parallel()
+	for _, why := range []error{nil, kind.New(kind.Full, "no room"), kind.New(kind.Damaged, "corrupt")} {
+		for refusals := range 3 {
+			synctest.Test(t, func(t *testing.T) {
+				cfg := config(vfstest.MemoryDir(t))
+				c := crowd(t, &cfg)
+				d := open(t, cfg)
+				kept := spec(1, 65536, 5000)
+				put(t, d, kept, content(kept, 1))
+				d.Fail(why)
+				c.free.Store(1 << 20)
+				time.Sleep(2 * roomFor)
+				if d.room() == nil {
+					t.Fatal("it has room")
+				}
+				for range refusals {
+					if err := d.Close(); !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {
+						t.Errorf("out by %v, close without room: %v", why, err)
+					}
+					if _, err := Open(t.Context(), cfg); !errors.Is(err, ErrLocked) {
+						t.Errorf("out by %v, opened twice: %v", why, err)
+					}
+				}
+				c.free.Store(1 << 30)
+				if err := d.Close(); errors.Is(err, ErrStillOpen) {
+					t.Fatalf("out by %v, close with room after %d refusals: %v", why, refusals, err)
+				}
+				d = open(t, cfg)
+				defer closeDrive(t, d)
+				wantShard(t, d, kept, content(kept, 1))
+			})
+		}
+	}
 }
