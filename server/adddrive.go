@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -56,12 +54,9 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	}
 	config := s.driveConfig(path)
 	config.Create, config.Mark = found.empty, mark
-	d, err := drive.Open(ctx, config)
+	d, err := s.openAnother(ctx, config, id.Drive{})
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
-	}
-	if err := s.host.AddDrive(ctx, replicaHandle(d)); err != nil {
-		return nil, errors.Join(err, d.Close())
+		return nil, err
 	}
 	s.mu.Lock()
 	s.drives = append(s.drives, d)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"holdfast/cluster"
 	"holdfast/cluster/reopen"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/node/drive"
@@ -61,16 +63,9 @@ func (s *storage) Release(d id.Drive) error {
 
 // Reopen implements reopen.Drives.
 func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error) {
-	path := old.Status().Path
-	fresh, err := drive.Open(ctx, s.driveConfig(path))
+	fresh, err := s.openAnother(ctx, s.driveConfig(old.Status().Path), old.ID())
 	if err != nil {
 		return nil, err
-	}
-	if fresh.ID() != old.ID() {
-		return nil, errors.Join(fmt.Errorf("%s holds drive %s now, not %s", path, fresh.ID(), old.ID()), fresh.Close())
-	}
-	if err := s.host.AddDrive(ctx, replicaHandle(fresh)); err != nil {
-		return nil, errors.Join(err, fresh.Close())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,4 +75,37 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 	}
 	s.drives[i] = fresh
 	return fresh, nil
+}
+
+// openAnother opens a drive while the node runs, for the groups too. It has to be the wanted one, unless that is zero. An error
+// with kind.Full may pass when there is room.
+func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
+	path := filepath.Clean(config.Path)
+	if before, ok := s.unclosed.LoadAndDelete(path); ok {
+		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) || errors.Is(err, drive.ErrStuck) {
+			return nil, err
+		}
+	}
+	d, err := drive.Open(ctx, config)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", path, err)
+	}
+	if !want.IsZero() && d.ID() != want {
+		err = fmt.Errorf("%s holds drive %s now, not %s", path, d.ID(), want)
+	} else if err = s.host.AddDrive(ctx, replicaHandle(d)); vfs.IsFull(err) {
+		err = kind.Wrap(kind.Full, err, "open %s", path)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.discard(path, d))
+	}
+	return d, nil
+}
+
+// discard closes a drive that never served. Without room it stays open and locked, and the next openAnother closes it.
+func (s *storage) discard(path string, d *drive.Drive) error {
+	err := d.Close()
+	if errors.Is(err, drive.ErrStillOpen) {
+		s.unclosed.Store(path, d)
+	}
+	return err
 }

@@ -1,12 +1,20 @@
 package server
 
 import (
+	"errors"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/node"
+	"holdfast/node/drive"
 	"holdfast/proto/metapb"
 )
 
@@ -21,4 +29,43 @@ func TestNobodyWaitsForGivenUpDrives(t *testing.T) {
 	if got := withoutGivenUp(slices.Clone(all), &v); !slices.Equal(got, all[:1]) {
 		t.Errorf("the fleet is %v", got)
 	}
+}
+
+// TestADriveThatCanNeitherServeNorCloseIsOpenedLater: its file system ran full between its database and its raft log. It kept its
+// lock, which then kept this process out.
+func TestADriveThatCanNeitherServeNorCloseIsOpenedLater(t *testing.T) {
+	s, _ := openOne(t)
+	var room, tight atomic.Bool // tight: the room goes when the raft log is opened
+	s.cfg.Drive.FS = vfs.NewFaulty(vfs.OS{}, func(c vfs.Call) vfs.Fault {
+		switch {
+		case c.Op == vfs.OpSpace && !room.Load():
+			return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
+		case tight.Load() && strings.Contains(c.Path, "/raft"):
+			room.Store(false)
+			return vfs.Fault{Err: syscall.ENOSPC}
+		}
+		return vfs.Fault{}
+	})
+	open := func(how string, try func() (*drive.Drive, error)) *drive.Drive {
+		room.Store(true)
+		tight.Store(true)
+		for range 2 {
+			if _, err := try(); !kind.Is(err, kind.Full) {
+				t.Errorf("%s without room: %v", how, err)
+			}
+		}
+		tight.Store(false)
+		room.Store(true)
+		d, err := try()
+		if err != nil {
+			t.Fatalf("%s with room: %v", how, err)
+		}
+		return d
+	}
+	path := filepath.Join(t.TempDir(), "added")
+	d := open("add", func() (*drive.Drive, error) { return s.add(t.Context(), path) })
+	if err := errors.Join(s.Release(d.ID()), d.Close()); err != nil {
+		t.Fatal(err)
+	}
+	open("reopen", func() (*drive.Drive, error) { return s.Reopen(t.Context(), d) })
 }

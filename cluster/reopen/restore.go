@@ -194,7 +194,7 @@ func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Dri
 			o.cfg.Logger.Warn("a drive that is being opened again did not close cleanly", "drive", old.ID(), "error", err)
 		}
 	case <-time.After(closePatience):
-		return nil, fmt.Errorf("it did not close within %s", closePatience)
+		return nil, kind.New(kind.Damaged, "it did not close within %s", closePatience) // out for any other reason, it would give up closing
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

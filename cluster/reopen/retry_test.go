@@ -2,6 +2,8 @@ package reopen
 
 import (
 	"errors"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -207,4 +209,30 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestDriveThatClosesSlowlyComesBack: it is given up for a while, not for good.
+func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewFaulty(vfs.OS{}, nil)
+		s, d := newCorrupt(t, fs)
+		old, slow := s.current, make(chan struct{})
+		fs.Decide(func(c vfs.Call) vfs.Fault {
+			if strings.HasPrefix(filepath.Base(c.Path), "clean") { // the mark that is written last
+				return vfs.Fault{Hang: slow}
+			}
+			return vfs.Fault{}
+		})
+		s.opener.Suspect(d, nil)
+		time.Sleep(3 * closePatience / 2)
+		if old.Failed() == nil {
+			t.Error("the drive does not say that it is out")
+		}
+		close(slow)
+		time.Sleep(time.Minute)
+		s.opener.Stop()
+		if now := s.Find(d); now == old || now.Failed() != nil {
+			t.Errorf("the drive was not opened again: %v", now.Failed())
+		}
+	})
 }
