@@ -23,8 +23,9 @@ import (
 func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.Status) {
 	s.serve = serve
 	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, Fleet: fleet, Serve: serve, Logger: s.cfg.Logger})
-	for _, path := range s.late {
-		s.opener.OpenWhenRoom(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
+	for _, config := range s.late {
+		path := config.Path
+		s.opener.OpenWhenRoom(config, func(ctx context.Context) (*drive.Drive, error) {
 			d, err := s.add(ctx, path)
 			if err != nil && !kind.Is(err, kind.Full) { // else it is tried again
 				s.unopened.set(path, err, "")
@@ -82,7 +83,7 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
 	if before, ok := s.unclosed.LoadAndDelete(path); ok {
-		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) || errors.Is(err, drive.ErrStuck) {
+		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}
 	}
@@ -101,7 +102,7 @@ func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.
 	return d, nil
 }
 
-// discard closes a drive that never served. Without room it stays open and locked, and the next openAnother closes it.
+// discard closes a drive that never served. If it stays open and locked, as without room, the next openAnother closes it.
 func (s *storage) discard(path string, d *drive.Drive) error {
 	err := d.Close()
 	if errors.Is(err, drive.ErrStillOpen) {

@@ -87,7 +87,7 @@ func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time
 	switch err = o.reopen(ctx, old, t.cause); {
 	case err == nil, ctx.Err() != nil, lasts(err):
 		return 0, err
-	case lacksRoom(err) && old.OutOfRoom(): // the next try waits for room
+	case kind.Is(err, kind.Full) && old.OutOfRoom(): // the next try waits for room
 		t.retry = firstRetry
 	default:
 		t.retry = min(max(2*t.retry, firstRetry), lastRetry)
@@ -110,7 +110,7 @@ func (o *Opener) turn(ctx context.Context) (end func(), err error) {
 
 // lasts reports whether a drive failed to open for a reason that time does not cure.
 func lasts(err error) bool {
-	reasons := []error{replica.ErrClosed, drive.ErrStuck, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrForeign, drive.ErrFormat}
+	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrForeign, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 
@@ -187,14 +187,14 @@ func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Dri
 	go func() { closed <- old.Close() }()
 	select {
 	case err := <-closed:
-		if errors.Is(err, drive.ErrStuck) || errors.Is(err, drive.ErrStillOpen) {
+		if errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}
 		if err != nil {
 			o.cfg.Logger.Warn("a drive that is being opened again did not close cleanly", "drive", old.ID(), "error", err)
 		}
 	case <-time.After(closePatience):
-		return nil, kind.New(kind.Damaged, "it did not close within %s", closePatience) // out for any other reason, it would give up closing
+		return nil, fmt.Errorf("it did not close within %s", closePatience)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

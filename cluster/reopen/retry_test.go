@@ -2,7 +2,6 @@ package reopen
 
 import (
 	"errors"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -46,7 +45,7 @@ func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
 	})
 }
 
-// TestFailedOpeningIsTriedAgain: whatever the error was, unless the drive cannot be closed.
+// TestFailedOpeningIsTriedAgain: whatever the error was, unless time does not cure it.
 func TestFailedOpeningIsTriedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
@@ -56,7 +55,7 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 		"no room":                 {errFull(), false, 3},
 		"no room, out before":     {errFull(), true, 3},
 		"too many files are open": {syscall.EMFILE, false, 3},
-		"stuck":                   {drive.ErrStuck, false, 1},
+		"locked":                  {drive.ErrLocked, false, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, d := newCorrupt(t, vfs.OS{})
@@ -211,28 +210,41 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 	}
 }
 
-// TestDriveThatClosesSlowlyComesBack: it is given up for a while, not for good.
+// TestDriveThatClosesSlowlyComesBack: it is given up for a while, not for good. One that is out has only seconds for each try.
 func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewFaulty(vfs.OS{}, nil)
-		s, d := newCorrupt(t, fs)
-		old, slow := s.current, make(chan struct{})
-		fs.Decide(func(c vfs.Call) vfs.Fault {
-			if strings.HasPrefix(filepath.Base(c.Path), "clean") { // the mark that is written last
-				return vfs.Fault{Hang: slow}
+	for _, out := range []error{nil, errors.New("its replicas have met the damage")} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := vfs.NewFaulty(vfs.OS{}, nil)
+			s, d := newCorrupt(t, fs)
+			old, slow := s.current, make(chan struct{})
+			fs.Decide(func(c vfs.Call) vfs.Fault {
+				if strings.Contains(c.Path, "/blobs/") {
+					return vfs.Fault{Hang: slow}
+				}
+				return vfs.Fault{}
+			})
+			go func() { // Close waits for it
+				spec := node.Spec{K: 1, BlockLen: 1 << 20, Length: 1 << 20}
+				spec.Data[0] = 1
+				if w, err := old.Create(t.Context(), spec); err == nil {
+					block := node.AllocBlock(1 << 20)
+					_ = w.WriteBlock(t.Context(), block, node.SumOf(block))
+					w.Abort()
+				}
+			}()
+			synctest.Wait()
+			old.Fail(out)
+			s.opener.Suspect(d, nil)
+			time.Sleep(3 * closePatience / 2)
+			if s.Find(d).Failed() == nil {
+				t.Error("the drive does not say that it is out")
 			}
-			return vfs.Fault{}
+			close(slow)
+			time.Sleep(3 * closePatience)
+			s.opener.Stop()
+			if now := s.Find(d); now == old || now.Failed() != nil {
+				t.Errorf("out by %v: the drive was not opened again: %v", out, now.Failed())
+			}
 		})
-		s.opener.Suspect(d, nil)
-		time.Sleep(3 * closePatience / 2)
-		if old.Failed() == nil {
-			t.Error("the drive does not say that it is out")
-		}
-		close(slow)
-		time.Sleep(time.Minute)
-		s.opener.Stop()
-		if now := s.Find(d); now == old || now.Failed() != nil {
-			t.Errorf("the drive was not opened again: %v", now.Failed())
-		}
-	})
+	}
 }

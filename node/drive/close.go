@@ -14,8 +14,7 @@ import (
 const closeOutWait = 2 * time.Second
 
 // Close stops the drive: what waits is written, Badger's memtables are flushed, and a mark says that the stop was clean.
-// A drive that is out, or goes out meanwhile, has a few seconds to close; then the answer is ErrStuck.
-// After ErrStillOpen the next Close tries again; any other answer stands.
+// A drive that is out, or goes out meanwhile, is waited for a few seconds only. After ErrStillOpen the next Close goes on; any other answer stands.
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:
@@ -36,14 +35,18 @@ func (d *Drive) Close() error {
 }
 
 func (d *Drive) closeInTime() error {
-	done := make(chan error, 1)
-	go func() { done <- d.close() }()
+	if d.closeEnds == nil {
+		done := make(chan error, 1)
+		d.closeEnds = done
+		go func() { done <- d.close() }()
+	}
 	go d.checkPresence() // the next regular check may be seconds away
 	wentOut := d.wentOut
 	var late <-chan time.Time
 	for {
 		select {
-		case err := <-done:
+		case err := <-d.closeEnds:
+			d.closeEnds = nil
 			return err
 		case <-wentOut:
 			wentOut = nil
@@ -51,7 +54,7 @@ func (d *Drive) closeInTime() error {
 				late = time.After(closeOutWait)
 			}
 		case <-late:
-			return errors.Join(ErrStuck, d.Failed())
+			return errors.Join(ErrStillOpen, d.Failed())
 		}
 	}
 }

@@ -36,14 +36,9 @@ var (
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// The errors of Close.
-var (
-	// ErrStuck: a part of a drive that is out does not end. Its files may still be written
-	// to, so it must not be opened again by this process.
-	ErrStuck = errors.New("drive: does not close")
-	// ErrStillOpen: there is no room for the tables that Badger writes when it closes. The drive refuses everything, and keeps its lock.
-	ErrStillOpen = errors.New("drive: no room to close")
-)
+// ErrStillOpen is an error of Close: a part of a drive that is out has not ended yet, or, with kind.Full, there is no room for the tables
+// that Badger writes when it closes. The drive refuses everything, and keeps its lock.
+var ErrStillOpen = errors.New("drive: not closed yet")
 
 // The names in a drive's directory.
 const (
@@ -173,6 +168,7 @@ type Drive struct {
 	summary     []byte // of the raft log, for the next start
 	raftDamaged atomic.Bool
 	closing     chan struct{} // holds one while a Close is under way, and after the last
+	closeEnds   chan error    // has the end of an attempt that outlasted its Close
 	closeErr    error
 }
 

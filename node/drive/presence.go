@@ -49,6 +49,8 @@ func (d *Drive) watchPresence() {
 	for {
 		select {
 		case <-time.After(beat.In(presentEvery)):
+		case <-d.wentOut:
+			return
 		case <-d.ended:
 			return
 		}
