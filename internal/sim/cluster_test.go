@@ -44,6 +44,7 @@ type cluster struct {
 	dir     string
 	began   time.Time
 	history *history
+	level   slog.LevelVar // of the servers' logs
 	net     *Network
 	nodes   []*node // changed by the goroutine that draws faults; while clients run, under mu
 	mu      sync.Mutex
@@ -86,6 +87,7 @@ type life struct {
 func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	r := rand.New(rand.NewPCG(seed, 33))
 	c := &cluster{t: t, rand: r, dir: dir, began: time.Now(), history: h, net: NewNetwork(rand.New(rand.NewPCG(seed, 34))), inTurn: seed%2 == 1 && *oftenFault == "" || *onlyFaults != ""}
+	c.level.Set(logLevel())
 	var err error
 	if c.root, err = secret.NewRoot(rootUser, rootPassword); err != nil {
 		t.Fatal(err)
@@ -245,7 +247,7 @@ func (n *node) start() {
 	cfg := server.Config{
 		Data: n.drives(), Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
 		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
-		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: logLevel()})).With("node", n.name),
+		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: &c.level})).With("node", n.name),
 		Drive:   drive.Config{FS: l.disk, MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
 		Sockets: server.Sockets{Listen: l.host.Listen, Dial: l.host.Dial, Gossip: gossip},
 		Now:     func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },

@@ -24,6 +24,7 @@ type disk struct {
 
 	mu     sync.Mutex
 	rand   *rand.Rand
+	opened time.Time           // when a drive was last locked
 	files  map[string]*written // by path
 	states map[string]*state   // by the drive's directory
 }
@@ -193,7 +194,16 @@ func (d *disk) Lock(path string) (io.Closer, error) {
 	if err := d.enter(path, false); err != nil {
 		return nil, err
 	}
+	d.mu.Lock()
+	d.opened = time.Now()
+	d.mu.Unlock()
 	return d.FS.Lock(path)
+}
+
+func (d *disk) openedAt() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.opened
 }
 
 func (d *disk) Space(path string) (vfs.Space, error) {

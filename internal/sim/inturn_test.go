@@ -33,6 +33,8 @@ func singles() (all []single) {
 		{"logs", corruptLogs, 1},
 		{"dead", corruptBesideDead, 1},
 		{"full", corruptBesideFull, 1},
+		{"majority", majorityReturns, 1},
+		{"tables", tablesMetByReads, 1},
 	} {
 		if *onlyFaults == "" || slices.Contains(strings.Split(*onlyFaults, ","), s.name) {
 			all = append(all, slices.Repeat([]single{s}, s.often)...)

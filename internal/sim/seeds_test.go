@@ -128,6 +128,7 @@ type history struct {
 	lines []string
 	last  string
 	log   strings.Builder
+	hears func(line []byte) // see listen
 }
 
 func (h *history) add(at time.Duration, format string, args ...any) {
@@ -142,7 +143,17 @@ func (h *history) add(at time.Duration, format string, args ...any) {
 func (h *history) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.hears != nil {
+		h.hears(p)
+	}
 	return h.log.Write(p)
+}
+
+// listen has a function hear each line of the servers' logs from now on; nil: none does.
+func (h *history) listen(hears func(line []byte)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.hears = hears
 }
 
 func (h *history) String() string {

@@ -146,12 +146,7 @@ func corruptBesideDead(c *cluster, n *node) bool {
 		dead.crash()
 	}
 	c.answers("a death", dead, miss)
-	c.note("all tables of %s of %s are damaged", n.data[0], n.name)
-	for _, path := range tables(n.drives()[0]) {
-		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // Badger has merged it meanwhile
-			c.t.Error(err)
-		}
-	}
+	c.spoilTables(n)
 	c.startScrub()
 	time.Sleep(c.upTo(briefly))
 	c.answers("damage beside a dead drive", dead, reopen)
@@ -161,6 +156,16 @@ func corruptBesideDead(c *cluster, n *node) bool {
 	}
 	dead.comeBack()
 	return true
+}
+
+// spoilTables damages all tables of a node's first drive.
+func (c *cluster) spoilTables(n *node) {
+	c.note("all tables of %s of %s are damaged", n.data[0], n.name)
+	for _, path := range tables(n.drives()[0]) {
+		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // Badger has merged it meanwhile
+			c.t.Error(err)
+		}
+	}
 }
 
 func (c *cluster) startScrub() {

@@ -95,8 +95,8 @@ var planted = []plant{
 	{"a server that does not know why a drive is out", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", byHarness, "gone --rounds 1"},
 	{"a wiped drive that votes under its old ID", "meta/replica/bootstrap.go", "if slices.ContainsFunc(drives, (*opening).started) {", "if false {", "./meta/replica", "TestWipedDriveIsReplacedThroughMoveReplica"},
 	{"a replica that left while it was away, and is not told", "meta/replica/lonely.go", "r.removed(who.RaftID, who.Drive)", "_ = who", "./meta/replica", "TestAReplicaWhoseGroupMovedAwayIsDismissed"},
-	{"an early election that is tried once", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", "./meta/replica", "TestPlannedCampaignIsNotLostWhenATickComesWithTheNews"},
-	{"a replica that votes right after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", "./meta/replica", "TestNobodyIsElectedByAReplicaThatJustCrashed"},
+	{"an early election that is tried once", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulated, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
+	{"a replica that votes right after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", simulated, "TestClusterSurvives -shape 3x1 -faults majority"},
 	{"a leader that stays on a slow node", "meta/replica/control.go", "l.onOffer(r)", "_ = 0", "./meta/replica", "TestASlowNodeLeadsNothing"},
 	{"a leader that stays on a slow disk", "meta/replica/trim.go", "l.yieldIfSlow()", "", "./meta/replica", "TestALeaderWhoseDiskIsSlowHandsOver"},
 	{"a slow drive that is not known as slow", "erasure/fanout/get.go", "if late && ctx.Err() == nil {", "if late && false {", "./erasure/fanout", "TestADriveKnownAsSlowCostsNothing"},
@@ -137,7 +137,7 @@ var planted = []plant{
 	{"a drive that waits to be healed, and holds up all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
 		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
 	{"replicas that leave a drive which is being opened again", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
-	{"a replica that is rebuilt while its drive is opened again", "meta/replica/ask.go", " && !r.badTables.Load()", "", "./meta/replica", "TestAReplicaWithDamagedTablesIsNotLost"},
+	{"a replica that is rebuilt while its drive is opened again", "meta/replica/ask.go", " && !r.badTables.Load()", "", simulated, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
 	{"two who make the same key through two nodes", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 
