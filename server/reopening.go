@@ -23,9 +23,8 @@ import (
 func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.Status) {
 	s.serve = serve
 	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, Fleet: fleet, Serve: serve, Logger: s.cfg.Logger})
-	for _, config := range s.late {
-		path := config.Path
-		s.opener.OpenWhenRoom(config, func(ctx context.Context) (*drive.Drive, error) {
+	for _, path := range s.late {
+		s.opener.OpenWhenRoom(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
 			d, err := s.add(ctx, path)
 			if err != nil && !kind.Is(err, kind.Full) { // else it is tried again
 				s.unopened.set(path, err, "")

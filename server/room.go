@@ -38,7 +38,7 @@ func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives 
 	}
 	for _, i := range full {
 		if errs[i] != nil {
-			s.late = append(s.late, configs[i])
+			s.late = append(s.late, configs[i].Path)
 		}
 	}
 	return nil

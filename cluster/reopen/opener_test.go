@@ -346,23 +346,3 @@ func TestDamageDuringRepairIsNotForgotten(t *testing.T) {
 		t.Errorf("it is still out: %v", second.Failed())
 	}
 }
-
-// TestDriveWithoutADirectoryIsMadeWhenThereIsRoom: there was none for the directory either. One that was formatted is not made anew.
-func TestDriveWithoutADirectoryIsMadeWhenThereIsRoom(t *testing.T) {
-	for _, create := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSingle(t)
-			s.start()
-			path := filepath.Join(t.TempDir(), "new")
-			s.opener.OpenWhenRoom(drive.Config{Path: path, Create: create}, func(ctx context.Context) (*drive.Drive, error) { return s.open(ctx, path, true) })
-			if time.Sleep(time.Minute); (len(s.served) > 0) != create {
-				t.Fatalf("to be formatted: %v; %d drives serve", create, len(s.served))
-			}
-			if create {
-				if err := s.next().Close(); err != nil {
-					t.Error(err)
-				}
-			}
-		})
-	}
-}

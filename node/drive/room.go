@@ -2,9 +2,7 @@ package drive
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"holdfast/internal/kind"
@@ -87,10 +85,7 @@ func AwaitRoom(ctx context.Context, cfg Config) error {
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: wait for room on %s", cfg.Path)
 		case <-tick.C:
 		}
-		switch err := Room(cfg); {
-		case cfg.Create && errors.Is(err, fs.ErrNotExist): // Open finds out whether there is room for the directory
-			return nil
-		case !kind.Is(err, kind.Full):
+		if err := Room(cfg); !kind.Is(err, kind.Full) {
 			return err
 		}
 	}
