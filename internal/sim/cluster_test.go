@@ -55,6 +55,7 @@ type cluster struct {
 	repair  time.Duration // --repair-after
 	ledger  ledger
 	wound   *wound // the last damage, if it may not be healed
+	spoiled bool   // there was damage at some time
 	ending  []event
 	servers sync.WaitGroup
 	inTurn  bool     // faults come one at a time

@@ -44,7 +44,7 @@ func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, e
 // majorityReturns leaves one node of three, which campaigns in vain, and brings back a second that lacks the newest entries of all
 // groups. Only the first can win, so it must still be trying. If the second has crashed, it must not vote at once.
 func majorityReturns(c *cluster, behind *node) bool {
-	if len(c.nodes) != 3 || len(behind.data) != 1 {
+	if len(c.nodes) != 3 || len(behind.data) != 1 || c.spoiled { // damage that is found late has a drive opened again
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == behind })

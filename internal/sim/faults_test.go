@@ -239,6 +239,7 @@ func (c *cluster) corrupt(n *node, drive int, choose func(*rand.Rand, string) (s
 	if err := flipBit(path, off, c.rand.IntN(8)); err != nil {
 		return false
 	}
+	c.spoiled = true
 	damaged, before := around(path, off), c.wound
 	name, err := filepath.Rel(n.home, path)
 	if err != nil {

@@ -14,6 +14,8 @@ import (
 const (
 	// glance is how often the groups are looked at when the last of them is about to be whole, and gaze before that.
 	glance, gaze = 10 * time.Millisecond, 500 * time.Millisecond
+	// maxTries bounds how many faults are drawn in vain.
+	maxTries = 1000
 )
 
 // single is a fault that comes alone, at a node or at one beside it.
@@ -55,7 +57,11 @@ func (c *cluster) singleFaults() {
 		if c.rand.IntN(2) == 0 {
 			last = c.nodes[c.rand.IntN(len(c.nodes))]
 		}
-		for !all[c.rand.IntN(len(all))].strike(c, last) { // one that cannot begin leaves its place to another
+		for tries := 0; len(all) == 0 || !all[c.rand.IntN(len(all))].strike(c, last); tries++ { // one that cannot begin leaves its place to another
+			if tries == maxTries {
+				c.t.Errorf("-faults %q: none of them fits this cluster; see singles", *onlyFaults)
+				return
+			}
 		}
 	}
 }

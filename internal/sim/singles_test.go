@@ -160,6 +160,7 @@ func corruptBesideDead(c *cluster, n *node) bool {
 
 // spoilTables damages all tables of a node's first drive.
 func (c *cluster) spoilTables(n *node) {
+	c.spoiled = true
 	c.note("all tables of %s of %s are damaged", n.data[0], n.name)
 	for _, path := range tables(n.drives()[0]) {
 		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // Badger has merged it meanwhile
