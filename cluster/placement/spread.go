@@ -72,7 +72,7 @@ func Shortcomings(drives []Candidate, k, m, factor int, name func(id.Node) strin
 		if shards.InZone > m {
 			say("losing zone %[3]q would stop reads: it has %[1]d of %[2]d shards, and only %[4]d can be missing. Add zones, or more drives in the other zones", shards.InZone, n, shards.Zone, m)
 		}
-		if lost := replicas.InZone; 2*(replicas.Placed-lost) <= replicas.Placed {
+		if lost := replicas.InZone; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
 			say("losing zone %[3]q would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add zones, or more drives in the other zones", lost, replicas.Placed, replicas.Zone)
 		}
 	}
@@ -84,7 +84,7 @@ func Shortcomings(drives []Candidate, k, m, factor int, name func(id.Node) strin
 		case left < k+1 && m > 0:
 			say("losing node %s would stop writes, but not reads: the other nodes have %d drives, and a write needs %d. Add nodes, or more drives to the other nodes", name(largest), left, k+1)
 		}
-		if lost := replicas.OnNode; 2*(replicas.Placed-lost) <= replicas.Placed {
+		if lost := replicas.OnNode; lost > 0 && 2*(replicas.Placed-lost) <= replicas.Placed {
 			say("losing node %[3]s would stop the cluster: it has %[1]d of %[2]d metadata replicas. Add nodes, or more drives to the other nodes", lost, replicas.Placed, name(replicas.Node))
 		}
 	}

@@ -24,6 +24,7 @@ func TestStatusSaysWhenOneDomainCannotBeLost(t *testing.T) {
 		"four nodes":             {cluster(1, 4, 1), 2, 2, 3, nil},
 		"four zones":             {cluster(4, 1, 2), 5, 3, 7, nil},
 		"three zones":            {cluster(3, 2, 1), 4, 2, 5, nil},
+		"no group has a leader":  {cluster(3, 2, 1), 4, 2, 0, nil}, // then nobody says how many members they have
 		"two zones":              {cluster(2, 3, 1), 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, "would stop the cluster: it has 3 of 5 metadata replicas"}},
 		"four nodes, two each":   {cluster(1, 4, 2), 4, 2, 5, nil}, // six drives are left for the next write
 		"three nodes, two each":  {cluster(1, 3, 2), 4, 2, 5, []string{"losing node a would stop writes, but not reads: the other nodes have 4 drives, and a write needs 5"}},
