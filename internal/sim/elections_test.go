@@ -101,7 +101,7 @@ func tablesMetByReads(c *cluster, n *node) bool {
 	defer end()
 	c.spoilTables(n)
 	c.answers("damaged tables", n, miss)
-	c.startScrub() // for tables that nobody has read
+	c.startScrub() // for tables that no read has met
 	time.Sleep(miss)
 	if c.awaitGroups(); len(heard()) > 0 {
 		c.t.Errorf("damaged tables have cost %d groups a member", len(heard()))
