@@ -42,6 +42,8 @@ type sim struct {
 	hangs []time.Time   // until when the disks of each host hang
 	// late is how much longer messages from one host to another take.
 	late func(from, to int) time.Duration
+	// deafLearners has all messages to learners get lost.
+	deafLearners atomic.Bool
 
 	leaders leaderWatch
 	moved   int
@@ -203,7 +205,7 @@ func (l link) Send(msgs []replica.Message) {
 	for _, m := range msgs {
 		to := l.index(m.To)
 		s.mu.Lock()
-		lost := s.cut[[2]int{l.from, to}] || s.rng.Float64() < s.loss
+		lost := s.cut[[2]int{l.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.deafLearners.Load()
 		twice := s.loss > 0 && s.rng.Float64() < s.loss
 		var delay [2]time.Duration
 		if s.delay > 0 {

@@ -232,3 +232,37 @@ func TestALearnerTakesOnlyThePlaceOfItsDrive(t *testing.T) {
 		mustClose(t, h)
 	})
 }
+
+// TestAVoterWithASuccessorDoesNotComeBack: it was silent, got a learner on its own drive, and answers again before that begins and ends it.
+// The move counted as done then, a second drive was let go, and the group had one voter of three for good.
+func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1, 3, 3, 1)
+		defer s.close()
+		s.put(1, 5)
+		time.Sleep(10 * time.Second)
+		lead := s.waitLeads(1)
+		silent, third := (lead+1)%3, (lead+2)%3
+		old := s.memberOn(1, silent)
+		s.deafLearners.Store(true)
+		s.isolate(silent)
+		time.Sleep(5 * time.Second)
+		moved := make(chan error, 1)
+		go func() { moved <- s.host(lead).MoveReplica(t.Context(), 1, old.Drive, old.Drive) }()
+		s.wait("there is a learner", time.Second, func() bool { return len(s.host(lead).Status(t.Context()).Groups[1].Members) == 4 })
+		s.mu.Lock()
+		clear(s.cut)
+		s.mu.Unlock()
+		time.Sleep(3 * time.Second)
+		if s.spare(1, s.drives[third].ID) == nil {
+			t.Error("a second drive may go, although the learner is about to end a voter")
+		}
+		s.deafLearners.Store(false)
+		if err := <-moved; err != nil {
+			t.Fatal(err)
+		}
+		if now := s.memberOn(1, silent); now.RaftID == old.RaftID || !now.Voter {
+			t.Errorf("the move is done, but the member is %+v", now)
+		}
+	})
+}

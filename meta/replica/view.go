@@ -90,5 +90,6 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 		m.Active, m.Lost = m.Active && !over, !over && (here == nil || here.id != raftID || here.senseless())
 		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
 	}
+	m.Lost = m.Lost || m.Voter && r.config.learnerOn(drive) != 0 // that ends it when it begins, however well it answers until then
 	return m
 }
