@@ -56,6 +56,11 @@ func (l *loop) send(r *replica, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
+		if m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) { // it begins by this, and ends the voter on its drive
+			if old := r.config.voterOn(r.config.members[to]); old != 0 && !l.look(r).majorityWithout(old, true) {
+				return
+			}
+		}
 		if number := decodeQuestion(m.GetContext()); number != 0 && r.questions != nil {
 			r.questions.note(number)
 		}

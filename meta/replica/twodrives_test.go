@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
 )
@@ -265,4 +266,44 @@ func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
 			t.Errorf("the move is done, but the member is %+v", now)
 		}
 	})
+}
+
+// TestALearnerEndsNoVoterThatIsNeeded: there was a majority without it when the learner was added. Then it came back, and another died.
+func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
+	for _, leaderDies := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSim(t, 1, 3, 3, 1)
+			defer s.close()
+			s.put(1, 5)
+			time.Sleep(10 * time.Second)
+			lead := s.waitLeads(1)
+			silent, dead := (lead+1)%3, (lead+2)%3
+			if leaderDies {
+				dead = lead
+			}
+			old := s.memberOn(1, silent)
+			s.deafLearners.Store(true)
+			s.isolate(silent)
+			time.Sleep(5 * time.Second)
+			ctx, interrupt := context.WithTimeout(t.Context(), time.Second)
+			defer interrupt()
+			if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
+				t.Fatal("the move is done without its learner")
+			}
+			s.mu.Lock()
+			clear(s.cut)
+			s.mu.Unlock()
+			s.crash(dead)
+			time.Sleep(5 * time.Second)
+			s.deafLearners.Store(false)
+			time.Sleep(5 * time.Second)
+			if s.leads(1) < 0 {
+				t.Fatalf("the leader died: %v; two sound voters have no leader", leaderDies)
+			}
+			s.put(1, 1)
+			if err := s.host(s.waitLeads(1)).MoveReplica(t.Context(), 1, old.Drive, old.Drive); !kind.Is(err, kind.Conflict) {
+				t.Errorf("a move that cannot go on: %v", err)
+			}
+		})
+	}
 }
