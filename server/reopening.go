@@ -77,11 +77,11 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 	return fresh, nil
 }
 
-// openAnother opens a drive while the node runs, for the groups too. It has to be the wanted one, unless that is zero. An error
-// with kind.Full may pass when there is room.
+// openAnother opens a drive while the node runs, and starts its replicas. Unless want is zero, the drive must have that ID.
+// After an error of kind.Full, try again when there is room.
 func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
-	if before, ok := s.unclosed.LoadAndDelete(path); ok {
+	if before, ok := s.unclosed.LoadAndDelete(path); ok { // if it closes badly, Open recovers it or says why not
 		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}

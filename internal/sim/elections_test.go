@@ -18,7 +18,7 @@ const (
 	abstain = 1900 * time.Millisecond
 )
 
-// overhear collects the lines of all servers' logs that match, until end. It tells when the pattern's first group first had each value.
+// overhear watches the logs of all servers until end is called. The pattern captures one value, and heard tells when each value was first logged.
 func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, end func()) {
 	var mu sync.Mutex
 	first, match, before := map[string]time.Time{}, regexp.MustCompile(pattern), c.level.Level()
@@ -81,30 +81,6 @@ func majorityReturns(c *cluster, behind *node) bool {
 	}
 	if crashed && first < abstain {
 		c.t.Errorf("%s voted %s after it opened a drive that had crashed; want %s at least", behind.name, first, abstain)
-	}
-	return true
-}
-
-// tablesMetByReads damages all tables of a drive, and leaves it to clients to find that. It costs no replica its place in a group.
-func tablesMetByReads(c *cluster, n *node) bool {
-	if len(c.nodes) != 3 { // more take long to restart
-		return false
-	}
-	c.note("%s restarts", n.name) // so that its state is in tables, and none of it in memory
-	n.stop()
-	n.start()
-	if c.awaitGroups() == nil {
-		return true
-	}
-	c.haveLead(n) // leaders answer reads
-	heard, end := c.overhear(`msg="a metadata replica was rebuilt".* group=(\d+)`)
-	defer end()
-	c.spoilTables(n)
-	c.answers("damaged tables", n, miss)
-	c.startScrub() // for tables that no read has met
-	time.Sleep(miss)
-	if c.awaitGroups(); len(heard()) > 0 {
-		c.t.Errorf("damaged tables have cost %d groups a member", len(heard()))
 	}
 	return true
 }

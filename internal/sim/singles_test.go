@@ -184,3 +184,27 @@ func (c *cluster) scrub() {
 		c.t.Errorf("not healed after %s: %s", settleLimit, c.lacks())
 	}
 }
+
+// tablesMetByReads damages all tables of a drive, and leaves it to clients to find that. It costs no replica its place in a group.
+func tablesMetByReads(c *cluster, n *node) bool {
+	if len(c.nodes) != 3 { // more take long to restart
+		return false
+	}
+	c.note("%s restarts", n.name) // so that its state is in tables, and none of it in memory
+	n.stop()
+	n.start()
+	if c.awaitGroups() == nil {
+		return true
+	}
+	c.haveLead(n) // leaders answer reads
+	heard, end := c.overhear(`msg="a metadata replica was rebuilt".* group=(\d+)`)
+	defer end()
+	c.spoilTables(n)
+	c.answers("damaged tables", n, miss)
+	c.startScrub() // for tables that no read has met
+	time.Sleep(miss)
+	if c.awaitGroups(); len(heard()) > 0 {
+		c.t.Errorf("damaged tables have cost %d groups a member", len(heard()))
+	}
+	return true
+}

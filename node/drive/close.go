@@ -14,7 +14,8 @@ import (
 const closeOutWait = 2 * time.Second
 
 // Close stops the drive: what waits is written, Badger's memtables are flushed, and a mark says that the stop was clean.
-// A drive that is out, or goes out meanwhile, is waited for a few seconds only. After ErrStillOpen the next Close goes on; any other answer stands.
+// A drive that is out, or goes out meanwhile, is waited for a few seconds only.
+// After ErrStillOpen, call Close again to finish. Any other result is final, and later calls repeat it.
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:

@@ -503,7 +503,11 @@ func testCanceled(t *testing.T, d node.Drive) {
 		}
 	}
 	if err == nil {
-		err = w.Commit(ctx)
+		if err = w.Commit(ctx); err != nil { // it may land all the same, but not after a deletion
+			if err := d.Delete(context.Background(), []node.Shard{spec.Shard}); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	w.Abort()
 	if err == nil {
