@@ -121,7 +121,7 @@
 // MoveReplica adds a learner, lets it catch up, and swaps it in by one joint change. It works at the
 // leader's host. If both are on the same drive, the learner ends the old replica when it begins, so the
 // other members must have a majority, both when the learner is added and when it begins. The old replica
-// counts as lost meanwhile. The context of the change that adds a raft ID names its drive; a change that adds an ID that was given out
+// counts as lost meanwhile, and is never ended while it leads. The context of the change that adds a raft ID names its drive; a change that adds an ID that was given out
 // already is void, by the same rule on every replica. A replica that left goes on voting for
 // those who do not know it yet, until the leader tells it that a majority knows; then it drops
 // itself. A leader gets its group out of a joint configuration. When leaders

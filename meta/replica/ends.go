@@ -118,7 +118,7 @@ func (l *loop) begin(m *Message, old *replica) *replica {
 	if m.Raft.GetType() != pb.MsgHeartbeat || m.Raft.GetCommit() != 0 {
 		return nil
 	}
-	if !m.Learner || to <= l.dead[m.Group].raftID || m.Group > l.cfg.Groups {
+	if !m.Learner || to <= l.dead[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.leads() { // a leader may be the last copy
 		return nil
 	}
 	if old != nil {

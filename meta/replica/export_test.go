@@ -180,3 +180,8 @@ func (h *Host) Leaders() []id.Drive {
 	}
 	return out
 }
+
+// MakeSenseless has the replica on a drive find that its state makes no sense.
+func (h *Host) MakeSenseless(group uint32, drive id.Drive) {
+	h.loopOf(drive).running(group).suspect.Store(new(time.Now()))
+}

@@ -100,7 +100,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, nil // raft leaves the joint configuration by itself
 	}
 	for _, learner := range c.conf.Learners {
-		if c.members[learner] != to || v.member(learner).Lost { // left over from a move that was given up, or dead on its drive
+		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader { // left over from another move, dead, or unable to begin
 			return false, h.proposeConfig(ctx, group, change(pb.ConfChangeRemoveNode, learner), nil)
 		}
 	}
@@ -117,7 +117,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, fmt.Errorf("replica: drive %s has a replica of group %d already", to, group)
 	case old == 0:
 		return false, errNoMove
-	case v.member(learner).Match == 0 && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
+	case !v.member(learner).Active && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
 		return false, kind.New(kind.Conflict, "group %d has no majority while its replica on drive %s is made anew", group, from)
 	case learner == 0 && from == to && !v.majorityWithout(old, true):
 		return false, nil

@@ -36,13 +36,13 @@ func (l *loop) hearsMember(r *replica, from uint64, drive id.Drive) bool {
 	return true
 }
 
-// beginLeading gives every member the benefit of the doubt.
+// beginLeading gives every voter the benefit of the doubt. A learner has to answer first: it may not have begun.
 func (r *replica) beginLeading(tick uint64) {
 	r.lost, r.needy, r.spared, r.leaving = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
 	r.unsettled, r.reached = unsettled{open: true, changed: true}, reached{}
 	r.ledFrom, r.heir, r.inStep, r.questions, r.ahead = tick, 0, false, &questions{}, ahead{}
 	r.heardFrom = make(map[uint64]heard, len(r.config.members))
-	for raftID := range r.config.members {
+	for _, raftID := range r.config.voters() {
 		r.heardFrom[raftID] = heard{tick: tick}
 	}
 }

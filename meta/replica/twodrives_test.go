@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/internal/kind"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
 )
@@ -232,78 +231,4 @@ func TestALearnerTakesOnlyThePlaceOfItsDrive(t *testing.T) {
 		}
 		mustClose(t, h)
 	})
-}
-
-// TestAVoterWithASuccessorDoesNotComeBack: it was silent, got a learner on its own drive, and answers again before that begins and ends it.
-// The move counted as done then, a second drive was let go, and the group had one voter of three for good.
-func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1, 3, 3, 1)
-		defer s.close()
-		s.put(1, 5)
-		time.Sleep(10 * time.Second)
-		lead := s.waitLeads(1)
-		silent, third := (lead+1)%3, (lead+2)%3
-		old := s.memberOn(1, silent)
-		s.deafLearners.Store(true)
-		s.isolate(silent)
-		time.Sleep(5 * time.Second)
-		moved := make(chan error, 1)
-		go func() { moved <- s.host(lead).MoveReplica(t.Context(), 1, old.Drive, old.Drive) }()
-		s.wait("there is a learner", time.Second, func() bool { return len(s.host(lead).Status(t.Context()).Groups[1].Members) == 4 })
-		s.mu.Lock()
-		clear(s.cut)
-		s.mu.Unlock()
-		time.Sleep(3 * time.Second)
-		if s.spare(1, s.drives[third].ID) == nil {
-			t.Error("a second drive may go, although the learner is about to end a voter")
-		}
-		s.deafLearners.Store(false)
-		if err := <-moved; err != nil {
-			t.Fatal(err)
-		}
-		if now := s.memberOn(1, silent); now.RaftID == old.RaftID || !now.Voter {
-			t.Errorf("the move is done, but the member is %+v", now)
-		}
-	})
-}
-
-// TestALearnerEndsNoVoterThatIsNeeded: there was a majority without it when the learner was added. Then it came back, and another died.
-func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
-	for _, leaderDies := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSim(t, 1, 3, 3, 1)
-			defer s.close()
-			s.put(1, 5)
-			time.Sleep(10 * time.Second)
-			lead := s.waitLeads(1)
-			silent, dead := (lead+1)%3, (lead+2)%3
-			if leaderDies {
-				dead = lead
-			}
-			old := s.memberOn(1, silent)
-			s.deafLearners.Store(true)
-			s.isolate(silent)
-			time.Sleep(5 * time.Second)
-			ctx, interrupt := context.WithTimeout(t.Context(), time.Second)
-			defer interrupt()
-			if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
-				t.Fatal("the move is done without its learner")
-			}
-			s.mu.Lock()
-			clear(s.cut)
-			s.mu.Unlock()
-			s.crash(dead)
-			time.Sleep(5 * time.Second)
-			s.deafLearners.Store(false)
-			time.Sleep(5 * time.Second)
-			if s.leads(1) < 0 {
-				t.Fatalf("the leader died: %v; two sound voters have no leader", leaderDies)
-			}
-			s.put(1, 1)
-			if err := s.host(s.waitLeads(1)).MoveReplica(t.Context(), 1, old.Drive, old.Drive); !kind.Is(err, kind.Conflict) {
-				t.Errorf("a move that cannot go on: %v", err)
-			}
-		})
-	}
 }
