@@ -73,7 +73,7 @@ type Writer interface {
 	// len(block), if cap allows, are overwritten.
 	WriteBlock(ctx context.Context, block []byte, sum uint64) error
 	// Commit makes the shard durable (fdatasync, directories included) and visible. A shard of
-	// the same name is replaced. If ctx ends first, the shard may still land: whoever gives it up deletes it.
+	// the same name is replaced. If ctx ends first, the shard may still land: if no record names it, Delete or the sweep removes it.
 	Commit(ctx context.Context) error
 	// Abort drops what was written.
 	Abort()

@@ -109,6 +109,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return true, nil
 	}
 	learner := c.learnerOn(to)
+	_, begun := v.heard[learner]
 	switch {
 	case c.voterOn(to) != 0 && from != to: // a learner there is to take its place
 		if old == 0 {
@@ -117,7 +118,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, fmt.Errorf("replica: drive %s has a replica of group %d already", to, group)
 	case old == 0:
 		return false, errNoMove
-	case !v.member(learner).Active && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
+	case !begun && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
 		return false, kind.New(kind.Conflict, "group %d has no majority while its replica on drive %s is made anew", group, from)
 	case learner == 0 && from == to && !v.majorityWithout(old, true):
 		return false, nil

@@ -56,7 +56,7 @@ func (l *loop) send(r *replica, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
-		if m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) && !l.active(r, to) { // it begins by this, and ends the voter on its drive
+		if _, begun := r.heardFrom[to]; !begun && m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) { // it begins by this, and ends the voter on its drive
 			if old := r.config.voterOn(r.config.members[to]); old != 0 && !l.look(r).majorityWithout(old, true) {
 				return
 			}

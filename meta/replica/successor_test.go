@@ -139,6 +139,11 @@ func TestALearnerThatHasBegunGoesOn(t *testing.T) {
 		go func() { moved <- s.host(lead).MoveReplica(t.Context(), 1, first, first) }()
 		time.Sleep(2 * time.Second) // its snapshot is on the way
 		s.host(s.at(second)).MakeSenseless(1, second)
+		s.isolate(s.at(first)) // long enough to be missed, and for the snapshot to fail
+		time.Sleep(15 * time.Second)
+		s.mu.Lock()
+		clear(s.cut)
+		s.mu.Unlock()
 		if err := <-moved; err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,8 @@ type groupView struct {
 	config   *groupConfig
 	informed bool // see loop.inform
 	givenUp  map[uint64]bool
-	progress uint64 // see replica.progress
+	progress uint64           // see replica.progress
+	heard    map[uint64]heard // a learner is in it once it has begun
 }
 
 // caughtUpEntries is how many entries a learner may lack when it becomes a voter: it gets them
@@ -66,7 +67,7 @@ func (l *loop) look(r *replica) *groupView {
 	v := &groupView{GroupStatus{
 		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.term, Commit: r.hard.commit, Last: r.st.last(),
 		Joint: r.config.joint(),
-	}, r.config, !r.unsettled.open, maps.Clone(r.givenUp), r.progress()}
+	}, r.config, !r.unsettled.open, maps.Clone(r.givenUp), r.progress(), maps.Clone(r.heardFrom)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		v.Members = append(v.Members, l.member(r, raftID, &p))
 	})
