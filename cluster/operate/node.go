@@ -90,17 +90,21 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		}
 		var holding []*cluster.DriveView
 		var warnings []string
+		left := 0 // drives that are not retired: one that was given up may be needed until its data and replicas are rebuilt
 		for _, d := range p.drivesOf(n.ID) {
 			if inUse(d) {
 				holding = append(holding, d)
+			}
+			if d.State != metapb.Drive_RETIRED {
+				left++
 			}
 		}
 		switch {
 		case len(holding) == 0 && n.Alive && !n.Storage && !force:
 			return Change{}, refuse(CodeStillRunning, "this front is still running. Stop it, and it leaves the cluster; or use --force")
-		case len(holding) > 0 && !force && n.State == metapb.Node_DRAINING:
+		case left > 0 && !force && n.State == metapb.Node_DRAINING:
 			return Change{}, refuse(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node failed for good, use --force: the cluster then rebuilds its data on other drives",
-				many(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
+				many(left, "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
 		case len(holding) > 0 && !force:
 			return Change{}, refuse(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives",
 				many(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
@@ -118,15 +122,17 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		}
 		c := p.nodeChange(n, true, StateGone, "is removed")
 		c.Warnings = warnings
-		if len(holding) > 0 {
+		if left > 0 {
 			c.Message += "; its data is being rebuilt on other drives, see `holdfast admin repair status`"
 		}
 		const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
 		switch {
-		case n.Alive && len(holding) > 0:
-			c.Warnings = append(c.Warnings, "the node is still running: leave it so until its drives are retired, because objects may need their shards until then. Then stop it. "+again)
+		case n.Alive && left > 0:
+			c.Warnings = append(c.Warnings, "the node is still running: leave it so until its drives are retired, because objects and metadata groups may need them until then. Then stop it. "+again)
 		case n.Alive:
 			c.Warnings = append(c.Warnings, "the node is still running: stop it. "+again)
+		case left > len(holding): // nothing has checked whether those are needed
+			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy")
 		}
 		return c, nil
 	})

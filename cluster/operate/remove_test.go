@@ -137,3 +137,34 @@ func TestADeadNodeIsKeptWhileDataNeedsIt(t *testing.T) {
 		}
 	}
 }
+
+// TestANodeWithALostDriveIsNotEmpty: the drive was given up while the node was cut off. Until it is retired, a metadata group may have no
+// majority without it, and an object too few shards.
+func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
+	for _, c := range []struct {
+		drained, running bool
+		warning          string
+	}{{true, true, "leave it so"}, {false, true, "leave it so"}, {true, false, "keep its disks"}, {false, false, "keep its disks"}} {
+		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
+		o, d := w.operator(nil), driveID(3, 0)
+		if c.drained {
+			if _, err := o.DrainNode(t.Context(), "node3"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
+			t.Fatal(err)
+		}
+		if !c.running {
+			w.kill(d)
+		}
+		if c.drained {
+			_, err := o.RemoveNode(t.Context(), "node3", false)
+			refusedFor(t, err, CodeNotEmpty)
+		}
+		change, err := o.RemoveNode(t.Context(), "node3", c.drained)
+		if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {
+			t.Errorf("%+v: %+v, %v", c, change, err)
+		}
+	}
+}
