@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"holdfast/cluster"
@@ -69,6 +70,11 @@ func (o *Operator) UndrainNode(ctx context.Context, name string) (Change, error)
 	})
 }
 
+// stillNeeded reports whether a node runs with drives that are not retired. Even if it was removed, nothing may lock it out.
+func stillNeeded(v *cluster.View, n *cluster.NodeView) bool {
+	return n.Alive && slices.ContainsFunc(v.Drives, func(d cluster.DriveView) bool { return d.Node == n.ID && d.State != metapb.Drive_RETIRED })
+}
+
 func removedForGood() error {
 	return refuse(CodeGone, "this node is removed, which cannot be undone. To use the machine again, wait until its drives are retired, delete the content of the data directories, and start it: it joins as a new node")
 }
@@ -104,7 +110,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 			return Change{}, refuse(CodeStillRunning, "this front is still running. Stop it, and it leaves the cluster; or use --force")
 		case left > 0 && !force && n.State == metapb.Node_DRAINING:
 			return Change{}, refuse(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node failed for good, use --force: the cluster then rebuilds its data on other drives",
-				many(left, "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
+				many(left, "drive"), shell.Word(n.ID.String()[:shortID], "NODE")) // its name may be that of its replacement
 		case len(holding) > 0 && !force:
 			return Change{}, refuse(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives",
 				many(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
@@ -132,7 +138,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		case n.Alive:
 			c.Warnings = append(c.Warnings, "the node is still running: stop it. "+again)
 		case left > len(holding): // nothing has checked whether those are needed
-			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy")
+			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then")
 		}
 		return c, nil
 	})

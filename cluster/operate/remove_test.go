@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -160,11 +161,53 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		}
 		if c.drained {
 			_, err := o.RemoveNode(t.Context(), "node3", false)
-			refusedFor(t, err, CodeNotEmpty)
+			if refusedFor(t, err, CodeNotEmpty); err != nil && !strings.Contains(err.Error(), "drain "+nodeID(3).String()[:shortID]) {
+				t.Errorf("its name may be that of its replacement by now: %v", err)
+			}
 		}
 		change, err := o.RemoveNode(t.Context(), "node3", c.drained)
 		if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {
 			t.Errorf("%+v: %+v, %v", c, change, err)
 		}
 	}
+}
+
+// TestARemovedNodeCountsWhileItIsNeeded: it is to be left running until its drives are retired, so no change of the secret or of the
+// protocol may lock it out.
+func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
+	v := newTown(t, 4)
+	v.keepers(t)
+	o, d := v.operators[0], driveID(3, 0)
+	listed := func(when string, want bool) {
+		t.Helper()
+		s, err := o.SecretStatus(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		secret := slices.ContainsFunc(s.Nodes, func(n SecretNode) bool { return n.ID == nodeID(3).String() })
+		upgrade := slices.ContainsFunc(o.levels(v.View()).Nodes, func(n ProgramStatus) bool { return n.ID == nodeID(3).String() })
+		if secret != want || upgrade != want {
+			t.Errorf("%s, it counts for the secret: %v, and for an upgrade: %v", when, secret, upgrade)
+		}
+	}
+	setAll := func(to, from metapb.Drive_State) {
+		t.Helper()
+		for _, other := range v.View().Drives {
+			if other.Node == nodeID(3) {
+				if err := o.setDrive(t.Context(), other.ID, true, to, from); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	setAll(metapb.Drive_GONE, metapb.Drive_ACTIVE)
+	if _, err := o.RemoveNode(t.Context(), "node3", false); err != nil {
+		t.Fatal(err)
+	}
+	listed("while its drives are rebuilt", true)
+	v.kill(d, driveID(3, 1))
+	listed("while it is dead", false)
+	clear(v.dead)
+	setAll(metapb.Drive_RETIRED, metapb.Drive_GONE)
+	listed("when its drives are retired", false)
 }

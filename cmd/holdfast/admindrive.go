@@ -157,7 +157,8 @@ func (f *adminFlags) newRemove(what string) *cobra.Command {
 
 If the ` + what + ` failed for good, use --force: the cluster then rebuilds its data on other drives at once. Even with --force, the
 command fails if it finds data that would be lost, and warns if there are too many objects to check them all. If that data is lost
-already, because too many drives failed for good, confirm it by --lose-data and the ID of the cluster.`,
+already, because too many drives failed for good, confirm it by --lose-data and the ID of the cluster. Drives that the
+cluster has given up already are not checked: keep them until redundancy is full.`,
 		Example: "  holdfast admin " + what + " remove " + argExample(what) + "\n" +
 			"  holdfast admin " + what + " remove " + argExample(what) + " --force",
 		Args: cobra.ExactArgs(1),
