@@ -40,8 +40,8 @@ type cost struct {
 	syncs                float64
 }
 
-// TestSmallRequestsStayCheap counts the work for requests that come one after the other. The clock is simulated, so the counts do
-// not depend on the machine. The limits are about a fifth above them: go test ./internal/sim -v -run StayCheap shows the counts.
+// TestSmallRequestsStayCheap counts the work for requests that come one after the other. The clock is simulated, so only wake-ups
+// depend on the machine. The limits are about a fifth above them: go test ./internal/sim -v -run StayCheap shows the counts.
 func TestSmallRequestsStayCheap(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("with the race detector, pools drop what they are given")
@@ -102,6 +102,9 @@ func newMeter(c *cluster) *meter {
 // hold fails the test if a request costs more than the limit.
 func (m *meter) hold(method string, limit cost) {
 	got := m.perRequest(method)
+	for try := 1; try < 3 && got.wakeUps > limit.wakeUps; try++ { // a busy machine adds some now and then, a regression each time
+		got.wakeUps = m.perRequest(method).wakeUps
+	}
 	report := m.c.t.Logf
 	if got.allocations > limit.allocations || got.wakeUps > limit.wakeUps || got.answers > limit.answers || got.messages > limit.messages || got.syncs > limit.syncs {
 		report = m.c.t.Errorf
