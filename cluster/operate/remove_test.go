@@ -176,7 +176,7 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 // protocol may lock it out.
 func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 	v := newTown(t, 4)
-	v.keepers(t)
+	restart, _, next := v.keepers(t)
 	o, d := v.operators[0], driveID(3, 0)
 	listed := func(when string, want bool) {
 		t.Helper()
@@ -205,9 +205,20 @@ func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	listed("while its drives are rebuilt", true)
+	if _, err := o.RotateSecret(t.Context(), next); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []int{1, 2, 4, 0} {
+		restart(n, next)
+	}
+	_, err := o.FinishSecret(t.Context(), false, false)
+	refusedFor(t, err, CodeSecretInUse)
 	v.kill(d, driveID(3, 1))
 	listed("while it is dead", false)
 	clear(v.dead)
 	setAll(metapb.Drive_RETIRED, metapb.Drive_GONE)
 	listed("when its drives are retired", false)
+	if _, err := o.FinishSecret(t.Context(), false, false); err != nil {
+		t.Errorf("all others have the new secret: %v", err)
+	}
 }

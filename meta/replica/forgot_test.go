@@ -75,9 +75,7 @@ func TestAReplicaThatForgotDoesNotVoteAfterARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.start(liar)
-		s.mu.Lock()
-		clear(s.cut)
-		s.mu.Unlock()
+		s.reconnect()
 		c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 20 * time.Second})
 		if err != nil {
 			t.Fatal(err)

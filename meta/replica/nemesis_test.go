@@ -41,6 +41,13 @@ func (s *sim) isolate(i int) {
 	}
 }
 
+// reconnect ends all partitions.
+func (s *sim) reconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.cut)
+}
+
 // fault does something bad, or ends it.
 func (s *sim) fault() {
 	n := len(s.hosts)

@@ -7,7 +7,31 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/meta/replica"
 )
+
+// silenceAFollower cuts off the follower after the leader of group 1, until it is missed. No learner begins until deafLearners is cleared.
+func (s *sim) silenceAFollower() (lead, silent, third int, old replica.MemberStatus) {
+	s.put(1, 5)
+	time.Sleep(10 * time.Second)
+	lead = s.waitLeads(1)
+	silent, third = (lead+1)%3, (lead+2)%3
+	old = s.memberOn(1, silent)
+	s.deafLearners.Store(true)
+	s.isolate(silent)
+	time.Sleep(5 * time.Second)
+	return lead, silent, third, old
+}
+
+// leaveALearner begins to make a replica anew, and breaks off when it has a learner.
+func (s *sim) leaveALearner(lead int, old replica.MemberStatus) {
+	s.t.Helper()
+	ctx, interrupt := context.WithTimeout(s.t.Context(), time.Second)
+	defer interrupt()
+	if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
+		s.t.Fatal("the move is done without its learner")
+	}
+}
 
 // TestAVoterWithASuccessorDoesNotComeBack: it was silent, got a learner on its own drive, and answers again before that begins and ends it.
 // The move counted as done then, a second drive was let go, and the group had one voter of three for good.
@@ -15,20 +39,11 @@ func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		defer s.close()
-		s.put(1, 5)
-		time.Sleep(10 * time.Second)
-		lead := s.waitLeads(1)
-		silent, third := (lead+1)%3, (lead+2)%3
-		old := s.memberOn(1, silent)
-		s.deafLearners.Store(true)
-		s.isolate(silent)
-		time.Sleep(5 * time.Second)
+		lead, silent, third, old := s.silenceAFollower()
 		moved := make(chan error, 1)
 		go func() { moved <- s.host(lead).MoveReplica(t.Context(), 1, old.Drive, old.Drive) }()
 		s.wait("there is a learner", time.Second, func() bool { return len(s.host(lead).Status(t.Context()).Groups[1].Members) == 4 })
-		s.mu.Lock()
-		clear(s.cut)
-		s.mu.Unlock()
+		s.reconnect()
 		time.Sleep(3 * time.Second)
 		if s.spare(1, s.drives[third].ID) == nil {
 			t.Error("a second drive may go, although the learner is about to end a voter")
@@ -49,25 +64,12 @@ func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, 3, 3, 1)
 			defer s.close()
-			s.put(1, 5)
-			time.Sleep(10 * time.Second)
-			lead := s.waitLeads(1)
-			silent, dead := (lead+1)%3, (lead+2)%3
+			lead, _, dead, old := s.silenceAFollower()
 			if leaderDies {
 				dead = lead
 			}
-			old := s.memberOn(1, silent)
-			s.deafLearners.Store(true)
-			s.isolate(silent)
-			time.Sleep(5 * time.Second)
-			ctx, interrupt := context.WithTimeout(t.Context(), time.Second)
-			defer interrupt()
-			if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
-				t.Fatal("the move is done without its learner")
-			}
-			s.mu.Lock()
-			clear(s.cut)
-			s.mu.Unlock()
+			s.leaveALearner(lead, old)
+			s.reconnect()
 			s.crash(dead)
 			time.Sleep(5 * time.Second)
 			s.deafLearners.Store(false)
@@ -88,22 +90,9 @@ func TestALearnerEndsNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		defer s.close()
-		s.put(1, 5)
-		time.Sleep(10 * time.Second)
-		lead := s.waitLeads(1)
-		last, third := (lead+1)%3, (lead+2)%3
-		old := s.memberOn(1, last)
-		s.deafLearners.Store(true)
-		s.isolate(last)
-		time.Sleep(5 * time.Second)
-		ctx, interrupt := context.WithTimeout(t.Context(), time.Second)
-		defer interrupt()
-		if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
-			t.Fatal("the move is done without its learner")
-		}
-		s.mu.Lock()
-		clear(s.cut)
-		s.mu.Unlock()
+		lead, last, third, old := s.silenceAFollower()
+		s.leaveALearner(lead, old)
+		s.reconnect()
 		time.Sleep(3 * time.Second)
 		s.crash(lead)
 		s.crash(third)
@@ -141,9 +130,7 @@ func TestALearnerThatHasBegunGoesOn(t *testing.T) {
 		s.host(s.at(second)).MakeSenseless(1, second)
 		s.isolate(s.at(first)) // long enough to be missed, and for the snapshot to fail
 		time.Sleep(15 * time.Second)
-		s.mu.Lock()
-		clear(s.cut)
-		s.mu.Unlock()
+		s.reconnect()
 		if err := <-moved; err != nil {
 			t.Fatal(err)
 		}

@@ -503,7 +503,7 @@ func testCanceled(t *testing.T, d node.Drive) {
 		}
 	}
 	if err == nil {
-		if err = w.Commit(ctx); err != nil { // it may still land, and Delete waits for that
+		if err = w.Commit(ctx); err != nil { // it may still land; on a local drive, Delete waits for that
 			if err := d.Delete(context.Background(), []node.Shard{spec.Shard}); err != nil {
 				t.Fatal(err)
 			}
