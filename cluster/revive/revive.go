@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -240,8 +241,10 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	for end, forgave := time.Now().Add(reviveTime), false; ; {
 		now := r.look(ctx)
 		system := slices.ContainsFunc(now.Lost, func(g Group) bool { return g.Number == meta.SystemGroup })
+		var unforgiven error
 		if !forgave && !system {
-			forgave = r.cfg.Forgive(ctx) == nil
+			unforgiven = r.cfg.Forgive(ctx)
+			forgave = unforgiven == nil
 		}
 		able, err := r.order(ctx, confirmed, now.Lost)
 		over, done := time.Now().After(end), !able && (forgave || system)
@@ -249,13 +252,15 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 			return now, err
 		}
 		if over {
-			return now, kind.New(kind.Timeout, "some groups have no leader yet; try again: %v", err)
+			return now, kind.New(kind.Timeout, "some groups have no leader yet; try again: %v", cmp.Or(err, unforgiven, errNoElection))
 		}
 		if err := beat.Pause(ctx, pollTime); err != nil {
 			return now, err
 		}
 	}
 }
+
+var errNoElection = errors.New("their elections have not ended")
 
 var errOthers = kind.New(kind.InvalidArgument, "this gives up what only the missing drives have, and they are not those that you confirmed: look at them again, without --confirm")
 

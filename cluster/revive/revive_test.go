@@ -3,6 +3,7 @@ package revive
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -114,6 +115,25 @@ func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 		}
 		if _, err := r.Revive(t.Context(), l.Code); err != nil || len(g.told[0]) == 0 || g.told[0][0] != b {
 			t.Errorf("looked at again: %v, and the group goes on from %v", err, g.told)
+		}
+	})
+}
+
+// TestATimeoutNamesItsCause also if all groups go on, and the system group does not take the drives in.
+func TestATimeoutNamesItsCause(t *testing.T) {
+	a := id.Drive{1}
+	g := &groups{told: map[uint32][]id.Drive{}, status: replica.Status{
+		Drives: []replica.DriveStatus{{Drive: a}},
+		Groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 1, LastTerm: 1, Voters: []id.Drive{a, {8}, {9}}}}}},
+	}}
+	synctest.Test(t, func(t *testing.T) {
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, Forgive: func(context.Context) error { return replica.ErrOverloaded }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		l, err := r.Losses(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err = r.Revive(t.Context(), l.Code); err == nil || !strings.Contains(err.Error(), replica.ErrOverloaded.Error()) {
+			t.Errorf("the error is: %v", err)
 		}
 	})
 }
