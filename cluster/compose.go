@@ -264,8 +264,9 @@ func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.
 	next.address = map[id.Drive]string{}
 	for i := range next.view.Nodes {
 		n := &next.view.Nodes[i]
-		if n.Storage && !n.Local && n.PeerAddress != "" && n.State != metapb.Node_GONE {
-			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive})
+		removed := n.State == metapb.Node_GONE
+		if n.Storage && !n.Local && n.PeerAddress != "" && (!removed || next.view.StillNeeded(n)) { // it may have the last replica of a group
+			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive, Removed: removed})
 		}
 	}
 	lead := func(drive id.Drive, n id.Node) {

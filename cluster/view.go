@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/cluster/placement"
@@ -65,6 +66,11 @@ type DriveView struct {
 	Alive  bool
 	Since  time.Time   // when Alive last changed, as seen from here
 	Status node.Status // the newest known; of a drive that is not alive, the last one
+}
+
+// StillNeeded reports whether a node runs with drives that are not retired. Even if it was removed, nothing may lock it out.
+func (v *View) StillNeeded(n *NodeView) bool {
+	return n.Alive && slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Node == n.ID && d.State != metapb.Drive_RETIRED })
 }
 
 // Candidates are the drives that exist, in the order of their IDs. Healthy are those that shards of

@@ -2,7 +2,6 @@ package operate
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"holdfast/cluster"
@@ -70,11 +69,6 @@ func (o *Operator) UndrainNode(ctx context.Context, name string) (Change, error)
 	})
 }
 
-// stillNeeded reports whether a node runs with drives that are not retired. Even if it was removed, nothing may lock it out.
-func stillNeeded(v *cluster.View, n *cluster.NodeView) bool {
-	return n.Alive && slices.ContainsFunc(v.Drives, func(d cluster.DriveView) bool { return d.Node == n.ID && d.State != metapb.Drive_RETIRED })
-}
-
 func removedForGood() error {
 	return refuse(CodeGone, "this node is removed, which cannot be undone. To use the machine again, wait until its drives are retired, delete the content of the data directories, and start it: it joins as a new node")
 }
@@ -138,7 +132,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		case n.Alive:
 			c.Warnings = append(c.Warnings, "the node is still running: stop it. "+again)
 		case left > len(holding): // nothing has checked whether those are needed
-			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then")
+			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then, unless `holdfast admin revive` has given its drives up")
 		}
 		return c, nil
 	})

@@ -72,7 +72,7 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 	s := SecretStatus{Changing: own.Next != "", Current: own.Current, New: own.Next, Since: own.Since, Changed: own.Changed, Ready: true}
 	var nodes []*cluster.NodeView
 	for i := range p.View.Nodes {
-		if n := &p.View.Nodes[i]; n.State != metapb.Node_GONE || stillNeeded(p.View, n) {
+		if n := &p.View.Nodes[i]; n.State != metapb.Node_GONE || p.View.StillNeeded(n) {
 			nodes = append(nodes, n)
 		}
 	}

@@ -70,7 +70,7 @@ func (o *Operator) levels(v *cluster.View) Upgrade {
 	var programs []cluster.Program
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		if n.Removed && !stillNeeded(v, n) || !n.Storage && !n.Alive {
+		if n.Removed && !v.StillNeeded(n) || !n.Storage && !n.Alive {
 			continue
 		}
 		programs = append(programs, n.Program)

@@ -105,3 +105,58 @@ func (c *cluster) lostKeys(s *server.Ready, giveUp string) map[string]bool {
 		}
 	}
 }
+
+// TestRevivalAsksARemovedNodeThatStillRuns: its replicas are not rebuilt yet, and may be the newest. It was taken for missing.
+func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
+	t.Parallel()
+	seed, dir, h := *firstSeed, vfstest.MemoryDir(t), &history{}
+	defer h.watch(seed)()
+	defer h.tell(t, seed, time.Now())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, seed, dir, h)
+		defer c.end()
+		c.nodes = nil
+		c.addNodes(5, 1)
+		c.form()
+		stop := c.load()
+		time.Sleep(10 * time.Second)
+		stop()
+		here := c.anyServer()
+		c.addNodes(1, 1)
+		c.nodes[5].start()
+		time.Sleep(2 * time.Minute) // some groups move there, so that their last replica will be on the removed node
+		if _, err := here.Operator.RemoveNode(t.Context(), c.nodes[1].name, true); err != nil {
+			t.Fatal(err)
+		}
+		gone := slices.Clone(c.nodes[2:])
+		for _, n := range gone {
+			n.crash()
+		}
+		c.nodes = c.nodes[:2]
+		time.Sleep(time.Minute)
+		l, err := here.Reviver.Losses(t.Context())
+		if err != nil || len(l.Lost) != l.Groups || len(l.Missing) != 4 || l.Drives != 2 {
+			t.Fatalf("with four of six drives lost: %+v, %v", l, err)
+		}
+		if l, err = here.Reviver.Revive(t.Context(), l.Code); err != nil || l.Leaderless > 0 {
+			t.Fatalf("after that: %+v, %v", l, err)
+		}
+		c.addNodes(4, 1)
+		for _, n := range c.nodes[2:] {
+			n.start()
+		}
+		for _, n := range gone {
+			if _, err := here.Operator.LoseNode(t.Context(), n.name, l.Cluster.String()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		removed := c.nodes[1]
+		defer removed.stop()
+		c.nodes = slices.Delete(c.nodes, 1, 2)
+		c.await(settleLimit, c.allServe)
+		c.lostKeys(here, l.Cluster.String())
+		if !c.await(4*time.Minute, c.whole) { // a leader that cannot go yet must not wait for it, group after group
+			t.Errorf("not whole with new nodes: %s", c.lacks())
+		}
+	})
+}

@@ -118,6 +118,8 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, fmt.Errorf("replica: drive %s has a replica of group %d already", to, group)
 	case old == 0:
 		return false, errNoMove
+	case v.LeaderRaftID == old && len(v.givenUp) > 0: // nobody else would be elected
+		return false, kind.New(kind.Conflict, "group %d keeps its leader until the replicas that were given up are rebuilt", group)
 	case !begun && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
 		return false, kind.New(kind.Conflict, "group %d has no majority while its replica on drive %s is made anew", group, from)
 	case learner == 0 && from == to && !v.majorityWithout(old, true):

@@ -102,7 +102,37 @@ func TestWhatANodeSaysOfItselfCountsMoreThanWhatOthersHeard(t *testing.T) {
 	}
 }
 
+// TestARemovedNodeIsBelievedOnlyAsTheNewestLeader: nodes that an operator gave up may come back together, and elect one of their own.
+func TestARemovedNodeIsBelievedOnlyAsTheNewestLeader(t *testing.T) {
+	nodes := []Node{{Address: "a", Alive: true}, {Address: "x", Alive: true, Removed: true}, {Address: "y", Alive: true, Removed: true}}
+	r, err := NewRouter(Config{Dialer: nopDialer{}, Peers: drivesAt{nodes: nodes}}, quietHost{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	leads := func(term uint64) []hint { return []hint{{known: hintLeads, led: post{term, 1}}} }
+	r.takeHints("a", leads(9))
+	r.takeHints("a", []hint{{}}) // an election
+	r.takeHints("y", []hint{{known: hintHeard, drive: id.Drive{'x'}}})
+	if l := r.seats[0].leader.Load(); l != nil {
+		t.Fatalf("on a removed node's word, the leader is %+v", l)
+	}
+	r.takeHints("x", leads(3))
+	if l := r.seats[0].leader.Load(); l != nil {
+		t.Fatalf("after term 9, the leader is %+v", l)
+	}
+	r.takeHints("x", leads(10))
+	if l := r.seats[0].leader.Load(); l == nil || l.address != "x" {
+		t.Fatalf("a removed node has won the election, and the leader is %+v", l)
+	}
+}
+
 // drivesAt has each drive at a node whose address is the first byte of its ID.
-type drivesAt struct{ nopPeers }
+type drivesAt struct {
+	nopPeers
+	nodes []Node
+}
+
+func (d drivesAt) Nodes() []Node { return d.nodes }
 
 func (drivesAt) NodeOf(drive id.Drive) (string, bool) { return string(drive[:1]), true }

@@ -10,6 +10,8 @@ type Node struct {
 	Address string // host:port of its gRPC
 	// Alive is a hint: of two nodes that may lead a group, the one that is alive is asked first.
 	Alive bool
+	// Removed is true of a node that was taken out, and whose replicas may be needed until they are rebuilt.
+	Removed bool
 }
 
 // Peers says where drives are. The directory of the cluster implements it. Its methods are called

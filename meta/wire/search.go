@@ -166,13 +166,18 @@ func (r *Router) askHints(c *caller) {
 }
 
 // takeHints remembers what a node says: that it leads a group, against everything; that another
-// does, if nobody is known to.
+// does, if nobody is known to. Removed nodes may be a majority that an operator gave up, with a leader of their own in an earlier term.
 func (r *Router) takeHints(address string, hints []hint) {
+	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
 	news := false
 	for g := range min(len(hints), len(r.seats)) {
 		s := &r.seats[g]
 		l := s.leader.Load()
-		switch h := hints[g]; h.known {
+		h := hints[g]
+		if known := s.committed.Load(); removed && (h.known != hintLeads || known != nil && h.led.term < known.term) {
+			h.known = hintNone
+		}
+		switch h.known {
 		case hintLeads:
 			news = s.heard(address, h.led) || news
 		case hintHeard:
