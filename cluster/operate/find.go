@@ -70,10 +70,13 @@ func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*c
 		return nil, refuse(CodeInvalid, "the node is missing: use its name or ID")
 	}
 	var named, byID []*cluster.NodeView
+	var removed []string // a removed node's name is free for another
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]
 		if n.Name == name && !n.Removed {
 			named = append(named, n)
+		} else if n.Name == name && n.Storage {
+			removed = append(removed, n.ID.String()[:shortID])
 		}
 		if matches(n.ID.String(), name) {
 			byID = append(byID, n)
@@ -86,6 +89,9 @@ func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*c
 	found = narrowed(found, likely)
 	switch len(found) {
 	case 0:
+		if len(removed) > 0 {
+			return nil, refuse(CodeUnknownNode, "node %q was removed: its ID is %s", name, strings.Join(removed, " or "))
+		}
 		return nil, refuse(CodeUnknownNode, "node %q does not exist: use its name or ID, as in `holdfast admin status`", name)
 	case 1:
 		return found[0], nil

@@ -85,9 +85,6 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		if err != nil {
 			return Change{}, err
 		}
-		if n.State == metapb.Node_GONE && n.Removed {
-			return p.nodeChange(n, false, StateGone, "is already removed"), nil
-		}
 		var holding []*cluster.DriveView
 		var warnings []string
 		left := 0 // drives that are not retired: one that was given up may be needed until its data and replicas are rebuilt
@@ -100,6 +97,10 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 			}
 		}
 		switch {
+		case n.State == metapb.Node_GONE && n.Removed:
+			c := p.nodeChange(n, false, StateGone, "is already removed")
+			c.Warnings = afterRemoval(n, left, left)
+			return c, nil
 		case len(holding) == 0 && n.Alive && !n.Storage && !force:
 			return Change{}, refuse(CodeStillRunning, "this front is still running. Stop it, and it leaves the cluster; or use --force")
 		case left > 0 && !force && n.State == metapb.Node_DRAINING:
@@ -121,19 +122,24 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 			return Change{}, err
 		}
 		c := p.nodeChange(n, true, StateGone, "is removed")
-		c.Warnings = warnings
+		c.Warnings = append(warnings, afterRemoval(n, left, left-len(holding))...)
 		if left > 0 {
 			c.Message += "; its data is being rebuilt on other drives, see `holdfast admin repair status`"
 		}
-		const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
-		switch {
-		case n.Alive && left > 0:
-			c.Warnings = append(c.Warnings, "the node is still running: leave it so until its drives are retired, because objects and metadata groups may need them until then. Then stop it. "+again)
-		case n.Alive:
-			c.Warnings = append(c.Warnings, "the node is still running: stop it. "+again)
-		case left > len(holding): // nothing has checked whether those are needed
-			c.Warnings = append(c.Warnings, "keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then, unless `holdfast admin revive` has given its drives up")
-		}
 		return c, nil
 	})
+}
+
+// afterRemoval says what to do with a removed node. left of its drives are not retired; of unchecked ones nobody has asked whether they are needed.
+func afterRemoval(n *cluster.NodeView, left, unchecked int) []string {
+	const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
+	switch {
+	case n.Alive && left > 0:
+		return []string{"the node is still running: leave it so until its drives are retired, because objects and metadata groups may need them until then. Then stop it. " + again}
+	case n.Alive:
+		return []string{"the node is still running: stop it. " + again}
+	case unchecked > 0:
+		return []string{"keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then, unless `holdfast admin revive` has given its drives up"}
+	}
+	return nil
 }

@@ -169,6 +169,15 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		if err != nil || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {
 			t.Errorf("%+v: %+v, %v", c, change, err)
 		}
+		short := nodeID(3).String()[:shortID]
+		_, err = o.RemoveNode(t.Context(), "node3", true)
+		if refusedFor(t, err, CodeUnknownNode); err != nil && !strings.Contains(err.Error(), "was removed: its ID is "+short) {
+			t.Errorf("the status lists it: %v", err)
+		}
+		change, err = o.RemoveNode(t.Context(), short, true)
+		if err != nil || change.Changed || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {
+			t.Errorf("%+v, again: %+v, %v", c, change, err)
+		}
 	}
 }
 
