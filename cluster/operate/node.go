@@ -130,7 +130,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 	})
 }
 
-// afterRemoval says what to do with a removed node. left of its drives are not retired; of unchecked ones nobody has asked whether they are needed.
+// afterRemoval says what to do with a removed node. left of its drives are not retired; unchecked of them were given up without a check.
 func afterRemoval(n *cluster.NodeView, left, unchecked int) []string {
 	const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
 	switch {
