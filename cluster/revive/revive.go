@@ -116,7 +116,7 @@ func (r *Reviver) Missing() string {
 	for _, d := range l.Missing {
 		names = append(names, cmp.Or(d.Path, d.ID.String()))
 	}
-	r.missing = fmt.Sprintf("%d of %d metadata groups have lost most of their replicas: bring back the drives %s. If they are gone for good, see `holdfast admin revive`",
+	r.missing = fmt.Sprintf("%d of %d metadata groups have no quorum: waiting for the drives %s",
 		len(l.Lost), l.Groups, strings.Join(names, ", "))
 	return r.missing
 }
@@ -166,7 +166,7 @@ func lossOf(g *replica.GroupStatus) (Group, bool) {
 			return Group{}, false
 		}
 		if one.Failed == "" { // also without its state
-			vote = append(vote, one.Drive)
+			vote = append(append(vote, one.Drive), one.VotesFor...)
 		}
 		if !one.Able() || !slices.Contains(one.Voters, one.Drive) {
 			continue

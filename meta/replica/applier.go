@@ -36,7 +36,9 @@ type applyJob struct {
 	proposals []*proposal             // as long as entries, or nil
 	responses []*pb.Message
 	install   *installJob
-	drop      bool // forget the replica
+	drop      bool         // forget the replica
+	forced    []byte       // record to store; see saveForced
+	flushed   chan<- error // receives the result of flushing that record; may be nil
 
 	next   int // the first entry not applied
 	failed error
@@ -99,7 +101,7 @@ func (a *applier) run() {
 }
 
 // alone reports whether a job has transactions of its own.
-func (j *applyJob) alone() bool { return j.install != nil || j.drop }
+func (j *applyJob) alone() bool { return j.install != nil || j.drop || j.forced != nil }
 
 // abandon answers the waiters of jobs that will not be done here.
 func abandon(jobs ...applyJob) {
@@ -123,6 +125,8 @@ func (a *applier) work(jobs []applyJob) (err error) {
 		switch j := &jobs[0]; {
 		case j.drop:
 			err = a.forget(j.r)
+		case j.forced != nil:
+			err = a.storeForced(j)
 		case j.install != nil:
 			err = a.swap(j)
 		default:

@@ -91,7 +91,9 @@ func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
 	old := r.config
 	r.config = old.with(r.node.ApplyConfChange(cc), added)
 	l.host.learn(r, func(now *leadership) { now.config = r.config })
-	r.replaced(old, added)
+	if r.replaced(old, added) {
+		l.saveForced(r, nil) // ahead of the change, so the KV never has a stand-in that it does not list
+	}
 	r.noteRemoved(old)
 	return r.config
 }

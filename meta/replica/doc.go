@@ -91,6 +91,7 @@
 //	'g' | range ID (8, big endian) | key of the state machine  → its value
 //	"rc" | group (4, big endian)   → range ID u64 | raft ID u64 | index of the last snapshot u64 | configuration
 //	"ra" | group (4, big endian)   → raft ID u64 | applied index u64 | its term u64
+//	"rf" | group (4, big endian)   → raft ID u64 | members it votes for after a forced quorum: (raft ID u64 | has no stand-in u8)…
 //
 // Badger's own logs (*.mem) are empty: what a database had not yet written to its tables is in the drive's logs alone. So the state
 // of a replica is that of its range, and behind the applied index the commands of its raft log.
@@ -127,4 +128,7 @@
 // itself. A leader gets its group out of a joint configuration. When leaders
 // change, the owner of moves calls MoveReplica at the new one, which goes on with the learner that is there. A learner
 // that no move has cared about for a while is removed by the leader.
+//
+// The only voter of a group has no peer to transfer leadership to. It enters an explicit joint
+// configuration with the learner and transfers leadership there; the new leader completes the change.
 package replica

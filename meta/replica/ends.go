@@ -97,7 +97,7 @@ func (a *applier) forget(r *replica) error {
 	if err != nil || st == nil || st.raftID > r.id {
 		return err
 	}
-	for _, key := range [][]byte{configKey(r.group), appliedKey(r.group)} {
+	for _, key := range [][]byte{configKey(r.group), appliedKey(r.group), forcedKey(r.group)} {
 		if err := txn.Delete(key); err != nil {
 			return err
 		}

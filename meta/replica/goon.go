@@ -25,7 +25,7 @@ import (
 const termsAhead = 1 << 20
 
 // GoOn has the replica of a group on a drive here speak for its members on the lost drives. It must be asked of one replica alone: two would
-// lead. If its drive restarts before the lost members are replaced, it is to be asked again.
+// lead. It returns when the decision is durable.
 func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {
@@ -33,16 +33,27 @@ func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id
 	}
 	defer l.leave()
 	until := time.Now().Add(loopPatience)
+	flushed := make(chan error, 1)
 	err, ok := onLoop(ctx, l, func(l *loop) error {
 		if time.Now().After(until) { // another may have been asked since
 			return context.DeadlineExceeded
 		}
-		return l.goOn(group, lost)
+		return l.goOn(group, lost, flushed)
 	})
 	if !ok {
 		return kind.New(kind.Unavailable, "replica: drive %s does not answer", drive)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	select {
+	case err = <-flushed:
+		return err
+	case <-l.stopped:
+		return kind.New(kind.Unavailable, "replica: drive %s stopped before the forced quorum was stored", drive)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // HasMajority reports whether voters on these drives find a leader if some drives are left.
@@ -50,7 +61,7 @@ func HasMajority(voters, left []id.Drive) bool {
 	return majority(voters, func(d id.Drive) bool { return slices.Contains(left, d) })
 }
 
-func (l *loop) goOn(group uint32, lost []id.Drive) error {
+func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
 	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
@@ -58,12 +69,15 @@ func (l *loop) goOn(group uint32, lost []id.Drive) error {
 	case r.lead != raft.None:
 		return kind.New(kind.Conflict, "replica: group %d has a leader", group)
 	}
-	r.givenUp = map[uint64]bool{}
+	if r.givenUp == nil {
+		r.givenUp = map[uint64]bool{}
+	}
 	for raftID, d := range r.config.members {
-		if slices.Contains(lost, d) {
+		if slices.Contains(lost, d) && !r.speaksFor(raftID) {
 			r.givenUp[raftID] = true
 		}
 	}
+	l.saveForced(r, flushed)
 	l.cfg.Logger.Warn("an operator gave lost replicas up; their group goes on from this drive", "group", group, "drive", l.drive.ID, "lost", len(r.givenUp), "last", r.st.last())
 	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + termsAhead)}) // raft takes the term over
 	r.campaignAt = l.tick + 1
@@ -100,6 +114,7 @@ func (l *loop) answerFor(r *replica, m *pb.Message) bool {
 
 // standIn gives the next lost member its stand-in.
 func (l *loop) standIn(r *replica) {
+	r.pruneGivenUp() // a snapshot may have changed the members
 	for raftID, lost := range r.givenUp {
 		if lost && r.config.isVoter(raftID) && !r.config.joint() {
 			changes := append(change(pb.ConfChangeAddNode, r.config.next), change(pb.ConfChangeRemoveNode, raftID)...)
@@ -109,15 +124,18 @@ func (l *loop) standIn(r *replica) {
 	}
 }
 
-// replaced takes in a change of members. A member that votes from the beginning is a stand-in: any other has learned first.
-func (r *replica) replaced(old *groupConfig, added map[uint64]id.Drive) {
-	if r.givenUp == nil {
-		return
-	}
-	for raftID := range added {
-		if !old.has(raftID) && r.config.isVoter(raftID) {
-			r.givenUp[raftID] = false
+// replaced updates r.givenUp after a membership change, and reports whether it added a stand-in.
+// A stand-in is a voter from the start, on the drive of a member that r already votes for.
+func (r *replica) replaced(old *groupConfig, added map[uint64]id.Drive) (standIn bool) {
+	for raftID, drive := range added {
+		if r.config.isVoter(raftID) && r.speaksFor(old.voterOn(drive)) {
+			r.givenUp[raftID], standIn = false, true
 		}
 	}
-	maps.DeleteFunc(r.givenUp, func(raftID uint64, _ bool) bool { return !r.config.has(raftID) })
+	r.pruneGivenUp()
+	return standIn
+}
+
+func (r *replica) pruneGivenUp() {
+	maps.DeleteFunc(r.givenUp, func(raftID uint64, _ bool) bool { return r.config.gone(raftID) })
 }

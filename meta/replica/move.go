@@ -136,7 +136,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, h.proposeConfig(ctx, group, change(pb.ConfChangeAddLearnerNode, c.next), encodeAdded(c.next, to))
 	case !v.caughtUp(learner) || v.member(learner).Uninformed:
 		return false, nil
-	case v.LeaderRaftID == old:
+	case v.LeaderRaftID == old && len(c.conf.Voters) > 1:
 		h.askToGo(group)
 		return false, nil
 	}
@@ -175,6 +175,11 @@ func (h *Host) proposeConfig(ctx context.Context, group uint32, changes []*pb.Co
 		return ErrNotLeader
 	}
 	p := newChange(group, changes, added)
+	// A leader that replaces itself is the only voter. It transfers leadership inside the joint
+	// configuration, so Raft must not leave that automatically; see settleMembers.
+	if slices.ContainsFunc(changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == lead.r.id }) {
+		p.conf.Transition = pb.ConfChangeTransitionJointExplicit.Enum()
+	}
 	if !lead.l.in.call(func(l *loop) { l.proposeChange(p) }) {
 		return ErrNotLeader
 	}

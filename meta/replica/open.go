@@ -147,9 +147,13 @@ func readKV(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if st != nil {
-			states[group] = st
+		if st == nil {
+			continue
 		}
+		if st.forced, err = loadForced(txn, group, st); err != nil {
+			return nil, nil, err
+		}
+		states[group] = st
 	}
 	return states, rangeIDs(txn), txn.Err()
 }
@@ -161,6 +165,7 @@ func (l *loop) restore(group uint32, g *found, st *kvState) error {
 	if g.stateless {
 		return l.restoreStateless(r, st)
 	}
+	r.givenUp = st.forced
 	r.applied.Store(st.applied.index)
 	r.stepped, r.installed = st.applied.index, st.installed
 	r.rangeID.Store(st.rangeID)

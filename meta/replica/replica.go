@@ -53,6 +53,7 @@ type replica struct {
 	suspects    map[id.Drive]bool // drives that are probably gone, the leader's among them
 	// A leader's: when it last heard of members, and those that told that they are lost.
 	heardFrom  map[uint64]heard
+	firstIndex uint64 // of the term in which it leads
 	ledFrom    uint64 // tick since which it leads
 	inStep     bool   // its heartbeats leave with those of others
 	lost       map[uint64]bool

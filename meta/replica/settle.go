@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -90,7 +91,13 @@ func (l *loop) settleMembers(r *replica) {
 		since.joint = now
 	case now-since.joint >= jointTicks:
 		since.joint = now
-		l.leaveJoint(r)
+		if r.config.conf.GetAutoLeave() || slices.Contains(r.config.conf.Voters, r.id) {
+			l.leaveJoint(r)
+		} else {
+			// The successor must complete the change. If this leader removed itself and the
+			// successor missed the commit, neither of them could win an election.
+			l.chooseLeader(r, "its replica is being moved")
+		}
 	}
 	switch {
 	case len(r.config.conf.Learners) == 0:

@@ -41,6 +41,7 @@ type kvState struct {
 	// installed is the index of the newest snapshot that was swapped in.
 	installed uint64
 	config    *groupConfig
+	forced    map[uint64]bool // see loadForced; read only when the drive is opened
 }
 
 func saveConfig(s fsm.Store, group uint32, st kvState) error {

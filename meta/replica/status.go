@@ -40,6 +40,21 @@ type MemberStatus struct {
 	Restoring bool
 	// Uninformed: it has not caught up since the leader or the members changed, since it was away, or since its drive was let go.
 	Uninformed bool
+	// Reconfiguring is set if the member is Uninformed only because of a membership change.
+	Reconfiguring bool
+	// Abandoned is set if an operator declared the member lost in a forced quorum recovery.
+	Abandoned bool
+}
+
+// Healthy is like Well, but ignores a membership change in progress.
+func (m *MemberStatus) Healthy() bool {
+	return m.Active && !m.Lost && !m.Restoring && (!m.Uninformed || m.Reconfiguring)
+}
+
+// Redundant reports whether the group has a leader and only healthy voters. Unlike Whole, it stays
+// true while a healthy replica is moved.
+func (g *GroupStatus) Redundant() bool {
+	return !g.Leader.IsZero() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Healthy() })
 }
 
 // Well reports whether a member takes part and has all it should have.
@@ -75,6 +90,7 @@ type ReplicaStatus struct {
 	LastTerm    uint64     // of its last entry
 	Stateless   bool       // it has its log alone
 	Voters      []id.Drive // those that it knows of
+	VotesFor    []id.Drive // drives of the abandoned members that it votes for
 	Failed      string     // why it stopped
 }
 
@@ -193,6 +209,7 @@ func (l *loop) report() (all []GroupStatus) {
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.drives(r.config.voters()),
+			VotesFor: r.config.drives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.speaksFor(v) })),
 		}}
 		all = append(all, g)
 	}

@@ -92,5 +92,8 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
 	}
 	m.Lost = m.Lost || m.Voter && r.config.learnerOn(drive) != 0 // that ends it when it begins, however well it answers until then
+	m.Abandoned = r.speaksFor(raftID)
+	m.Lost = m.Lost || m.Abandoned
+	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.heardFrom[raftID].owes) && l.tick >= r.spared[drive]
 	return m
 }

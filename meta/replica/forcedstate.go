@@ -1,0 +1,69 @@
+package replica
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+
+	"holdfast/internal/fields"
+	"holdfast/meta/fsm"
+)
+
+// keyForced is the prefix of the KV record that lists the members a replica votes for after a
+// forced quorum recovery; see doc.go. Raft IDs are never reused, so stale entries are harmless.
+const keyForced = "rf"
+
+func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
+
+// saveForced queues a write of r.givenUp, ordered with the entries that r applies. If flushed is
+// not nil, it receives the result once the record is durable.
+func (l *loop) saveForced(r *replica, flushed chan<- error) {
+	record := binary.LittleEndian.AppendUint64(nil, r.id)
+	for _, raftID := range slices.Sorted(maps.Keys(r.givenUp)) {
+		var lost byte
+		if r.givenUp[raftID] {
+			lost = 1
+		}
+		record = append(binary.LittleEndian.AppendUint64(record, raftID), lost)
+	}
+	l.applyNow(applyJob{r: r, forced: record, flushed: flushed})
+}
+
+func (a *applier) storeForced(j *applyJob) error {
+	txn := a.kv.Begin(true)
+	defer txn.Discard()
+	if err := txn.Set(forcedKey(j.r.group), j.forced); err != nil {
+		return err
+	}
+	if err := txn.Commit(); err != nil {
+		return err
+	}
+	if flushed := j.flushed; flushed != nil {
+		a.l.flush(func(err error) { flushed <- err })
+	}
+	return nil
+}
+
+// loadForced returns the members that a replica votes for, or nil if there are none.
+func loadForced(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, error) {
+	record, err := kv.Get(forcedKey(group))
+	if err != nil || record == nil {
+		return nil, err
+	}
+	d := fields.Reader{Buf: record}
+	if d.Uint64() != st.raftID { // written by an earlier replica on this drive
+		return nil, nil
+	}
+	members := map[uint64]bool{}
+	for d.More() && !d.Bad {
+		raftID := d.Uint64()
+		if lost := d.Uint8() == 1; !st.config.gone(raftID) {
+			members[raftID] = lost
+		}
+	}
+	if d.Bad {
+		return nil, fmt.Errorf("replica: forced quorum of group %d: %w", group, errRecord)
+	}
+	return members, nil
+}
