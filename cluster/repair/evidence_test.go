@@ -120,7 +120,7 @@ func TestAScrubEndsAlthoughDataIsLost(t *testing.T) {
 		}
 		whole := w.repair.scrub(t.Context(), deep)
 		w.repair.look(t.Context())
-		if st := w.repair.Stats(); !whole || st.Lost != 1 || deep && st.Objects.Damaged != 2 {
+		if st := w.repair.Stats(); !whole || st.Lost != 2 || deep && st.Objects.Damaged != 2 {
 			t.Errorf("deep %v: complete: %v, %+v", deep, whole, st)
 		}
 	}

@@ -27,6 +27,8 @@ type queue struct {
 	postponed map[string]delay
 	// The overflow is what postponed has no room for: of this pass, and of the one before.
 	overflow, overflowBefore overflow
+	// givenUp and givenUpBefore count the given-up data IDs that this pass and the previous one retained.
+	givenUp, givenUpBefore int64
 }
 
 type delay struct {
@@ -186,9 +188,28 @@ func (r *Repairer) forget(d *metapb.DataRecord) {
 	delete(r.queueOf(groupOf(d)).postponed, string(d.DataId))
 }
 
+// maxGivenUp is the number of given-up data IDs that the queue of a group retains, because every
+// pass reads them. The rest is removed from the queue, and the next scrub queues it again.
+const maxGivenUp = 4 * pageSize
+
+// retainGivenUp reports whether given-up data stays on the queue. There it counts as lost, but not
+// as waiting for repair, until its object is deleted or overwritten.
+func (r *Repairer) retainGivenUp(d *metapb.DataRecord) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	q := r.queueOf(groupOf(d))
+	if q.givenUp >= maxGivenUp {
+		return false
+	}
+	delete(q.postponed, string(d.DataId))
+	q.givenUp++
+	return true
+}
+
 // endPass forgets postponed data that the pass has not met: it was deleted.
 func (q *queue) endPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p delay) bool { return p.pass != q.passes })
 	q.after, q.kept, q.passes = nil, 0, q.passes+1
 	q.overflowBefore, q.overflow = q.overflow, overflow{}
+	q.givenUpBefore, q.givenUp = q.givenUp, 0
 }

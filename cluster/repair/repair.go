@@ -118,7 +118,7 @@ const (
 // Stats counts what was done since the start.
 type Stats struct {
 	Queued    int64   // data IDs on the repair queues, or waiting for a drive, at the last look; estimated for long queues
-	Lost      int64   // those of them of which too few shards are left
+	Lost      int64   // data IDs with too few shards left; given-up data is included here, but not in Queued
 	Disputed  int64   // those of them whose shards contradict each other
 	Garbage   int64   // data IDs on the garbage lists at the last look
 	Rebuilt   int64   // shards
@@ -239,7 +239,7 @@ func (r *Repairer) Stats() Stats {
 	s := r.stats
 	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.standing.Undecided), max(s.Objects.Damaged, r.standing.Damaged)
 	for _, q := range r.queues {
-		s.Lost += max(q.overflow.lost, q.overflowBefore.lost) + q.waiting(errLost)
+		s.Lost += max(q.overflow.lost, q.overflowBefore.lost) + q.waiting(errLost) + max(q.givenUp, q.givenUpBefore)
 		s.Disputed += q.waiting(erasure.ErrContradiction)
 	}
 	return s

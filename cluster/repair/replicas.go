@@ -10,7 +10,9 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/upkeep"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
 )
 
 // Groups are the metadata groups as those who run them see them.
@@ -50,6 +52,7 @@ func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Tim
 	missing := r.missingReplicas(ctx)
 	before, now := maps.Clone(since), r.cfg.Now()
 	clear(since)
+	r.markAbandonedDrives(ctx, missing)
 	for _, m := range missing {
 		key := member{m.group, m.RaftID}
 		since[key] = cmp.Or(before[key], now)
@@ -58,6 +61,27 @@ func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Tim
 		}
 		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("cannot move a metadata replica yet; retrying", "group", m.group, "drive", m.Drive, "error", err)
+		}
+	}
+}
+
+// markAbandonedDrives marks the drives that an operator abandoned in a forced quorum recovery as
+// lost, so that their shards and their replicas of other groups are rebuilt without a delay.
+func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingReplica) {
+	f, seen := r.fleet(), map[id.Drive]bool{}
+	for _, m := range missing {
+		d := f.Drive(m.Drive)
+		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Fate(d.ID) == upkeep.Lost {
+			continue
+		}
+		seen[d.ID] = true
+		err := upkeep.SetState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
+		if err == nil {
+			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
+			r.Kick()
+		} else if !kind.Is(err, kind.Conflict) {
+			r.cfg.Logger.Debug("cannot mark a drive as lost; retrying", "drive", d.ID, "error", err)
+			return
 		}
 	}
 }

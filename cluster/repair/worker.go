@@ -139,6 +139,7 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 	slots := make(chan struct{}, r.cfg.parallel)
 	var inVain atomic.Int64
 	last, end := after, r.cfg.Now().Add(turnTime)
+	var retained int64
 	met, err = upkeep.Each(ctx, r.cfg.Metadata, group, from(after, upkeep.ScanRepair), func(d *metapb.DataRecord) error {
 		switch {
 		case ctx.Err() != nil:
@@ -148,7 +149,16 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 		case inVain.Load() >= maxInVain, !bytes.Equal(last, after) && r.cfg.Now().After(end):
 			return errTurnOver
 		}
-		if last = d.DataId; !r.due(d) {
+		last = d.DataId
+		if ref, err := upkeep.RefOf(d); err == nil && givenUp(ref) && r.retainGivenUp(d) {
+			retained++
+			if err := r.forgetLost(ctx, ref); err != nil {
+				r.cfg.Logger.Debug("cannot remove lost drives from a record; retrying", "data", ref.Data, "error", err)
+				retained-- // counts as queued until it succeeds
+			}
+			return nil
+		}
+		if !r.due(d) {
 			inVain.Add(1)
 			return nil
 		}
@@ -167,6 +177,7 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 		return nil
 	})
 	tasks.Wait()
+	met -= retained
 	for page := range slices.Chunk(done, pageSize) {
 		if ackErr := r.ackRepair(ctx, group, page); ackErr != nil {
 			return last, met, acked, errors.Join(err, ackErr)
