@@ -267,6 +267,9 @@ func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer)
 		err := f.elsewhere.Read(ctx, off, n, out)
 		return out.n, err
 	}
+	if err := checkNotGivenUp(f.manifest.Parts, off, n); err != nil {
+		return 0, err
+	}
 	defer e.readers.begin(f.manifest.Parts)()
 	if p := f.prove(off, n, w); p != nil {
 		w = p

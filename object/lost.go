@@ -2,12 +2,36 @@ package object
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/proto/metapb"
 )
+
+// ErrDataLost is returned, with kind.Damaged, by reads of data that an operator has given up.
+var ErrDataLost = errors.New("the object's data was lost with its drives and has been given up")
+
+// checkNotGivenUp returns ErrDataLost if bytes [off, off+n) include a part whose record references
+// too few drives to ever be read again.
+func checkNotGivenUp(parts []*metapb.Part, off, n int64) error {
+	for _, p := range parts {
+		if layout := p.Placement.GetLayout(); layout != nil && n > 0 && off < int64(p.Size) && off+n > 0 {
+			placed := uint32(0)
+			for _, raw := range p.Placement.Drives {
+				if d, err := id.FromBytes[id.Drive](raw); err == nil && !d.IsZero() {
+					placed++
+				}
+			}
+			if placed < layout.K {
+				return kind.Wrap(kind.Damaged, ErrDataLost, "part %d", p.Number)
+			}
+		}
+		off -= int64(p.Size)
+	}
+	return nil
+}
 
 // LostVersion is a version that cannot be read: too few of its shards are on drives that serve.
 type LostVersion struct {

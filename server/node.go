@@ -102,9 +102,14 @@ func (s *server) retryUntilReady(ctx context.Context, what string, try func(cont
 	}
 }
 
-// missing names the nodes of --join that do not answer a node which starts, or the drives that are missing if all do; "" if none are known.
-// How many of the nodes have the metadata that is missing is not known yet.
+// missing describes what a starting node waits for, or returns "" if that is unknown.
 func (s *server) missing() string {
+	return withReviveHint(s.missingMembers(), s.network != nil, time.Since(s.began))
+}
+
+// missingMembers names the nodes of --join that do not answer a node which starts, or the drives that are missing if all do; "" if none are known.
+// How many of the nodes have the metadata that is missing is not known yet.
+func (s *server) missingMembers() string {
 	f := s.front.former.Load()
 	if f == nil { // there is one process
 		return s.reviver.Missing()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"holdfast/api/admin"
 	"holdfast/cluster"
@@ -29,4 +30,17 @@ func (s *server) offerRevival(c *core) error {
 	}
 	s.front.revival.Store(early)
 	return nil
+}
+
+// reviveHintDelay is how long a cluster node waits for a quorum before it mentions revive. Until
+// then the other nodes are probably still opening their drives.
+const reviveHintDelay = 10 * time.Minute
+
+// withReviveHint adds a pointer to revive to the description of missing nodes or drives, unless a
+// slow start can explain them. A standalone server has opened all its drives before it waits.
+func withReviveHint(missing string, clustered bool, waited time.Duration) string {
+	if missing == "" || clustered && waited < reviveHintDelay {
+		return missing
+	}
+	return missing + ". Only if they are permanently lost, see `holdfast admin revive`"
 }

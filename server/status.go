@@ -180,7 +180,7 @@ func (s *server) repairFigures() telemetry.Repair {
 		return telemetry.Repair{}
 	}
 	st := c.repair.Stats()
-	sound := st.Undecided+st.Objects.Damaged == 0 && len(c.storage.corrupt()) == 0
+	sound := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corrupt()) == 0
 	return telemetry.Repair{
 		FullRedundancy: sound && c.repair.Idle() && !s.lacksShards(c.storage) && s.drivesServe() && s.replicasWhole(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,
@@ -196,11 +196,11 @@ func (s *server) drivesServe() bool {
 }
 
 // replicasWhole reports whether, as far as this process can tell, every group has a leader and all its
-// members, and none is in the middle of a change of them.
+// voters. The move of a healthy replica does not reduce redundancy.
 func (s *server) replicasWhole(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	return len(c.storage.host.Troubles(ctx)) == 0
+	return !slices.ContainsFunc(c.storage.host.Troubles(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
 }
 
 // majorities waits until every group has a leader, and goes on without those that find none, if the system group does. Drives that are

@@ -9,6 +9,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
+	"holdfast/object"
 	"holdfast/seal/kms"
 )
 
@@ -164,6 +165,9 @@ func answer(err error) row {
 	r, ok := table[k]
 	if !ok {
 		r = table[kind.Unknown]
+	}
+	if errors.Is(err, object.ErrDataLost) { // clients do not retry 410, or mistake it for a deletion
+		r = row{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
 	}
 	if code := kms.CodeOf(err); code != "" {
 		r.code, r.own = string(code), true

@@ -45,8 +45,13 @@ func (o *Operator) Status(ctx context.Context) Status {
 	}
 	s.harm = o.troubles(p, reports, &s)
 	s.Trouble = slices.Concat(s.harm, unplaced, versions(p, reports))
-	s.repaired = whole(p, reports, &s)
-	s.Redundancy.Full = s.repaired && s.Scrub.Undecided+s.Scrub.DamagedObjects == 0
+	redundant := whole(p, reports, &s)
+	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
+		_, learner := upkeep.Learner(&g)
+		return learner || !g.Whole()
+	})
+	s.repaired = redundant && !s.moving
+	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	return s
 }
@@ -195,7 +200,7 @@ func (p *picture) groupStatus() []GroupStatus {
 		}
 		for _, m := range voters(g) {
 			s.Members++
-			if m.Well() {
+			if m.Healthy() {
 				s.Healthy++
 			}
 		}

@@ -29,6 +29,8 @@ type Status struct {
 	harm []string
 	// repaired: nothing is left that the cluster would repair by itself. Objects may still be damaged.
 	repaired bool
+	// moving is set if only the move of a metadata replica keeps repaired false.
+	moving bool
 }
 
 // The states of nodes and drives.
@@ -130,7 +132,7 @@ type Tolerance struct {
 type RepairStatus struct {
 	FullRedundancy bool    `json:"full_redundancy"`
 	Queued         int64   `json:"queued"`                  // pieces of data
-	LostData       int64   `json:"lost_data,omitempty"`     // of it, what has too few shards left
+	LostData       int64   `json:"lost_data,omitempty"`     // pieces with too few shards left, queued or given up
 	DisputedData   int64   `json:"disputed_data,omitempty"` // of it, what waits because its shards contradict each other
 	Rebuilt        int64   `json:"rebuilt_shards"`
 	Failed         int64   `json:"failed_rebuilds"` // tried again later

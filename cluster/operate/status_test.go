@@ -29,11 +29,10 @@ func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
 		"a lost drive is not rebuilt": func(w *world, _ *worker, o *Operator) {
 			_ = o.setDrive(w.t.Context(), driveID(0, 5), false, metapb.Drive_GONE)
 		},
-		"a group has no leader":       func(w *world, _ *worker, _ *Operator) { w.status[3].Leader = id.Drive{} },
-		"a replica is silent":         func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Active = false },
-		"a replica has lost its log":  func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Lost = true },
-		"a replica is catching up":    func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Voter = false },
-		"a group changes its members": func(w *world, _ *worker, _ *Operator) { w.status[0].Joint = true },
+		"a group has no leader":      func(w *world, _ *worker, _ *Operator) { w.status[3].Leader = id.Drive{} },
+		"a replica is silent":        func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Active = false },
+		"a replica has lost its log": func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Lost = true },
+		"a replica is catching up":   func(w *world, _ *worker, _ *Operator) { w.status[3].Members[0].Uninformed = true },
 		"a replica has stopped": func(w *world, _ *worker, _ *Operator) {
 			w.status[0].Replicas = []replica.ReplicaStatus{{Drive: w.status[0].Members[0].Drive, Failed: "disk"}}
 		},

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/upkeep"
+	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -18,9 +20,6 @@ func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 	if g.Leader.IsZero() {
 		say("no leader")
 	}
-	if g.Joint {
-		say("a change of its replicas is in progress")
-	}
 	for i := range g.Members {
 		m := &g.Members[i]
 		where := "drive " + m.Drive.String()[:shortID]
@@ -28,15 +27,14 @@ func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortID], p.nodeName(d.Node), d.Status.Path)
 		}
 		switch {
+		case !m.Voter: // the target of a move, which the group does not depend on yet
 		case m.Lost:
 			say("the replica on %s is lost and is being rebuilt", where)
-		case !m.Voter:
-			say("a new replica on %s is catching up", where)
 		case !m.Active:
 			say("the replica on %s is not responding", where)
 		case m.Restoring:
 			say("the replica on %s gets its metadata from another", where)
-		case !m.Well():
+		case !m.Healthy():
 			say("the replica on %s is catching up", where)
 		}
 	}
@@ -48,6 +46,24 @@ func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 		}
 	}
 	return all
+}
+
+// groupsWithoutQuorum counts the leaderless groups that have too few voters on online drives to
+// elect a leader.
+func (p *picture) groupsWithoutQuorum() (n int) {
+	var online []id.Drive
+	for _, d := range p.those(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
+		online = append(online, d.ID)
+	}
+	hasQuorum := func(r replica.ReplicaStatus) bool {
+		return len(r.Voters) == 0 || replica.HasMajority(r.Voters, slices.Concat(online, r.VotesFor))
+	}
+	for i := range p.groups {
+		if g := &p.groups[i]; g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
+			n++
+		}
+	}
+	return n
 }
 
 // maxGroupLines bounds what is told of single groups: what troubles one usually troubles many.
@@ -106,7 +122,9 @@ const diskAdvice = "Check the disk, then replace it or restart the node"
 // troubles is what is not as it should be, for people, with what to do about it: the worst first.
 func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
+	if n := p.groupsWithoutQuorum(); n > 0 {
+		say("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(p.groups))
+	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
 		if p.groupsTolerate(driveUnit) < 0 && p.dataTolerates(driveUnit, false) >= 0 {
 			say("requests for some objects wait, because their metadata group has no leader. It elects one within seconds if most of its replicas respond; else bring missing nodes and drives back")
 		} else {
@@ -116,7 +134,7 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 		say("writes fail, because too few drives can take data: scheme %[2]s needs %[1]d. Bring drives back, or add some", p.View.Scheme.WriteQuorum(), p.View.Scheme)
 	}
 	if n := s.Repair.LostData; n > 0 {
-		say("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them", n)
+		say("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
 	}
 	if n := s.Scrub.DamagedObjects; n > 0 {
 		say("the last deep scrub found %d damaged objects, which the logs name: restore or delete them, and run `holdfast admin scrub --deep` again", n)

@@ -132,6 +132,8 @@ func (u *Upgrade) stops(s *Status) {
 	switch {
 	case nodes == nil:
 		u.Wait = []string{"there is only one node with drives: the cluster is down while it is stopped"}
+	case s.moving:
+		u.Wait = []string{"a metadata replica is being moved"}
 	case !s.repaired: // what 0.2.0 stored wrong is healed after the upgrade
 		u.Wait = append(s.harm, "redundancy is not full yet: data written while a node was down is still being repaired")
 		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.runs("0.2.0") {

@@ -29,7 +29,8 @@ Records of lost objects name removed drives. So these never become "retired", an
 --give-up and the ID of the cluster, the records forget them. The objects stay in listings, with their locks, but their data is gone
 even if the drives come back.
 
-Exit status: 0 if all versions can be read; 1 if some cannot.`,
+Exit status: 0 if all versions can be read; 1 if some cannot. With --give-up: 0 if all unreadable versions
+were given up; 1 if some are "away".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 		Args: cobra.NoArgs,
@@ -43,15 +44,33 @@ Exit status: 0 if all versions can be read; 1 if some cannot.`,
 			} else {
 				err = s.printLost(all)
 			}
-			if err == nil && len(all.Versions) > 0 {
-				return errUnreadable
+			if err != nil {
+				return err
 			}
-			return err
+			return s.finishLost(all.Versions, cluster != "")
 		}),
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "look at this `bucket` alone")
 	cmd.Flags().StringVar(&cluster, "give-up", "", "`ID` of the cluster: give lost data up for good")
 	return cmd
+}
+
+// finishLost summarizes what --give-up did, and returns errUnreadable if any of the versions was
+// not given up.
+func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
+	givenUp := 0
+	for _, v := range versions {
+		if giveUp && !v.Away {
+			givenUp++
+		}
+	}
+	if givenUp > 0 && !s.json {
+		fmt.Fprintf(s.out, "\nGave up %s. Status reports lost objects until you delete or overwrite them.\n", plural(givenUp, "version"))
+	}
+	if givenUp < len(versions) {
+		return errUnreadable
+	}
+	return nil
 }
 
 // findLost asks for page after page.

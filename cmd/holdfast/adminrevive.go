@@ -72,7 +72,7 @@ func printLosses(out io.Writer, l *revive.Losses, revived bool) error {
 	case len(l.Lost) == 0 && l.Leaderless > 0:
 		fmt.Fprintf(&w, "%d of %d metadata groups have no leader now. They have replicas enough to elect one: wait a minute, and look again.\n", l.Leaderless, l.Groups)
 	case len(l.Lost) == 0 && revived:
-		fmt.Fprintln(&w, "All metadata groups have a leader. Redundancy is rebuilt now, see \"holdfast admin status\". Remove the nodes and drives that are gone.")
+		fmt.Fprintln(&w, "All metadata groups have a leader. The rebuild has started: see \"holdfast admin status\", and add drives if too few are left. Remove the nodes and drives that are gone.")
 	case len(l.Lost) == 0:
 		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", l.Groups)
 	default:

@@ -143,7 +143,14 @@ func redundancyText(s *operate.Status) string {
 		why = append(why, "objects with wrong bytes")
 	}
 	if r.AwayDrives > 0 {
-		why = append(why, fmt.Sprintf("%s offline with %s", plural(r.AwayDrives, "drive"), plural(r.AwayShards, "shard")))
+		text := plural(r.AwayDrives, "drive") + " offline"
+		if r.AwayShards > 0 { // 0: unknown since the node started
+			text += " with " + plural(r.AwayShards, "shard")
+		}
+		why = append(why, text)
+	}
+	if s.Repair.LostData > 0 {
+		why = append(why, plural(s.Repair.LostData, "unreadable object"))
 	}
 	if r.LostDrives > 0 {
 		why = append(why, plural(r.LostDrives, "lost drive")+" being rebuilt")
@@ -277,6 +284,9 @@ func driveTable(s *operate.Status, l looks) *table {
 		size, shards := bytesText(d.Total), countText(d.Shards)
 		if d.Total == 0 { // it was never heard of since the node that answers started
 			size, shards = "-", "-"
+		}
+		if !d.Alive && d.Shards == 0 { // unknown since the node started
+			shards = "-"
 		}
 		row := []string{shortText(d.ID), orDash(d.NodeName), orDash(d.Path), stateText(d.State, d.Removed), driveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
 		if leaving {

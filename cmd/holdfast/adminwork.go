@@ -230,7 +230,11 @@ func printRepair(w io.Writer, s *operate.Status) error {
 			if d.Stays {
 				begins = "too few drives"
 			}
-			t.add(shortText(d.Drive), orDash(d.Node), orDash(d.Path), timeText(s.At.Sub(d.Since)), begins, countText(d.Shards))
+			shards := "-" // unknown since the node started
+			if d.Shards > 0 {
+				shards = countText(d.Shards)
+			}
+			t.add(shortText(d.Drive), orDash(d.Node), orDash(d.Path), timeText(s.At.Sub(d.Since)), begins, shards)
 		}
 		if err := t.write(w); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,12 +82,26 @@ func (c *cluster) worstDay() {
 		}
 	}
 	c.lostKeys(here, l.Cluster.String())
-	if !c.await(settleLimit, c.whole) {
+	if !c.await(settleLimit, c.rebuilt) {
 		c.t.Errorf("not whole after what is lost was given up: %s", c.lacks())
+	}
+	if n := c.status().Repair.LostData; n < int64(len(lost)) {
+		c.t.Errorf("status reports %d lost objects, want at least %d", n, len(lost))
+	}
+	for key := range lost {
+		if err := compare(c.t.Context(), c.engine(0), key, c.ledger.keys[key]); !errors.Is(err, object.ErrDataLost) {
+			c.t.Errorf("%s: got %v, want ErrDataLost", key, err)
+		}
 	}
 	if again := c.lostKeys(here, ""); len(again) != len(lost) {
 		c.t.Errorf("%d keys were lost, and now %d", len(lost), len(again))
 	}
+}
+
+// rebuilt reports whether the cluster is whole, except for objects that were given up.
+func (c *cluster) rebuilt() bool {
+	s := c.status()
+	return c.whole() || s != nil && s.Repair.LostData > 0 && len(s.Trouble) == 1 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0 && c.allServe()
 }
 
 // lostKeys asks which objects cannot be read, and has their data given up if the cluster's ID is there.
@@ -155,7 +170,7 @@ func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 		c.nodes = slices.Delete(c.nodes, 1, 2)
 		c.await(settleLimit, c.allServe)
 		c.lostKeys(here, l.Cluster.String())
-		if !c.await(4*time.Minute, c.whole) { // a leader that cannot go yet must not wait for it, group after group
+		if !c.await(4*time.Minute, c.rebuilt) { // a leader that cannot go yet must not wait for it, group after group
 			t.Errorf("not whole with new nodes: %s", c.lacks())
 		}
 	})

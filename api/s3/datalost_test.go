@@ -1,0 +1,15 @@
+package s3
+
+import (
+	"net/http"
+	"testing"
+
+	"holdfast/internal/kind"
+	"holdfast/object"
+)
+
+func TestLostDataIsNotRetryable(t *testing.T) {
+	if r := answer(kind.Wrap(kind.Damaged, object.ErrDataLost, "part 1")); r.status != http.StatusGone || r.code != "ObjectDataLost" {
+		t.Errorf("got %d %s, want 410 ObjectDataLost", r.status, r.code)
+	}
+}

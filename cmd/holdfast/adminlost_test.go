@@ -1,0 +1,25 @@
+package main
+
+import (
+	"testing"
+
+	"holdfast/cluster/operate"
+	"holdfast/object"
+)
+
+func TestLostGiveUpExitStatus(t *testing.T) {
+	for _, c := range []struct{ giveUp, away, fails bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
+		s := &session{}
+		s.json = true // no summary is printed
+		if err := s.finishLost([]object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestStatusOmitsUnknownShardCount(t *testing.T) {
+	s := &operate.Status{Redundancy: operate.Redundancy{AwayDrives: 2}}
+	if got, want := redundancyText(s), "NOT full: 2 drives offline"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
