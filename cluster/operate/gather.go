@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Status asks all nodes and joins what they say.
-func (o *Operator) Status(ctx context.Context) Status {
+// gather queries all nodes once and combines their reports.
+func (o *Operator) gather(ctx context.Context) Status {
 	p := o.seen(ctx)
 	v := p.View
 	s := Status{Version: o.cfg.Version, Cluster: v.Cluster.String(), Scheme: v.Scheme.String(), Layout: v.Version, At: o.cfg.Now().UTC()}

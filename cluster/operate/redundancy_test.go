@@ -3,6 +3,8 @@ package operate
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
@@ -44,4 +46,20 @@ func TestLostDataIsNotFullRedundancy(t *testing.T) {
 	if s := o.Status(t.Context()); s.Redundancy.Full || !s.repaired || len(s.Trouble) != 1 {
 		t.Errorf("full %v, repaired %v, problems %q", s.Redundancy.Full, s.repaired, s.Trouble)
 	}
+}
+
+// A move transfers leadership, and the new leader needs a moment to check its repair queue.
+func TestStatusWaitsForNewLeaderDuringMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
+		k.busy, k.progress.LeftReplicas = true, 1
+		time.AfterFunc(100*time.Millisecond, func() {
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			k.busy = false
+		})
+		if s := o.Status(t.Context()); !s.Redundancy.Full {
+			t.Errorf("redundancy is not full: %q", s.Trouble)
+		}
+	})
 }

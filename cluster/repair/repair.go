@@ -251,6 +251,9 @@ func (r *Repairer) Idle() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(r.looked, g) })
+	if unseen { // this node has just become the leader
+		r.Kick()
+	}
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
 }
 

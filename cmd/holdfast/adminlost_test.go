@@ -9,7 +9,7 @@ import (
 
 func TestLostGiveUpExitStatus(t *testing.T) {
 	for _, c := range []struct{ giveUp, away, fails bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
-		s := &session{}
+		s := &session{adminFlags: &adminFlags{}}
 		s.json = true // no summary is printed
 		if err := s.finishLost([]object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c, err)
