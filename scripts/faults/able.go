@@ -21,10 +21,13 @@ const (
 	needSteps      need = "crash points"
 	needStrace     need = "strace"
 	needDocker     need = "docker"
+	needBtrfs      need = "btrfs"
 )
 
 // needs are all, in the order in which they are told.
-func needs() []need { return []need{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker} }
+func needs() []need {
+	return []need{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
+}
 
 // lacks says why this machine cannot do something, or nothing if it can: it is tried, not assumed.
 func (n need) lacks() error {
@@ -33,6 +36,8 @@ func (n need) lacks() error {
 		return netns.Probe()
 	case needPowerCuts:
 		return disk.Probe()
+	case needBtrfs:
+		return disk.ProbeBtrfs()
 	case needSteps:
 		return steps.Probe()
 	case needStrace:

@@ -63,6 +63,8 @@ var proofs = []proof{
 		harness + "gone --rounds 3", harness + "gone --rounds 300"},
 	{"full-drives", "A full drive refuses writes, serves reads and deletes, and goes on when there is room.",
 		"go test ./node/drive/... ./erasure/fanout ./meta/replica -run Full", harness + "cluster --disks --only full"},
+	{"refill", "A cluster on ext4 and btrfs, also with quotas, can be filled and emptied repeatedly without a restart.",
+		harness + "refill --rounds 1", harness + "refill"},
 	{"io-errors", "A drive that fails a read or an fsync is out at once, and loses nothing that it acknowledged.",
 		"go test ./node/drive/... -run 'FailedSync|TestAReadErrorTakesTheDriveOut'", harness + "cluster --disks --only fails,lies"},
 	{"slow-parts", "One slow drive or node does not set the pace of the others.",

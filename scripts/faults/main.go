@@ -20,6 +20,8 @@
 //	go run ./scripts/faults cluster --disks      power cuts of single nodes and of all; file systems that are full;
 //	                                             system calls that fail or lie (needs strace)
 //	go run ./scripts/faults cluster --only clock clocks of nodes that are set ahead and back
+//	go run ./scripts/faults refill               fill a cluster on small ext4 and btrfs file systems, one with a quota, until
+//	                                             writes fail, and empty it, three times; then exhaust a hidden quota
 //	go run ./scripts/faults bytes  --for 10m     bursts of many clients before, during and after each fault; every byte
 //	                                             that was stored is compared, and all shards with each other
 //	go run ./scripts/faults upgrade              from the last release to this version, node by node under load, half of
@@ -97,7 +99,7 @@ func main() {
 
 // commands are what can be done besides the scenes.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": bytesMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": worstMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "bytes": bytesMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": worstMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Verb: steps.Exec, receivers.KafkaVerb: receivers.RunKafka,
 	receivers.StoreVerb: func(args []string) error { return receivers.RunStore(args, root()) },
 }
@@ -112,7 +114,7 @@ func mainErr() error {
 		return do(os.Args[2:])
 	}
 	if scenes[name].play == nil {
-		return errors.New("say what: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, upgrade, sites, rescue, walk, plants, fuzz or census (and --help for its flags); --list tells which test proves what")
+		return errors.New("say what: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, walk, plants, fuzz or census (and --help for its flags); --list tells which test proves what")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
 	fs.IntVar(&o.rounds, "rounds", 10, "how often the fault strikes")

@@ -1,4 +1,4 @@
-// Package disk has drives whose power can be cut: ext4 file systems in files, each on a loop device.
+// Package disk has drives whose power can be cut: file systems in files, each on a loop device.
 package disk
 
 import (
@@ -18,6 +18,11 @@ type Disk struct{ image, Dir string }
 
 // Make makes a file system of so many bytes, which take room only as they are written, and mounts it.
 func Make(dir string, bytes int64) (*Disk, error) {
+	return Format(dir, bytes, "mkfs.ext4", "-q", "-F", "-m", "0")
+}
+
+// Format is like Make, with the command that creates the file system. The image is its last argument.
+func Format(dir string, bytes int64, mkfs string, args ...string) (*Disk, error) {
 	d := &Disk{image: dir + sniff.Mounted, Dir: dir}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -30,7 +35,7 @@ func Make(dir string, bytes int64) (*Disk, error) {
 	if err := image.Truncate(bytes); err != nil {
 		return nil, err
 	}
-	if err := run("mkfs.ext4", "-q", "-F", "-m", "0", d.image); err != nil {
+	if err := run(mkfs, append(args, d.image)...); err != nil {
 		return nil, err
 	}
 	return d, d.mount()

@@ -1,0 +1,65 @@
+package disk
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+)
+
+// parentGroup is the quota group above that of the subvolume.
+const parentGroup = "1/1"
+
+// Btrfs is a btrfs file system with quotas enabled and one subvolume.
+type Btrfs struct {
+	*Disk
+	Subvolume string
+}
+
+// MakeBtrfs creates and mounts a btrfs file system without any limit.
+func MakeBtrfs(dir string, bytes int64) (*Btrfs, error) {
+	d, err := Format(dir, bytes, "mkfs.btrfs", "-q", "-m", "single")
+	if err != nil {
+		return nil, err
+	}
+	b := &Btrfs{Disk: d, Subvolume: filepath.Join(dir, "subvolume")}
+	for _, args := range [][]string{
+		{"quota", "enable", dir},
+		{"quota", "rescan", "-W", dir},
+		{"qgroup", "create", parentGroup, dir},
+		{"subvolume", "create", "-i", parentGroup, b.Subvolume},
+	} {
+		if err := run("btrfs", args...); err != nil {
+			_ = d.Unmount() // the first error is the cause
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// SetQuota limits the subvolume. The limit is not shown by statfs.
+func (b *Btrfs) SetQuota(bytes int64) error {
+	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), b.Subvolume)
+}
+
+// SetHiddenQuota limits the parent group of the subvolume, which the server cannot query.
+func (b *Btrfs) SetHiddenQuota(bytes int64) error {
+	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), parentGroup, b.Dir)
+}
+
+// Unmount detaches the file system. Its loop device is freed when the last file is closed.
+func (d *Disk) Unmount() error { return run("umount", "--lazy", d.Dir) }
+
+// ProbeBtrfs returns an error if this machine cannot create and mount btrfs with quotas.
+func ProbeBtrfs() error {
+	const smallest = 128 << 20
+	dir, err := os.MkdirTemp("", "holdfast-disk-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	b, err := MakeBtrfs(filepath.Join(dir, "d"), smallest)
+	if err != nil {
+		return err
+	}
+	return b.Unmount()
+}

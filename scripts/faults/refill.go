@@ -1,0 +1,300 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"holdfast/scripts/faults/disk"
+	"holdfast/scripts/faults/load"
+	"holdfast/scripts/faults/report"
+)
+
+const (
+	refillBucket = "filler"
+	// refillDiskBytes leaves about 200 MiB for data beside the reserve of 256 MiB and the logs.
+	refillDiskBytes = 640 << 20
+	// refillWorkers is the number of concurrent requests that fill, read and delete.
+	refillWorkers = 8
+	// inlineBytes is the size of objects that are stored in the metadata, shardedBytes of others.
+	inlineBytes, shardedBytes = 8000, 2 << 20
+	// fullAfter is the number of consecutive rejected writes after which the cluster counts as full.
+	fullAfter = 50
+	// fillLimit limits the time to fill the cluster, and resumeLimit the time until it accepts
+	// writes again. The shards of deleted objects stay for a minute if they were just read.
+	fillLimit, resumeLimit = 5 * time.Minute, 2 * time.Minute
+)
+
+// refill is a run that fills and empties a cluster on small file systems.
+type refill struct {
+	*scene
+	quota  *disk.Btrfs // the file system whose subvolume has a quota
+	hidden *disk.Btrfs // the file system that gets a hidden quota
+	next   atomic.Uint64
+
+	mu      sync.Mutex
+	objects []filler // every write, also the rejected ones
+}
+
+// filler is an object whose content derives from its number.
+type filler struct {
+	number uint64
+	size   int
+	stored bool // its write was acknowledged
+}
+
+func (f filler) key() string { return fmt.Sprintf("%016x", f.number*0x9e3779b97f4a7c15) }
+
+func (f filler) content() []byte {
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], f.number)
+	b := make([]byte, f.size)
+	_, _ = rand.NewChaCha8(seed).Read(b) // never fails
+	return b
+}
+
+func refillMain(args []string) error {
+	o := clusterOptions{nodes: 4, writers: 2, gap: 100 * time.Millisecond, repairAfter: time.Hour}
+	fs := flag.NewFlagSet("refill", flag.ExitOnError)
+	rounds := fs.Int("rounds", 3, "how often the cluster is filled and emptied")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
+	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
+	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
+	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "refill", summary: o.summary, needs: append(clusterNeeds(true), needBtrfs)}
+	return enclosed("refill: 4 nodes on ext4, ext4 with few inodes, btrfs, and btrfs with a quota", e, func(ctx context.Context, dir string) error {
+		o.binary, o.seed = e.binary, e.seed
+		r := &refill{scene: &scene{clusterOptions: o, page: report.New(e.kind, o.seed, 0)}}
+		return r.close(r.run(ctx, dir, *rounds))
+	})
+}
+
+func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
+	if r.fleet, err = newFleet(ctx, r.clusterOptions, dir); err != nil {
+		return err
+	}
+	defer r.fleet.end()
+	if err := r.makeDisks(); err != nil {
+		return err
+	}
+	if err := r.fleet.form(ctx); err != nil {
+		return fmt.Errorf("form a cluster: %w", err)
+	}
+	r.load, err = load.New(ctx, load.Config{Fronts: r.fleet.fronts, Bucket: "ledger", Seed: r.seed, Writers: r.writers, Gap: r.gap})
+	if err != nil {
+		return err
+	}
+	if err := r.client().MakeBucket(ctx, refillBucket, minio.MakeBucketOptions{}); err != nil {
+		return err
+	}
+	for round := range rounds {
+		// The second round fills the drives mostly with metadata, the others mostly with shards.
+		inlinePerSharded := []uint64{20, 1000}[round%2]
+		if err := r.underLoad(ctx, func() error { return r.fillAndEmpty(ctx, inlinePerSharded) }); err != nil {
+			return fmt.Errorf("round %d: %w", round+1, err)
+		}
+	}
+	if err := r.underLoad(ctx, func() error { return r.exhaustHiddenQuota(ctx) }); err != nil {
+		return fmt.Errorf("hidden quota: %w", err)
+	}
+	return r.fleet.whole(ctx, wholeLimit)
+}
+
+// makeDisks gives each node one drive, each on a different kind of file system.
+func (r *refill) makeDisks() (err error) {
+	m := r.fleet.members
+	dir := func(n int) string { return filepath.Join(m[n].dir, "d1") }
+	if _, err = disk.Make(dir(0), refillDiskBytes); err != nil {
+		return err
+	}
+	if _, err = disk.Format(dir(1), refillDiskBytes, "mkfs.ext4", "-q", "-F", "-m", "0", "-T", "largefile"); err != nil {
+		return err
+	}
+	if r.hidden, err = disk.MakeBtrfs(dir(2), refillDiskBytes); err != nil {
+		return err
+	}
+	if r.quota, err = disk.MakeBtrfs(dir(3), diskBytes); err != nil {
+		return err
+	}
+	for n, parent := range []string{dir(0), dir(1), r.hidden.Subvolume, r.quota.Subvolume} {
+		m[n].drives = []string{filepath.Join(parent, "drive")}
+	}
+	return r.quota.SetQuota(refillDiskBytes * 9 / 10) // about the usable size of the others
+}
+
+// underLoad calls do while the ledger's writers run, and then verifies the ledger.
+func (r *refill) underLoad(ctx context.Context, do func() error) error {
+	r.load.Start(ctx)
+	err := do()
+	r.load.Stop()
+	if err = errors.Join(err, r.fleet.crashed()); err != nil {
+		out, _ := r.fleet.admin(ctx, "status") // it exits with an error while there is a problem
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return r.load.Verify(ctx, "at rest")
+}
+
+func (r *refill) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) error {
+	r.page.Struck("cluster filled")
+	begin := time.Now()
+	if err := r.fill(ctx, inlinePerSharded); err != nil {
+		return err
+	}
+	var count, size int
+	for _, f := range r.objects {
+		if f.stored {
+			count, size = count+1, size+f.size
+		}
+	}
+	filled := time.Since(begin)
+	if err := errors.Join(r.verify(ctx), r.empty(ctx)); err != nil {
+		return err
+	}
+	emptied := time.Now()
+	if err := r.awaitDrives(ctx); err != nil {
+		return err
+	}
+	r.say("full after %s with %d objects, %d MiB; all drives accepted writes %s after the deletions",
+		filled.Round(time.Second), count, size>>20, time.Since(emptied).Round(time.Second))
+	return nil
+}
+
+// exhaustHiddenQuota writes until a drive has exhausted a quota that its node cannot see. The node
+// must survive, and the drive must return when the quota is raised.
+func (r *refill) exhaustHiddenQuota(ctx context.Context) error {
+	r.page.Struck("hidden quota exhausted")
+	if err := r.hidden.SetHiddenQuota(refillDiskBytes / 4); err != nil {
+		return err
+	}
+	filling, stop := context.WithCancel(ctx)
+	var done sync.WaitGroup
+	done.Go(func() { _ = r.fill(filling, 1000) }) // it is canceled
+	err := poll(ctx, fillLimit, "the drive did not go offline", func() error { return r.fleet.members[2].out(ctx) })
+	stop()
+	done.Wait()
+	if err = errors.Join(err, r.fleet.crashed(), r.hidden.SetHiddenQuota(diskBytes)); err != nil {
+		return err
+	}
+	if err := errors.Join(r.verify(ctx), r.empty(ctx)); err != nil {
+		return err
+	}
+	return r.awaitDrives(ctx)
+}
+
+func (r *refill) client() *minio.Core { return r.fleet.fronts.Next().Core() }
+
+// inParallel calls do concurrently with increasing numbers, until it returns false or an error.
+func inParallel(do func(n int) (more bool, err error)) error {
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	errs := make([]error, refillWorkers)
+	for w := range errs {
+		workers.Go(func() {
+			for more := true; more && errs[w] == nil; {
+				more, errs[w] = do(int(next.Add(1) - 1))
+			}
+		})
+	}
+	workers.Wait()
+	return errors.Join(errs...)
+}
+
+// fill writes objects until the cluster rejects them for lack of space.
+func (r *refill) fill(ctx context.Context, inlinePerSharded uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, fillLimit)
+	defer cancel()
+	var rejected atomic.Int64
+	return inParallel(func(int) (bool, error) {
+		f := filler{number: r.next.Add(1), size: inlineBytes}
+		if f.number%(inlinePerSharded+1) == 0 || rejected.Load() > 0 && f.number%2 == 0 {
+			f.size = shardedBytes
+		}
+		_, err := r.client().PutObject(ctx, refillBucket, f.key(), bytes.NewReader(f.content()), int64(f.size), "", "",
+			minio.PutObjectOptions{DisableContentSha256: true})
+		f.stored = err == nil
+		r.mu.Lock()
+		r.objects = append(r.objects, f)
+		r.mu.Unlock()
+		switch {
+		case err == nil && f.size == shardedBytes:
+			rejected.Store(0)
+		case minio.ToErrorResponse(err).StatusCode == http.StatusInsufficientStorage:
+			rejected.Add(1)
+		}
+		return rejected.Load() < fullAfter, errors.Join(ctx.Err(), r.fleet.crashed())
+	})
+}
+
+// verify reads every acknowledged object and compares its bytes.
+func (r *refill) verify(ctx context.Context) error {
+	return inParallel(func(n int) (bool, error) {
+		if n >= len(r.objects) || !r.objects[n].stored {
+			return n < len(r.objects), nil
+		}
+		f := r.objects[n]
+		var got []byte
+		err := poll(ctx, resumeLimit, "cannot read "+f.key(), func() error {
+			body, _, _, err := r.client().GetObject(ctx, refillBucket, f.key(), minio.GetObjectOptions{})
+			if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
+				return nil // a loss must not be retried
+			} else if err != nil {
+				return err
+			}
+			defer body.Close()
+			got, err = io.ReadAll(body)
+			return err
+		})
+		if err == nil && !bytes.Equal(got, f.content()) {
+			err = fmt.Errorf("object %s is lost or corrupt: read %d bytes, wrote %d", f.key(), len(got), f.size)
+		}
+		return true, err
+	})
+}
+
+// empty deletes every object that fill tried to write.
+func (r *refill) empty(ctx context.Context) error {
+	err := poll(ctx, resumeLimit, "cannot delete the objects", func() (err error) {
+		keys := make(chan minio.ObjectInfo, len(r.objects))
+		for _, f := range r.objects {
+			keys <- minio.ObjectInfo{Key: f.key()}
+		}
+		close(keys)
+		for failure := range r.client().RemoveObjects(ctx, refillBucket, keys, minio.RemoveObjectsOptions{}) {
+			err = failure.Err
+		}
+		return err
+	})
+	r.objects = nil
+	return err
+}
+
+// awaitDrives waits until every drive is online and accepts writes.
+func (r *refill) awaitDrives(ctx context.Context) error {
+	return poll(ctx, resumeLimit, "not all drives accept writes", func() error {
+		status, err := r.fleet.status(ctx)
+		if err != nil {
+			return err
+		}
+		for i := range status.Drives {
+			if d := &status.Drives[i]; !d.Alive || d.Out || d.ReadOnly {
+				return fmt.Errorf("%s: %s", d.NodeName, d.Reason)
+			}
+		}
+		return nil
+	})
+}
