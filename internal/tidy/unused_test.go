@@ -30,7 +30,7 @@ func uncalled() map[string]string {
 // calledByOthers are methods that the standard library or another module calls through an
 // interface of its own.
 func calledByOthers() []string {
-	return []string{"Debugf", "GoString", "LogValue", "MarshalJSON", "MarshalText", "Warningf"}
+	return []string{"Debugf", "GoString", "Infof", "LogValue", "MarshalJSON", "MarshalText", "Warningf"}
 }
 
 // TestCodeHasCallersOutsideTests follows the calls from every main function, in scripts too. What

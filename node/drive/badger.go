@@ -123,14 +123,24 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	compactions := kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.Fail, &complaints{}}, d.room)
-	db, err := badger.Open(badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes).WithLogger(compactions))
-	if err != nil {
+	options := badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes)
+	if d.ballast, err = kv.NewBallast(dir, options.MemTableSize); err != nil {
 		tables.Close()
 		return nil, err
 	}
-	opened, err := kv.New(kv.Config{Badger: db, Dir: dir, Tables: tables, OnDamage: d.onDamage, Room: d.tableRoom, Compactions: compactions, Logger: d.log})
+	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.Fail, &complaints{}}, d.compactionRoom, d.ballast)
+	db, err := badger.Open(options.WithLogger(d.compactions))
 	if err != nil {
+		tables.Close()
+		d.ballast.Close()
+		return nil, err
+	}
+	opened, err := kv.New(kv.Config{
+		Badger: db, Dir: dir, Tables: tables, OnDamage: d.onDamage, Logger: d.log,
+		Room: d.tableRoom, Spare: d.spare, Compactions: d.compactions,
+	})
+	if err != nil {
+		defer d.ballast.Close()
 		return nil, errors.Join(err, db.Close())
 	}
 	return opened, nil

@@ -69,7 +69,7 @@ func (d *Drive) close() error {
 	d.underway.Wait()
 	d.space.forget()
 	// Badger is about to write its memory out. If the process ends instead, the next Open replays the logs.
-	if err := d.tableRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
+	if err := d.closingRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
 		return errors.Join(ErrStillOpen, err, d.condemn())
 	}
 	errs := append(d.closeParts(), d.condemn())

@@ -50,8 +50,6 @@ const (
 	raftName     = "raft"
 	badgerName   = "badger"
 	lostName     = "lost-shards"
-	// fillerKey is the key in Badger of what only fills memtables.
-	fillerKey = "sz"
 )
 
 // Config says which directory is the drive and how it is kept.
@@ -138,10 +136,12 @@ type Drive struct {
 	clean    bool // the last stop was
 	fresh    bool // Badger was made anew
 
-	db    *kv.DB
-	index *index.Index
-	blobs *blob.Store
-	shard *log.Log // the shard log
+	db          *kv.DB
+	ballast     *kv.Ballast
+	compactions *kv.Compactions
+	index       *index.Index
+	blobs       *blob.Store
+	shard       *log.Log // the shard log
 
 	space   space
 	gc      collector
@@ -223,7 +223,7 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.space.init(d.cfg); err != nil {
 		return err
 	}
-	if err := d.room(); err != nil {
+	if err := d.roomToOpen(); err != nil {
 		return err
 	}
 	if err := d.takeClean(); err != nil {

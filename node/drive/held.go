@@ -1,10 +1,6 @@
 package drive
 
 import (
-	"fmt"
-
-	"github.com/dgraph-io/badger/v4"
-
 	"holdfast/node/drive/log"
 )
 
@@ -54,16 +50,5 @@ func (d *Drive) shortenReplay() error {
 	if d.gc.written.Load()-t.bytes < maxReplay {
 		return nil
 	}
-	options := d.db.Badger().Opts()
-	filler := make([]byte, options.ValueThreshold/2)
-	if err := d.db.Room(); err != nil {
-		return err
-	}
-	for range options.MemTableSize/int64(len(filler)) + 1 {
-		err := d.db.Badger().Update(func(txn *badger.Txn) error { return txn.Set([]byte(fillerKey), filler) })
-		if err != nil {
-			return fmt.Errorf("drive: fill memtable: %w", err)
-		}
-	}
-	return nil
+	return d.db.FillMemtable()
 }

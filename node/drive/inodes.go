@@ -2,33 +2,36 @@ package drive
 
 import (
 	"fmt"
-	"math"
 
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/quantity"
-	"holdfast/internal/vfs"
 )
 
-// inodeBytes is what a free inode counts for: the least size of a shard with a file of its own. So a file system that runs out of inodes is full, like
-// one that runs out of blocks: the drive takes deletions still, but no shards, and it goes out before Badger gets no file, which would end the process.
-const inodeBytes = defaultBlobBytes
+const (
+	// inodeBytes is the size of the smallest shard that has its own file. One inode is reserved for
+	// each inodeBytes of the drive's reserve.
+	inodeBytes = defaultBlobBytes
+	// inodeShare limits the reserved inodes to a quarter of all, for file systems that have few.
+	inodeShare = 4
+)
 
-// look asks the file system for its room. inodes is the number of free ones where they leave less room than the blocks, else 0.
-func (s *space) look() (now vfs.Space, inodes uint64, err error) {
-	if now, err = s.fs.Space(s.path); err != nil {
-		return now, 0, err
-	}
+// limitByInodes returns the free bytes, reduced if the inodes are nearly exhausted. Then the
+// reserved inodes stand for the reserved bytes: the drive rejects shards but accepts deletions, and
+// goes offline before Badger cannot create a file, which would kill the process.
+// inodes is the number of free inodes if they are the limit, and otherwise 0.
+func (s *space) limitByInodes(free int64) (limited int64, inodes uint64) {
 	var st unix.Statfs_t
-	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 { // they are made as they are needed
-		return now, 0, nil
+	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 { // they are created on demand
+		return free, 0
 	}
-	free := uint64(st.Ffree) //nolint:unconvert // its type differs by system
-	if free > math.MaxInt64/inodeBytes || int64(free)*inodeBytes >= now.Free {
-		return now, 0, nil
+	inodes = uint64(st.Ffree) //nolint:unconvert // its type differs by system
+	reserved := max(1, min(float64(s.reserve/inodeBytes), float64(st.Files/inodeShare)))
+	worth := float64(inodes) / reserved * float64(s.reserve)
+	if worth >= float64(min(free, s.eased())) {
+		return free, 0
 	}
-	now.Free = int64(free) * inodeBytes
-	return now, max(free, 1), nil
+	return int64(worth), max(inodes, 1)
 }
 
 // left says for people how much is free.

@@ -17,6 +17,11 @@ import (
 const (
 	// tablesShare of the reserve is for tables alone: a half.
 	tablesShare = 2
+	// compactionShare of the reserve, a quarter, is left free by compactions.
+	compactionShare = 4
+	// lastShare of the reserve, an eighth, replaces tablesShare during a compaction. The drive must
+	// not go offline for space that the compaction is about to free.
+	lastShare = 8
 	// blocksShare of the reserve, a quarter, may go to shards under way when others have taken their room: drives that share
 	// a file system, logs that grow.
 	blocksShare = 4
@@ -27,7 +32,38 @@ const (
 )
 
 // room says that too little is free for Badger's tables, or nil.
-func (d *Drive) room() error { return d.free(d.space.reserve / tablesShare) }
+func (d *Drive) room() error {
+	if err := d.ballast.Err(); err != nil {
+		return err
+	}
+	if d.compactions != nil && d.compactions.Active() {
+		return d.free(d.space.reserve / lastShare)
+	}
+	return d.free(d.space.reserve / tablesShare)
+}
+
+// roomToOpen is room for a drive that is being opened. An interrupted compaction may have taken
+// the space, and Badger deletes its output only when it opens.
+func (d *Drive) roomToOpen() error {
+	err := d.room()
+	if kind.Is(err, kind.Full) && removeUnusedTables(d.path(badgerName)) {
+		d.space.forget()
+		return d.room()
+	}
+	return err
+}
+
+// compactionRoom returns an error if a compaction must wait before it writes a table of n bytes.
+func (d *Drive) compactionRoom(n int64) error { return d.free(d.space.reserve/compactionShare + n) }
+
+// spare implements kv.Config.Spare.
+func (d *Drive) spare() (bytes int64, short bool) {
+	if d.Failed() != nil || d.space.now().Free >= tightReserves*d.space.reserve {
+		return 0, false
+	}
+	free, _ := d.space.free(0) // after an error, the last known value
+	return free - d.space.reserve/compactionShare, true
+}
 
 // blockRoom says that a shard under way must not go on, or nil. Only deletions make room, and a drive that is out takes none:
 // shards alone must never be what takes it out.
@@ -54,6 +90,16 @@ func (d *Drive) tableRoom() error {
 	return err
 }
 
+// closingRoom is tableRoom without the allowance for a compaction, which no longer waits for space
+// once the database is closing.
+func (d *Drive) closingRoom() error {
+	if err := d.free(d.space.reserve / tablesShare); err != nil {
+		d.Fail(err)
+		return err
+	}
+	return d.tableRoom()
+}
+
 // OutOfRoom reports whether the drive is out because its file system was full: opened anew, it is as good as before.
 func (d *Drive) OutOfRoom() bool { return outOfRoom(d.Failed()) }
 
@@ -72,7 +118,14 @@ func Room(cfg Config) error {
 }
 
 // AwaitRoom is the function AwaitRoom for this drive.
-func (d *Drive) AwaitRoom(ctx context.Context) error { return AwaitRoom(ctx, d.cfg) }
+// It also waits until the space for the tables that closing writes is allocated.
+func (d *Drive) AwaitRoom(ctx context.Context) error {
+	for {
+		if err := AwaitRoom(ctx, d.cfg); err != nil || !kind.Is(d.ballast.Err(), kind.Full) {
+			return err
+		}
+	}
+}
 
 // AwaitRoom waits until Room has nothing against it, and roomPoll at least: where a quota or the inodes are used up, there seems to be room, and
 // who opens the drive is back at once.

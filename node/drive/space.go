@@ -3,6 +3,7 @@ package drive
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/kind"
@@ -26,6 +27,9 @@ type space struct {
 	path    string
 	reserve int64
 
+	qgroup    string                    // see btrfsQgroup; empty on other file systems
+	committed atomic.Pointer[time.Time] // when commitIfShort last started a commit
+
 	mu     sync.Mutex
 	last   vfs.Space
 	inodes uint64 // see look
@@ -40,15 +44,53 @@ type space struct {
 
 func (s *space) init(cfg Config) error {
 	s.fs, s.path, s.reserve = cfg.FS, cfg.Path, cfg.ReserveBytes
-	now, inodes, err := s.look()
+	var err error
+	if isBtrfs(s.path) {
+		s.qgroup, err = btrfsQgroup(s.path)
+	}
+	if err == nil {
+		s.last, err = s.blocks()
+	}
 	if err != nil {
 		return fmt.Errorf("drive: room of %s: %w", s.path, err)
 	}
 	if s.reserve == 0 {
-		s.reserve = min(max(now.Total/100, minReserve), maxReserve)
+		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)
 	}
-	s.last, s.inodes, s.asked = now, inodes, time.Now()
+	s.commitIfShort(s.last.Free)
+	s.last.Free, s.inodes = s.limitByInodes(s.last.Free)
+	s.asked = time.Now()
 	return nil
+}
+
+// blocks returns the size and the free space of the file system, within the quota of btrfs.
+func (s *space) blocks() (vfs.Space, error) {
+	now, err := s.fs.Space(s.path)
+	if err != nil || s.qgroup == "" {
+		return now, err
+	}
+	return limitByQgroup(now, s.qgroup)
+}
+
+// commitIfShort makes btrfs account for deleted files promptly while space is short.
+func (s *space) commitIfShort(free int64) {
+	if s.qgroup == "" || free >= tightReserves*s.reserve {
+		return
+	}
+	last, now := s.committed.Load(), time.Now()
+	if (last == nil || now.Sub(*last) >= spaceFor) && s.committed.CompareAndSwap(last, &now) {
+		go startBtrfsCommit(s.path)
+	}
+}
+
+// look queries the file system. For inodes, see limitByInodes.
+func (s *space) look() (now vfs.Space, inodes uint64, err error) {
+	if now, err = s.blocks(); err != nil {
+		return now, 0, err
+	}
+	s.commitIfShort(now.Free)
+	now.Free, inodes = s.limitByInodes(now.Free)
+	return now, inodes, nil
 }
 
 // now is the room of the file system.

@@ -116,3 +116,20 @@ func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
 	}
 	return m.Tables, nil
 }
+
+// removeUnusedTables deletes the table files that the manifest of a closed database does not list,
+// as Badger does when it opens. It reports whether it deleted any.
+func removeUnusedTables(dir string) (removed bool) {
+	used, err := tablesOf(dir)
+	if err != nil || len(used) == 0 || marked(dir) != nil {
+		return false // the files of a damaged database are kept
+	}
+	files, _ := os.ReadDir(dir) // opening the database reports the error
+	for _, f := range files {
+		number, isTable := table.ParseFileID(f.Name())
+		if _, listed := used[number]; isTable && !listed && os.Remove(filepath.Join(dir, f.Name())) == nil {
+			removed = true
+		}
+	}
+	return removed
+}

@@ -30,13 +30,18 @@ import (
 // TestLibrariesAreAsReliedOn in internal/tidy fails when an update of Badger words these messages differently.
 type Compactions struct {
 	badger.Logger // that everything is passed on to
-	room          func() error
-	closing       atomic.Bool   // nothing is held back any more, or Badger would not close
-	rotated       chan struct{} // has one when a memtable is about to follow another
+	room          func(tableBytes int64) error
+	ballast       *Ballast
+	db            atomic.Pointer[DB] // nil while Badger opens
+	beforeMerge   func()             // called by Flatten before each compaction
+	flushes       atomic.Uint64      // memtables that were handed to the flusher
+	closing       atomic.Bool        // room is ignored, or Badger would not close
+	rotated       chan struct{}      // has one when a memtable is about to follow another
 
-	mu     sync.Mutex
-	making map[int]int // tables of compactions that are under way, by their worker
-	made   int         // by those that ended
+	mu      sync.Mutex
+	making  map[int]int // tables of compactions that are under way, by their worker
+	made    int         // by those that ended
+	lastEnd time.Time   // of a compaction
 }
 
 // Badger's lines about a compaction: the worker's number comes first.
@@ -48,20 +53,50 @@ const (
 	saysFull = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
-// NewCompactions is a Logger for one Badger, which passes on to another. room says why there is none for a table, or nil.
-func NewCompactions(to badger.Logger, room func() error) *Compactions {
-	return &Compactions{Logger: to, room: room, rotated: make(chan struct{}, 1), making: map[int]int{}}
+// logsMerge is the line that Flatten logs before each compaction.
+const logsMerge = "Attempting to compact with %+v\n"
+
+// NewCompactions returns a Logger for one Badger that forwards to another logger. room returns an
+// error if a table of that size must not be written now. The ballast may be nil; DB closes it.
+func NewCompactions(to badger.Logger, room func(tableBytes int64) error, ballast *Ballast) *Compactions {
+	return &Compactions{Logger: to, room: room, ballast: ballast, rotated: make(chan struct{}, 1), making: map[int]int{}}
 }
 
-// roomPoll is how often a compaction that is held back looks for room.
-const roomPoll = 100 * time.Millisecond
+const (
+	// roomPoll is how often a compaction that is held back looks for room.
+	roomPoll = 100 * time.Millisecond
+	// loanPoll is how often a compaction checks whether the previous tables have been written.
+	loanPoll = 2 * time.Millisecond
+)
 
-// await returns when there is room for a table, and a descriptor: to write it without room ends the process (see room.go).
-func (c *Compactions) await() {
-	for !c.closing.Load() && c.room() != nil {
-		time.Sleep(roomPoll)
-	}
+// await returns when a table with that many keys has its space and a file descriptor. Writing it
+// without space would kill the process (see room.go).
+func (c *Compactions) await(keys uint64) {
 	awaitFile()
+	for {
+		switch err := c.claim(keys); {
+		case err == nil:
+			return
+		case errors.Is(err, errOnLoan):
+			time.Sleep(loanPoll)
+		default:
+			time.Sleep(roomPoll)
+			awaitFile()
+		}
+	}
+}
+
+func (c *Compactions) claim(keys uint64) error {
+	var n int64
+	if d := c.db.Load(); d != nil {
+		n = d.tableBytes(keys)
+	}
+	if !c.closing.Load() {
+		if err := c.room(n); err != nil {
+			return err
+		}
+	}
+	return c.ballast.lendToCompaction(n)
 }
 
 // awaitFile returns when the process can open a file, or after some seconds.
@@ -84,15 +119,25 @@ func (c *Compactions) Debugf(format string, args ...any) {
 			c.mu.Lock()
 			c.making[worker]++
 			c.mu.Unlock()
-			c.await() // Badger writes the table when this returns
+			c.await(keys) // Badger writes the table when this returns
 		}
 	case saysDone:
 		c.ended(args, true)
 	case saysFull:
+		c.ballast.lendToFlush()
+		c.flushes.Add(1)
 		awaitFile()
 		beat.Poke(c.rotated)
 	}
 	c.Logger.Debugf(format, args...)
+}
+
+// Infof implements badger.Logger.
+func (c *Compactions) Infof(format string, args ...any) {
+	if format == logsMerge && c.beforeMerge != nil {
+		c.beforeMerge()
+	}
+	c.Logger.Infof(format, args...)
 }
 
 // Warningf implements badger.Logger.
@@ -111,6 +156,17 @@ func (c *Compactions) ended(args []any, well bool) {
 		c.made += c.making[worker]
 	}
 	delete(c.making, worker)
+	c.lastEnd = time.Now()
+}
+
+// releaseDelay is the time after a compaction in which its input may still count as used space.
+const releaseDelay = 3 * time.Second
+
+// Active reports whether a compaction occupies space for both its input and its output.
+func (c *Compactions) Active() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.making) > 0 || time.Since(c.lastEnd) < releaseDelay
 }
 
 // count is how many tables should be there of compactions that ended, and how many others are making.

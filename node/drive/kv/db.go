@@ -43,6 +43,9 @@ type Config struct {
 	// Room, if set, says why nothing may be written now, or nil: a file system that is too full. It is asked before each
 	// transaction is committed.
 	Room func() error
+	// Spare, if set, returns how many bytes a compaction may write, and whether space is so short
+	// that deleted data should be compacted away. It requires Compactions.
+	Spare func() (bytes int64, short bool)
 	// Compactions, if set, was given to Badger as its Logger.
 	Compactions *Compactions
 	// Tables, if set, were opened before Badger was. DB closes them, also if New fails.
@@ -63,6 +66,10 @@ type DB struct {
 	shape      []place // of current, as Badger told it
 	holds      []*hold // for later sets; under refreshing
 	gaps       gaps
+
+	ballast *Ballast
+	written atomic.Bool   // since the garbage was last estimated
+	short   chan struct{} // wakes reclaimLoop
 
 	history       manifest  // what compactions made
 	looked, told  time.Time // by run: the last refresh that went well, the last complaint
@@ -86,6 +93,12 @@ func New(cfg Config) (*DB, error) {
 	}
 	d := &DB{cfg: cfg, stop: make(chan struct{}), stopped: make(chan struct{}), history: manifestOf(cfg.Dir)}
 	d.current, d.tables = firstSet(cfg.Tables)
+	d.short = make(chan struct{}, 1)
+	d.written.Store(true)
+	if cfg.Compactions != nil {
+		d.ballast = cfg.Compactions.ballast
+		cfg.Compactions.db.Store(d)
+	}
 	d.sample()
 	if err := errors.Join(d.refresh(), d.balance()); err != nil { // first: what is merged before was verified by nobody
 		d.endHolds()
@@ -93,6 +106,7 @@ func New(cfg Config) (*DB, error) {
 		return nil, err
 	}
 	d.divertLog()
+	d.ballast.refill()
 	go d.run()
 	return d, nil
 }
@@ -101,6 +115,7 @@ func (d *DB) run() {
 	defer close(d.stopped)
 	var logs sync.WaitGroup
 	logs.Go(d.followLogs)
+	logs.Go(d.reclaimLoop)
 	defer logs.Wait()
 	for {
 		select {
@@ -108,8 +123,10 @@ func (d *DB) run() {
 		case <-d.stop:
 			return
 		}
+		d.ballast.refill()
 		if d.Damage() == nil {
 			d.look()
+			d.checkSpace()
 		}
 	}
 }
@@ -352,13 +369,15 @@ func (d *DB) Close() error {
 }
 
 func (d *DB) close() error {
-	close(d.stop)
-	<-d.stopped
 	if d.cfg.Compactions != nil {
 		d.cfg.Compactions.closing.Store(true)
 	}
+	close(d.stop)
+	<-d.stopped
 	d.endHolds()
+	d.ballast.lendToFlush()
 	err := d.cfg.Badger.Close()
+	d.ballast.Close()
 	last := d.exchange(&set{users: 1}, nil, nil)
 	defer d.release(last)
 	if d.Damage() != nil {

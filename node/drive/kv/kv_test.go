@@ -41,7 +41,7 @@ func smallTables(dir string) badger.Options {
 
 func openedAs(t *testing.T, o badger.Options) *DB {
 	t.Helper()
-	log := NewCompactions(quiet{}, func() error { return nil })
+	log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
 	b, err := badger.Open(o.WithLogger(log))
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 //
 //   - Nothing is committed any more once Config.Room says that there is too little room for the tables of the memtables.
 //   - Compactions make tables whether anything is committed or not. They wait for room before each (Compactions).
+//   - The space of each table is allocated before Badger maps it (Ballast).
 //   - The logs of memtables go to the disk for a moment only (divert).
 
 // logSuffix ends the names of the memtables' logs.
@@ -22,8 +23,9 @@ const logSuffix = ".mem"
 
 // Room says why nothing may be written to the database now, or nil. Who writes past Txn asks it first.
 func (d *DB) Room() error {
+	d.ballast.coverFlush() // any commit can start one
 	if d.cfg.Room == nil {
-		return nil
+		return d.ballast.Err()
 	}
 	return d.cfg.Room()
 }

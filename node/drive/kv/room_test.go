@@ -16,7 +16,7 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 	var full atomic.Bool
 	full.Store(true)
 	asked := make(chan struct{}, 1)
-	log := NewCompactions(quiet{}, func() error {
+	log := NewCompactions(quiet{}, func(int64) error {
 		if !full.Load() {
 			return nil
 		}
@@ -25,7 +25,7 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 		default:
 		}
 		return errors.New("full")
-	})
+	}, nil)
 	o := smallTables(t.TempDir())
 	b, err := badger.Open(o.WithLogger(log))
 	if err != nil {

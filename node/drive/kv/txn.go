@@ -50,6 +50,7 @@ func (t *Txn) Commit() error {
 		}
 	}
 	if t.wrote() {
+		defer t.db.written.Store(true)
 		defer t.db.gaps.committed(t.db.gaps.announce(t.sets, t.gone))
 	}
 	return t.txn.Commit()

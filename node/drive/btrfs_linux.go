@@ -1,0 +1,88 @@
+package drive
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"holdfast/internal/vfs"
+)
+
+// Requests and constants of linux/btrfs.h. None of them needs privileges.
+const (
+	btrfsInoLookup = 0xd0009412
+	btrfsFSInfo    = 0x8400941f
+	btrfsStartSync = 0x80089418
+	// btrfsRootInode is the inode number of the root of every subvolume.
+	btrfsRootInode = 256
+)
+
+func isBtrfs(path string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(path, &st) == nil && uint32(st.Type) == unix.BTRFS_SUPER_MAGIC
+}
+
+func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), request, uintptr(arg)); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// startBtrfsCommit starts a commit of the running transaction, if there is one. Btrfs counts the
+// space of deleted files as used until then, which is up to 30 seconds by default.
+func startBtrfsCommit(path string) {
+	var transaction uint64
+	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) // the regular commit follows
+}
+
+// btrfsQgroup returns the sysfs directory of the quota group of the subvolume that contains path.
+// The directory exists only while quotas are enabled.
+func btrfsQgroup(path string) (string, error) {
+	lookup := struct {
+		tree, object uint64
+		_            [4080]byte
+	}{object: btrfsRootInode}
+	var info struct {
+		_  [2]uint64
+		id [16]byte
+		_  [992]byte
+	}
+	err := errors.Join(btrfsIoctl(path, btrfsInoLookup, unsafe.Pointer(&lookup)),
+		btrfsIoctl(path, btrfsFSInfo, unsafe.Pointer(&info)))
+	id := info.id
+	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x/qgroups/0_%d", id[:4], id[4:6], id[6:8], id[8:10], id[10:], lookup.tree), err
+}
+
+// limitByQgroup reduces space to the limits of a quota group, which statfs does not show.
+func limitByQgroup(space vfs.Space, qgroup string) (vfs.Space, error) {
+	var failed error
+	read := func(name string) int64 {
+		text, err := os.ReadFile(filepath.Join(qgroup, name))
+		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) {
+			failed = err
+		}
+		n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64) // 0 without quotas
+		return n
+	}
+	for _, counter := range []string{"referenced", "exclusive"} {
+		if limit := read("max_" + counter); limit > 0 {
+			// A commit moves bytes from the reservations to the counter, so read them first.
+			used := read("rsv_data") + read("rsv_meta_pertrans") + read("rsv_meta_prealloc")
+			used += read(counter)
+			space.Total, space.Free = min(space.Total, limit), min(space.Free, max(0, limit-used))
+		}
+	}
+	return space, failed
+}

@@ -1,0 +1,255 @@
+package kv
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"holdfast/internal/beat"
+	"holdfast/internal/quantity"
+)
+
+// A deletion frees space only when a compaction merges it with the deleted value. Badger compacts
+// only when writes fill its levels, and a full drive rejects those writes. So while space is short,
+// DB estimates the garbage in the tables and runs the compactions itself.
+
+const (
+	// reclaimEvery is the pause between two estimates while space is short.
+	reclaimEvery = 3 * time.Second
+	// garbageShare is the share of the tables, a 32nd, that must be garbage to justify rewriting
+	// them. At least half a memtable is required too.
+	garbageShare = 32
+	// mergeMargin is the share, a tenth, that is added to the estimated output of a compaction.
+	mergeMargin = 10
+	// fillerKey is the key of the values that only fill memtables.
+	fillerKey = "sz"
+	// flushPoll is the interval of checking whether a memtable has been written.
+	flushPoll = 20 * time.Millisecond
+)
+
+// errReclaimDone ends a reclaim early: there is enough space, or the database is closing.
+var errReclaimDone = errors.New("kv: no need to reclaim space")
+
+// checkSpace wakes reclaimLoop if space is short and there may be new garbage.
+func (d *DB) checkSpace() {
+	if d.cfg.Spare == nil || !d.written.Load() {
+		return
+	}
+	if _, short := d.cfg.Spare(); short {
+		beat.Poke(d.short)
+	}
+}
+
+// reclaimLoop reclaims space whenever checkSpace requests it.
+func (d *DB) reclaimLoop() {
+	var warned time.Time
+	for {
+		select {
+		case <-d.short:
+		case <-d.stop:
+			return
+		}
+		d.written.Store(false)
+		if err := d.reclaim(); isDamage(err) {
+			d.Report(err)
+		} else if err != nil && !errors.Is(err, errReclaimDone) {
+			d.written.Store(true) // retry
+			if time.Since(warned) >= 10*tellEvery {
+				warned = time.Now()
+				d.cfg.Logger.Warn("cannot free the space of deleted metadata yet", "error", err)
+			}
+		}
+		select {
+		case <-time.After(reclaimEvery):
+		case <-d.stop:
+			return
+		}
+	}
+}
+
+// reclaim compacts the tables if they hold enough garbage.
+func (d *DB) reclaim() error {
+	opts := d.cfg.Badger.Opts()
+	size, flushed, unflushed, err := d.garbage()
+	least := max(opts.MemTableSize/2, size/garbageShare)
+	if err != nil || flushed+unflushed < least {
+		return err
+	}
+	if !d.hasLowerLevel() || unflushed >= least/2 {
+		if err := d.fillLevel0(); err != nil {
+			return err
+		}
+		if err := d.flush(); err != nil {
+			return err
+		}
+	}
+	return d.flatten()
+}
+
+func (d *DB) hasLowerLevel() bool {
+	return slices.ContainsFunc(d.places(), func(p place) bool { return p.level > 0 })
+}
+
+// fillLevel0 adds tables to a new database until Badger compacts level 0, because Flatten does
+// nothing while only one level has tables.
+func (d *DB) fillLevel0() error {
+	for !d.hasLowerLevel() && len(d.places()) < d.cfg.Badger.Opts().NumLevelZeroTables {
+		if err := d.flush(); err != nil {
+			return err
+		}
+	}
+	return d.waitFor("compact level 0", d.hasLowerLevel)
+}
+
+// waitFor polls until Badger has done something, for at most a minute.
+func (d *DB) waitFor(what string, done func() bool) error {
+	for deadline := time.Now().Add(time.Minute); !done(); {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("kv: %s: timeout", what)
+		}
+		select {
+		case <-time.After(flushPoll):
+		case <-d.stop:
+			return errReclaimDone
+		}
+	}
+	return d.refresh()
+}
+
+// garbage returns the size of the tables, and about how many of these bytes are deleted or
+// overwritten: by writes that a compaction can apply now, and by newer ones.
+func (d *DB) garbage() (size, flushed, unflushed int64, err error) {
+	s := d.acquire()
+	defer d.release(s)
+	if flushed, err = s.estimate(s.droppable); err != nil {
+		return 0, 0, 0, err
+	}
+	txn := d.Begin(false)
+	defer txn.Discard()
+	unflushed, err = s.estimate(func(key []byte, version uint64) (bool, error) {
+		if counted, err := s.droppable(key, version); counted || err != nil || string(key) == fillerKey {
+			return false, err
+		}
+		item, err := txn.ask(key)
+		return item == nil || item.Version() > version, err
+	})
+	return totalBytes(slices.Concat(s.levels...)), flushed, unflushed, err
+}
+
+// FillMemtable makes Badger start writing its memtable to a table, by filling it with values that
+// the next compaction drops. Badger has no call for that except Close.
+func (d *DB) FillMemtable() error {
+	opts := d.cfg.Badger.Opts()
+	filler := make([]byte, opts.ValueThreshold/2)
+	before := d.cfg.Compactions.flushes.Load()
+	for range opts.MemTableSize/int64(len(filler)) + 2 {
+		if err := d.Room(); err != nil {
+			return err
+		}
+		d.refreshing.Lock()
+		d.sample() // an older hold would keep compactions from dropping the latest garbage
+		d.refreshing.Unlock()
+		err := d.cfg.Badger.Update(func(txn *badger.Txn) error { return txn.Set([]byte(fillerKey), filler) })
+		if err != nil {
+			return fmt.Errorf("kv: fill memtable: %w", err)
+		}
+		if d.cfg.Compactions.flushes.Load() != before {
+			break
+		}
+	}
+	return nil
+}
+
+// flush returns when everything that was committed before the call is in tables.
+func (d *DB) flush() error {
+	// Twice the table must fit, or there would be no space left to compact the filler away.
+	if err := d.checkSpare(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
+		return err
+	}
+	txn := d.Begin(false)
+	version := txn.ReadTs()
+	txn.Discard()
+	if err := d.FillMemtable(); err != nil {
+		return err
+	}
+	return d.waitFor("flush the memtable", func() bool {
+		return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
+	})
+}
+
+// checkSpare returns nil if reclaiming should continue with a step that writes n bytes.
+func (d *DB) checkSpare(n int64) error {
+	spare, short := d.cfg.Spare()
+	switch {
+	case !short || d.cfg.Compactions.closing.Load() || d.Damage() != nil:
+		return errReclaimDone
+	case n > spare:
+		return fmt.Errorf("kv: compacting %s needs %s, and %s can be used; delete more objects or add space",
+			d.cfg.Dir, quantity.Text(n), quantity.Text(max(0, spare)))
+	}
+	return nil
+}
+
+// abortFlatten is the value of the panic that ends Flatten between two compactions.
+type abortFlatten struct{ err error }
+
+// flatten merges the levels one compaction at a time, for as long as space is short. A compaction
+// frees its input only at its end and cannot be canceled, so it starts only if its output fits.
+//
+// Badger's Flatten cannot be canceled either. But it logs a line before each compaction, on the
+// caller's goroutine and without holding a lock, and restarts its compactors in a deferred call.
+func (d *DB) flatten() (err error) {
+	if err := d.checkNextMerge(); err != nil {
+		return err
+	}
+	d.cfg.Compactions.beforeMerge = func() {
+		if err := d.checkNextMerge(); err != nil {
+			panic(abortFlatten{err})
+		}
+	}
+	defer func() {
+		switch v := recover().(type) {
+		case nil:
+		case abortFlatten:
+			err = v.err
+		default:
+			panic(v)
+		}
+	}()
+	return d.cfg.Badger.Flatten(1)
+}
+
+func (d *DB) checkNextMerge() error {
+	if err := d.refresh(); err != nil { // deletes the input of the previous compaction
+		return err
+	}
+	s := d.acquire()
+	defer d.release(s)
+	base := slices.IndexFunc(d.cfg.Badger.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
+	n, err := s.nextMerge(base).mergedBytes()
+	if err != nil {
+		return err
+	}
+	return d.checkSpare(n + n/mergeMargin + d.tableBytes(0))
+}
+
+// tableBytes returns about the largest size of a table with that many keys that a compaction can
+// write now. Badger reports neither the size nor the level.
+func (d *DB) tableBytes(keys uint64) int64 {
+	levels := d.cfg.Badger.Levels()
+	n := levels[len(levels)-1].TargetFileSize
+	// A compaction within level 0 merges at least four tables into one of unlimited size.
+	if levels[0].NumTables >= 4 && keys > 0 {
+		var all uint64
+		for _, t := range d.cfg.Badger.Tables() {
+			if t.Level == 0 {
+				all += uint64(t.KeyCount)
+			}
+		}
+		n = max(n, int64(float64(levels[0].Size)*min(1, float64(keys)/float64(max(all, 1)))))
+	}
+	return n
+}
