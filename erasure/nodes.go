@@ -18,7 +18,9 @@ const (
 // on. The scheme is the one with the most data shards, and of those the one with the fewest in all.
 //
 //	nodes × drives   4×1  4×2  4×4   5×4   6×1  8×2   16×1
-//	scheme           2+2  5+3  11+5  11+4  4+2  13+3  14+2
+//	scheme           2+2  5+3  11+5  11+4  4+2  12+4  12+4
+//
+// Large clusters then get more parity (minParity), because more drives fail during one repair.
 //
 // A majority of each group's replicas is left too: 2m+1 of them, as replica.ReplicationFactor has it, or
 // as many as there are drives, spread as the shards are. A node or two cannot be lost in any case:
@@ -50,7 +52,20 @@ func DefaultFor(drivesPerNode []int) (Scheme, error) {
 	if best.K == 0 {
 		return best, fmt.Errorf("erasure: no scheme for drives %v", drivesPerNode)
 	}
+	best.M = max(best.M, minParity(drives))
+	best.K = min(best.K, min(drives, mostDefaultShards)-best.M)
 	return best, best.Validate()
+}
+
+// minParity returns the minimum number of parity shards of a default scheme.
+func minParity(drives int) int {
+	switch {
+	case drives >= 16:
+		return 4
+	case drives >= 12:
+		return 3
+	}
+	return 0
 }
 
 // level is how many shards nodes take when none takes more than s.

@@ -140,7 +140,8 @@ func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err e
 	if total == 2 {
 		return d, errTwoDrives
 	}
-	if scheme == (erasure.Scheme{}) {
+	isDefault := scheme == (erasure.Scheme{})
+	if isDefault {
 		if scheme, err = erasure.DefaultFor(drivesPerNode); err != nil {
 			return d, err
 		}
@@ -148,7 +149,24 @@ func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err e
 	if err := checkScheme(scheme, total); err != nil {
 		return d, err
 	}
-	return forming.Design{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replica.ReplicationFactor(total, scheme.M)}, nil
+	replicas := replica.ReplicationFactor(total, scheme.M)
+	// If one node has most drives, the default parity must not make that node indispensable.
+	for isDefault && len(drivesPerNode) >= 3 && replicas > fewestReducedReplicas && quorumOnOneNode(drivesPerNode, replicas) {
+		replicas -= 2
+	}
+	return forming.Design{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
+}
+
+// fewestReducedReplicas is the number below which design does not reduce the replicas of a group.
+const fewestReducedReplicas = 5
+
+// quorumOnOneNode reports whether spreading the replicas evenly puts a majority on one node.
+func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
+	fit := 0
+	for _, drives := range drivesPerNode {
+		fit += min(drives, replicas/2)
+	}
+	return fit < replicas
 }
 
 // resolvePatience bounds a question for the addresses of a name: there is a round of them each second.

@@ -1,0 +1,37 @@
+package forming
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/erasure"
+)
+
+// Releases have different default schemes. Only the coordinator's default may count, also for a
+// plan that it stored before it was upgraded.
+func TestPlanKeepsSchemeOfEarlierRelease(t *testing.T) {
+	earlier := Design{Scheme: erasure.Scheme{K: 6, M: 2}, Groups: 16, Replicas: 5}
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlace(t)
+		defer p.stopAll()
+		upgraded := false
+		hosts := []*host{p.machine(1, func(c *Config) {
+			if !upgraded {
+				c.Design = func([]int, erasure.Scheme) (Design, error) { return earlier, nil }
+			}
+		}, 1)}
+		for n := 2; n <= 4; n++ {
+			hosts = append(hosts, p.machine(n, nil, 1))
+		}
+		for range 2 { // Settle is not called, so the second start resumes the stored plan.
+			p.bootAll()
+			p.within(time.Minute, "the cluster forms", p.all(hosts...))
+			if plan := checkOne(t, 4, hosts...); plan.Scheme != earlier.Scheme || plan.Replicas != earlier.Replicas {
+				t.Errorf("got %s with %d replicas, want %+v", plan.Scheme, plan.Replicas, earlier)
+			}
+			p.stopAll()
+			upgraded = true
+		}
+	})
+}
