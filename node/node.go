@@ -108,7 +108,9 @@ type Status struct {
 	TotalBytes int64
 	FreeBytes  int64
 	FileSystem uint64 // drives of a node with the same one share these bytes; 0 if that is not known
-	Shards     int64  // number of shards in the index (approximate)
+	// ReserveBytes is the part of FreeBytes that shards may not use; 0 if it is unknown.
+	ReserveBytes int64
+	Shards       int64 // number of shards in the index (approximate)
 }
 
 // SumOf is the checksum that travels with a block, from where it was encoded to the drive and back to a reader.

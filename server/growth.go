@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"holdfast/api/admin"
@@ -36,6 +37,16 @@ func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*
 			return growth.Room{Usable: st.Capacity.Usable, Free: st.Capacity.UsableFree}, nil
 		},
 	})
+}
+
+// capacityMetrics registers the cluster's usable capacity.
+func capacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
+	return errors.Join(
+		m.Gauge("holdfast_cluster_usable_bytes", "Estimated bytes of objects that the cluster can hold in total.",
+			func() float64 { return float64(operator.Capacity().Usable) }),
+		m.Gauge("holdfast_cluster_usable_free_bytes", "Estimated bytes of objects that can still be written with all shards.",
+			func() float64 { return float64(operator.Capacity().UsableFree) }),
+	)
 }
 
 func (s *server) bucketFigures() []telemetry.Bucket {

@@ -381,6 +381,9 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 		return err
 	}
 	s.operator = operator
+	if err := capacityMetrics(s.metrics, operator); err != nil {
+		return err
+	}
 	receivers, deliver, err := s.newEvents(engine, who, names)
 	if err != nil {
 		return err

@@ -41,10 +41,10 @@ func (o *Operator) gather(ctx context.Context) Status {
 		}
 	}
 	if v.Scheme.K > 0 {
-		s.Placement = p.shortcomings(nil)
+		s.Placement = append(p.shortcomings(nil), p.strandedSpace(s.Capacity)...)
 	}
 	s.harm = o.troubles(p, reports, &s)
-	s.Trouble = slices.Concat(s.harm, unplaced, versions(p, reports))
+	s.Trouble = slices.Concat(s.harm, p.spaceProblems(s.Capacity), unplaced, versions(p, reports))
 	redundant := whole(p, reports, &s)
 	s.moving = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := upkeep.Learner(&g)
@@ -207,29 +207,6 @@ func (p *picture) groupStatus() []GroupStatus {
 		all = append(all, s)
 	}
 	return all
-}
-
-func (p *picture) capacity() (c Capacity) {
-	total, free := shared{}, shared{}
-	there := int64(0)
-	for _, d := range p.those(inUse) {
-		if p.Fate(d.ID) != upkeep.Stays {
-			continue
-		}
-		if !total.before(d) {
-			c.Total += d.Status.TotalBytes
-		}
-		if p.Alive(d.ID) && !free.before(d) { // a drive can be gone, and another on its file system not
-			c.Free += d.Status.FreeBytes
-			there += d.Status.TotalBytes
-		}
-	}
-	c.Away = c.Total - there
-	if n := int64(p.View.Scheme.Shards()); n > 0 {
-		k := int64(p.View.Scheme.K)
-		c.Usable, c.UsableFree = c.Total/n*k, c.Free/n*k
-	}
-	return c
 }
 
 func (p *picture) redundancy(queued int64) Redundancy {

@@ -125,7 +125,7 @@ func (p *picture) room(leaving map[id.Drive]bool) (takers int, free, used int64)
 		case p.Takes(d.ID):
 			takers++
 			if !filled.before(d) {
-				free += d.Status.FreeBytes
+				free += available(d)
 			}
 		}
 	}

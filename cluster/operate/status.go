@@ -239,7 +239,8 @@ type Capacity struct {
 	Free  int64 `json:"free_bytes"`
 	// Away is the size of the drives that do not answer, of which the free space is unknown.
 	Away int64 `json:"away_bytes"`
-	// UsableFree is about how many bytes of objects fit into Free.
+	// UsableFree estimates how many more bytes of objects can be stored with all shards, given
+	// placement and reserves. Usable adds the bytes of objects that the rest of Total corresponds to.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
 }

@@ -298,7 +298,7 @@ func (d *Drive) Status() node.Status {
 	room := d.space.now()
 	s := node.Status{
 		ID: d.ID(), Path: d.cfg.Path, TotalBytes: room.Total, FreeBytes: room.Free, FileSystem: room.Device,
-		Shards: d.index.Shards(), ReadOnly: d.space.readOnly(),
+		Shards: d.index.Shards(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
 	}
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; it takes shards again with %s free", d.space.left(), quantity.Text(d.space.reserve), quantity.Text(d.space.eased()))

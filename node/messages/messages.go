@@ -97,7 +97,7 @@ func ToDrive(b []byte) (id.Drive, error) {
 func FromStatus(s node.Status) *nodepb.Status {
 	return &nodepb.Status{
 		Id: s.ID[:], Path: kind.Clip(s.Path, MaxStatusText), Out: s.Out, Reason: kind.Clip(s.Reason, MaxStatusText), ReadOnly: s.ReadOnly,
-		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem,
+		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem, ReserveBytes: s.ReserveBytes,
 	}
 }
 
@@ -106,7 +106,7 @@ func ToStatus(m *nodepb.Status) (node.Status, error) {
 	name, err := ToDrive(m.GetId())
 	return node.Status{
 		ID: name, Path: m.GetPath(), Out: m.GetOut(), Reason: m.GetReason(), ReadOnly: m.GetReadOnly(),
-		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(),
+		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(), ReserveBytes: m.GetReserveBytes(),
 	}, err
 }
 

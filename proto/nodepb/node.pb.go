@@ -680,7 +680,8 @@ type Status struct {
 	TotalBytes    int64                  `protobuf:"varint,6,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	FreeBytes     int64                  `protobuf:"varint,7,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	Shards        int64                  `protobuf:"varint,8,opt,name=shards,proto3" json:"shards,omitempty"`
-	FileSystem    uint64                 `protobuf:"varint,9,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"` // drives of a node with the same one share their space; 0 from a version that does not say
+	FileSystem    uint64                 `protobuf:"varint,9,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`        // drives of a node with the same one share their space; 0 from a version that does not say
+	ReserveBytes  int64                  `protobuf:"varint,10,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"` // part of free_bytes that shards may not use; 0 from releases up to 0.3.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -774,6 +775,13 @@ func (x *Status) GetShards() int64 {
 func (x *Status) GetFileSystem() uint64 {
 	if x != nil {
 		return x.FileSystem
+	}
+	return 0
+}
+
+func (x *Status) GetReserveBytes() int64 {
+	if x != nil {
+		return x.ReserveBytes
 	}
 	return 0
 }
@@ -932,7 +940,7 @@ const file_node_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"5\n" +
 	"\x05Specs\x12,\n" +
 	"\x05specs\x18\x01 \x03(\v2\x16.holdfast.node.v1.SpecR\x05specs\"\a\n" +
-	"\x05Empty\"\xec\x01\n" +
+	"\x05Empty\"\x91\x02\n" +
 	"\x06Status\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x10\n" +
@@ -945,7 +953,9 @@ const file_node_proto_rawDesc = "" +
 	"free_bytes\x18\a \x01(\x03R\tfreeBytes\x12\x16\n" +
 	"\x06shards\x18\b \x01(\x03R\x06shards\x12\x1f\n" +
 	"\vfile_system\x18\t \x01(\x04R\n" +
-	"fileSystem\"k\n" +
+	"fileSystem\x12#\n" +
+	"\rreserve_bytes\x18\n" +
+	" \x01(\x03R\freserveBytes\"k\n" +
 	"\bStatuses\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x120\n" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +

@@ -56,7 +56,7 @@ function Health({ status: s, was }) {
       <section class="card fact"><h2>Can still fail${was}</h2><p class=${safe > 0 ? 'figure' : 'figure warn'}>${safe > 0 ? plural(safe, 'drive') : t`Nothing`}</p>
         <p class="muted small">${[...new Set(tolerances)].join('. ')}.</p></section>
       <section class="card fact"><h2>Capacity${was}</h2><p class="figure">${bytes(room)} free</p>
-        <progress class=${used > 0.9 * total ? 'bad' : ''} max=${total || 1} value=${used} aria-label="Used space"></progress><p class="muted small">${bytes(used)} of ${bytes(total)} used on the drives${away > 0 && t`, ${bytes(away)} unreachable`}</p></section>
+        <progress class=${room < 0.1 * s.capacity.usable_bytes ? 'bad' : ''} max=${total || 1} value=${used} aria-label="Used space"></progress><p class="muted small">${bytes(used)} of ${bytes(total)} used on the drives${away > 0 && t`, ${bytes(away)} unreachable`}</p></section>
     </div>
     ${Boolean(s.placement?.length) && html`<div class="gap"><${Note}><b>Limits of this cluster</b><ul>${s.placement?.map((text) => html`<li>${prose(text)}</li>`)}</ul></${Note}></div>`}`;
 }

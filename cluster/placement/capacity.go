@@ -1,0 +1,154 @@
+package placement
+
+import (
+	"math"
+	"slices"
+)
+
+// Pool is free space together with the drives that use it: usually one, but several if they share
+// a file system.
+type Pool struct {
+	Drives []Candidate
+	Free   int64 // bytes available for shards
+}
+
+// batchDivisor limits the cost of Capacity in large clusters: each step fills one pool, plus this
+// fraction of the pools that exceed the number of shards.
+const batchDivisor = 16
+
+// Capacity estimates how many bytes per shard can be written before fewer than n drives have free
+// space. Of the n shards, m may be lost. It fills the pools at the average rates at which Choose
+// selects their drives, and recomputes the rates when pools become full.
+func Capacity(pools []Pool, n, m int) int64 {
+	free := make([]float64, len(pools))
+	for i := range pools {
+		free[i] = float64(pools[i].Free)
+	}
+	written := 0.0
+	for n > 0 {
+		var drives []Candidate
+		var poolOf []int
+		for i := range pools {
+			for _, d := range pools[i].Drives {
+				if free[i] >= 1 && d.Healthy && d.Weight > 0 {
+					drives, poolOf = append(drives, d), append(poolOf, i)
+				}
+			}
+		}
+		if len(drives) < n {
+			return int64(math.Round(written / float64(n)))
+		}
+		rates := make([]float64, len(pools))
+		for i, share := range shardShares(drives, n, m) {
+			rates[poolOf[i]] += share
+		}
+		var untilFull []float64
+		for i, rate := range rates {
+			if rate > 0 {
+				untilFull = append(untilFull, free[i]/rate)
+			}
+		}
+		slices.Sort(untilFull)
+		step := untilFull[max(0, len(untilFull)-n)/batchDivisor]
+		for i, rate := range rates {
+			used := min(free[i], rate*step)
+			free[i], written = free[i]-used, written+used
+		}
+	}
+	return 0
+}
+
+// domain is a zone, node or drive in the tree over which shards are spread.
+type domain struct {
+	limit    float64 // maximum number of shards of one data ID
+	weight   float64
+	children []*domain
+	share    float64 // average number of shards of one data ID
+}
+
+// shardShares returns the probability with which Choose selects each drive. All drives must be
+// healthy, and there must be at least n.
+func shardShares(drives []Candidate, n, m int) []float64 {
+	var zoneCounts, nodeCounts []count
+	var nodes []*domain
+	root := &domain{}
+	leaves := make([]domain, len(drives))
+	zoneOf, nodeOf := make([]int32, len(drives)), make([]int32, len(drives))
+	for i := range drives {
+		zoneCounts, zoneOf[i] = slot(zoneCounts, drives, i, sameZone)
+		nodeCounts, nodeOf[i] = slot(nodeCounts, drives, i, sameNode)
+	}
+	most := float64(mostOnNode(nodeCounts, n, m))
+	for i := range drives {
+		if int(zoneOf[i]) == len(root.children) {
+			root.children = append(root.children, &domain{})
+		}
+		zone := root.children[zoneOf[i]]
+		if int(nodeOf[i]) == len(nodes) {
+			node := &domain{limit: min(most, float64(nodeCounts[nodeOf[i]].drives))}
+			nodes, zone.children = append(nodes, node), append(zone.children, node)
+			zone.limit += node.limit
+		}
+		node := nodes[nodeOf[i]]
+		leaves[i] = domain{limit: 1, weight: drives[i].Weight}
+		node.children = append(node.children, &leaves[i])
+		node.weight += drives[i].Weight
+		zone.weight += drives[i].Weight
+	}
+	root.distribute(float64(n))
+	shares := make([]float64, len(drives))
+	for i := range leaves {
+		shares[i] = leaves[i].share
+	}
+	return shares
+}
+
+// distribute spreads shards over the children of d: in full rounds of one each, then by weight.
+func (d *domain) distribute(shards float64) {
+	open := slices.Clone(d.children)
+	for len(open) > 0 && shards > float64(len(open))-1e-6 {
+		shards -= float64(len(open))
+		for _, c := range open {
+			c.share++
+		}
+		open = slices.DeleteFunc(open, func(c *domain) bool { return c.share >= c.limit })
+	}
+	if len(open) > 0 && shards > 0 {
+		race(open, shards)
+	}
+	for _, c := range d.children {
+		c.distribute(c.share)
+	}
+}
+
+// race distributes fewer shards than there are domains. In an exponential race a domain has
+// finished at time t with probability 1-exp(-weight·t). Newton's method finds the time at which
+// these probabilities add up to shards.
+func race(domains []*domain, shards float64) {
+	if shards <= 1 { // The first place is exactly proportional to the weight.
+		total := 0.0
+		for _, d := range domains {
+			total += d.weight
+		}
+		for _, d := range domains {
+			d.share += shards * d.weight / total
+		}
+		return
+	}
+	const maxIterations = 100
+	t := 0.0
+	for range maxIterations {
+		missing, slope := shards, 0.0
+		for _, d := range domains {
+			running := math.Exp(-d.weight * t)
+			missing, slope = missing-(1-running), slope+d.weight*running
+		}
+		if missing < 1e-9 {
+			break
+		}
+		t += missing / slope
+	}
+	for _, d := range domains {
+		d.share -= math.Expm1(-d.weight * t)
+	}
+}
