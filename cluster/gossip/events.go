@@ -34,7 +34,7 @@ func (g *Gossip) see(m *memberlist.Node, alive bool) {
 	}
 	if s.Alive != alive || s.Since.IsZero() {
 		s.Since = time.Now()
-		if m.Name != g.name {
+		if m.Name != g.name && !g.flapping(n.ID, s.Since) {
 			g.say(m, n, alive, left)
 		}
 	}

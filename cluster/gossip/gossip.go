@@ -39,6 +39,7 @@ type Gossip struct {
 	heard   [heardNudges]string
 	heardAt int
 	nudged  uint64
+	streaks map[id.Node]streak
 	retired map[string]time.Time // keys that are still understood, until then
 }
 
@@ -65,7 +66,7 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	g := &Gossip{cfg: cfg, self: cfg.Self, name: hex.EncodeToString(cfg.Self.ID[:]) + "-" + hex.EncodeToString(once[:]),
-		keys: keys, starts: map[string]*start{}, changed: make(chan struct{}), done: make(chan struct{})}
+		keys: keys, starts: map[string]*start{}, streaks: map[id.Node]streak{}, changed: make(chan struct{}), done: make(chan struct{})}
 	g.limited.last = map[string]time.Time{}
 	options := cfg.options(g.name, keys)
 	options.LogOutput = &logLines{g: g}

@@ -26,6 +26,7 @@ func (g *Gossip) keepJoining(ctx context.Context) {
 	attempts := map[string]*attempt{}
 	for {
 		g.dropKeys()
+		g.endStreaks(time.Now())
 		targets := g.missing(g.resolve(ctx, g.cfg.Seeds(ctx)))
 		for address := range attempts {
 			if _, wanted := targets[address]; !wanted {

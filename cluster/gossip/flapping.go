@@ -1,0 +1,50 @@
+package gossip
+
+import (
+	"time"
+
+	"holdfast/internal/id"
+)
+
+// maxLoggedChanges is how many state changes of a node in quick succession are logged one by one.
+const maxLoggedChanges = 4
+
+// streak counts the state changes of a node that were less than quiet apart.
+type streak struct {
+	changes int
+	last    time.Time
+}
+
+// flapping records a state change, and reports whether to omit it from the log. g.mu must be held.
+func (g *Gossip) flapping(node id.Node, now time.Time) bool {
+	changes := g.streaks[node].changes + 1
+	g.streaks[node] = streak{changes, now}
+	if changes == maxLoggedChanges+1 {
+		g.cfg.Logger.Warn("the connection to a node is unstable; further changes are summarized. Check its load and the network", "node", node)
+	}
+	return changes > maxLoggedChanges
+}
+
+// endStreaks logs a summary for each flapping node whose state has stopped changing.
+func (g *Gossip) endStreaks(now time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for node, s := range g.streaks {
+		if now.Sub(s.last) < quiet {
+			continue
+		}
+		delete(g.streaks, node)
+		if s.changes <= maxLoggedChanges {
+			continue
+		}
+		alive := false
+		for _, m := range g.starts {
+			alive = alive || m.ID == node && m.Alive
+		}
+		if alive {
+			g.cfg.Logger.Info("the connection to a node is stable again", "node", node, "changes", s.changes)
+		} else {
+			g.cfg.Logger.Warn("an unstable node is now unreachable", "node", node, "changes", s.changes)
+		}
+	}
+}
