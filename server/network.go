@@ -99,14 +99,19 @@ func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
 
 // meet begins to gossip, and to know who is there. local are the drives of this process, routes the
 // ways to all drives.
-func (n *network) meet(clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string) (err error) {
+func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
 	if err != nil {
 		return fmt.Errorf("--gossip-address %s: %w", n.cfg.Network.Gossip, err)
 	}
+	resolver := nameResolver{lookup: net.DefaultResolver.LookupIP, isLocal: isLocalIP, logger: n.cfg.Logger}
+	ip, err := resolver.resolve(ctx, n.cfg.Network.Advertise)
+	if err != nil {
+		return err
+	}
 	n.gossip, err = gossip.Start(gossip.Config{
-		Self: n.self, Secrets: n.secrets, Listen: n.cfg.Network.Gossip, Advertise: net.JoinHostPort(n.cfg.Network.Advertise, port), Seeds: seeds, Transport: n.cfg.Sockets.Gossip, Logger: n.cfg.Logger,
+		Self: n.self, Secrets: n.secrets, Listen: n.cfg.Network.Gossip, Advertise: net.JoinHostPort(ip, port), Seeds: seeds, Transport: n.cfg.Sockets.Gossip, Logger: n.cfg.Logger,
 	})
 	if err != nil {
 		return err
