@@ -145,6 +145,8 @@ type config struct {
 	keys       *keyring.Keeper
 	root       secret.Cluster
 	newCluster bool // there was no drive of a cluster here at the start
+	// shardBufferBytes is fanout.Config.BufferLimit, derived from the memory limit of the cgroup.
+	shardBufferBytes int64
 }
 
 func (c *Config) validate() error {
@@ -190,6 +192,8 @@ type Network struct {
 	RepairAfter time.Duration
 	// ReadCache is the memory in bytes for blocks that are read from other nodes again and again; 0: none.
 	ReadCache int64
+	// ReadCacheIsDefault allows the server to reduce ReadCache to fit the memory limit of its cgroup.
+	ReadCacheIsDefault bool
 }
 
 // Enabled reports whether this process is one of several.

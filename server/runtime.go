@@ -74,7 +74,8 @@ func writeSlack(thread, slack int) error {
 func slackFile(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
 
 // tuneMemory sets the collector up until ctx ends, unless GOGC or GOMEMLIMIT say how. limit is Config.MemoryLimit.
-func tuneMemory(ctx context.Context, limit int64) {
+// The default limit never exceeds maxHeap.
+func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
@@ -82,20 +83,20 @@ func tuneMemory(ctx context.Context, limit int64) {
 	case limit > 0:
 		debug.SetMemoryLimit(limit)
 	case os.Getenv("GOMEMLIMIT") == "":
-		debug.SetMemoryLimit(defaultMemoryLimit)
-		go raiseLimit(ctx)
+		debug.SetMemoryLimit(min(defaultMemoryLimit, maxHeap))
+		go raiseLimit(ctx, maxHeap)
 	}
 }
 
 // raiseLimit keeps the default limit half above what is in use: many drives under small writes need more than it
 // (tables in the making), and a collector that can free nothing runs all the time: a third of the CPU, measured.
-func raiseLimit(ctx context.Context) {
+func raiseLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for set := int64(defaultMemoryLimit); ; {
+	for set := min(defaultMemoryLimit, maxHeap); ; {
 		select {
 		case <-time.After(beat.In(limitEvery)):
 			metrics.Read(live)
-			if want := memoryLimit(live[0].Value.Uint64()); want != set {
+			if want := min(memoryLimit(live[0].Value.Uint64()), maxHeap); want != set {
 				set = want
 				debug.SetMemoryLimit(set)
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/audit"
+	"holdfast/internal/cgroup"
 	"holdfast/internal/id"
 	"holdfast/internal/listen"
 	"holdfast/internal/release"
@@ -95,7 +97,7 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	if cfg.Domains, err = s3.ParseDomains(cfg.Domains); err != nil {
 		return fmt.Errorf("--domain: %w", err)
 	}
-	tuneMemory(ctx, cfg.MemoryLimit)
+	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(cgroup.MemoryLimit(os.DirFS("/"))))
 	if err := slowMonitorThread(); err != nil {
 		cfg.Logger.Debug("the runtime's monitor thread keeps its pace", "reason", err)
 	} else {
@@ -202,7 +204,7 @@ func (s *server) begin(c *core, host client.Host) (err error) {
 		return errors.Join(err, st.close())
 	}
 	s.cfg.keys.Attach(c.meta)
-	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.damage, Tell: s.changed, Crowded: s.relieveMemory}
+	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.damage, Tell: s.changed, Crowded: s.relieveMemory, BufferLimit: s.cfg.shardBufferBytes}
 	if s.network != nil {
 		config.Near = func(d id.Drive) bool {
 			_, here := st.routes.Drive(d)

@@ -29,6 +29,7 @@ type networkFlags struct {
 	peer, gossip, advertise string
 	repairAfter             time.Duration
 	readCache               string
+	readCacheFlag           *pflag.Flag
 }
 
 func (n *networkFlags) bind(f *pflag.FlagSet) {
@@ -40,6 +41,7 @@ func (n *networkFlags) bind(f *pflag.FlagSet) {
 	addressVar(f, &n.gossip, "gossip-address", ":"+gossipPort, "listen `address` for gossip, TCP and UDP; used only with --join or --expect")
 	f.StringVar(&n.advertise, "advertise", "", "`host` name or IP address that other nodes use to reach this one (default: host of --peer-address, or this machine's address)")
 	f.StringVar(&n.readCache, "read-cache", "256MiB", "maximum `size` of the memory cache for data that is read repeatedly from other nodes; 0 disables it")
+	n.readCacheFlag = f.Lookup("read-cache")
 	durationVar(f, &n.repairAfter, "repair-after", 15*time.Minute, "time that a drive can be unreachable before its data is rebuilt on other drives")
 }
 
@@ -73,6 +75,7 @@ func (n *networkFlags) network() (server.Network, error) {
 	if out.ReadCache > 0 && out.ReadCache < cache.MinBytes {
 		return server.Network{}, fmt.Errorf("--read-cache %s is too small: use at least %dMiB, or 0 to disable the cache", n.readCache, cache.MinBytes>>20)
 	}
+	out.ReadCacheIsDefault = !n.readCacheFlag.Changed
 	if out.Name == "" {
 		out.Name, _ = os.Hostname() // a node without a name is shown by its ID
 	}

@@ -40,6 +40,8 @@ type Config struct {
 	// must not block. May be nil.
 	OnDamage func(node.Shard, id.Drive, error)
 	Logger   *slog.Logger
+	// BufferLimit lowers the memory in bytes for the buffers of writes, and of reads; 0 keeps the default.
+	BufferLimit int64
 
 	// Tests set the rest.
 
@@ -84,6 +86,9 @@ func (c *Config) validate() error {
 	c.maxPutBytes = cmp.Or(c.maxPutBytes, 512<<20)
 	c.maxGetBytes = cmp.Or(c.maxGetBytes, 512<<20)
 	c.aheadBytes = cmp.Or(c.aheadBytes, 96*6*65*node.BlockAlign) // 96 stripes of six blocks of 65 pages
+	if n := c.BufferLimit; n > 0 {
+		c.maxPutBytes, c.maxGetBytes, c.aheadBytes = min(c.maxPutBytes, n), min(c.maxGetBytes, n), min(c.aheadBytes, n/2)
+	}
 	c.hedgeMin = cmp.Or(c.hedgeMin, 5*time.Millisecond)
 	c.hedgeMax = cmp.Or(c.hedgeMax, time.Second)
 	c.hedgeFirst = cmp.Or(c.hedgeFirst, 50*time.Millisecond)

@@ -1,0 +1,64 @@
+// Package cgroup reads the limits that Linux control groups put on this process.
+package cgroup
+
+import (
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// unlimited is a lower bound of the values by which cgroup v1 represents no limit.
+const unlimited = 1 << 60
+
+// MemoryLimit returns the lowest memory limit in bytes of the process's group and its ancestors,
+// or 0 if there is none or it cannot be read. root is the root of the file system.
+func MemoryLimit(root fs.FS) (limit int64) {
+	read := func(name string) string {
+		b, _ := fs.ReadFile(root, strings.TrimPrefix(name, "/")) // A missing file sets no limit.
+		return string(b)
+	}
+	lower := func(text string) {
+		n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+		if err == nil && n > 0 && n < unlimited && (limit == 0 || n < limit) {
+			limit = n
+		}
+	}
+	hasMemory := func(list string) bool { return slices.Contains(strings.Split(list, ","), "memory") }
+	groups := map[string]string{} // by file system type
+	for line := range strings.Lines(read("/proc/self/cgroup")) {
+		switch f := strings.SplitN(strings.TrimSpace(line), ":", 3); {
+		case len(f) < 3:
+		case f[1] == "":
+			groups["cgroup2"] = f[2]
+		case hasMemory(f[1]):
+			groups["cgroup"] = f[2]
+		}
+	}
+	for line := range strings.Lines(read("/proc/self/mountinfo")) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, system := strings.Fields(before), strings.Fields(after)
+		if len(mount) < 5 || len(system) < 3 || groups[system[0]] == "" || system[0] == "cgroup" && !hasMemory(system[2]) {
+			continue
+		}
+		// In a container the mount may show only a subtree of the hierarchy.
+		subtree := strings.TrimSuffix(strings.ReplaceAll(mount[3], `\134`, `\`), "/")
+		group, ok := strings.CutPrefix(groups[system[0]]+"/", subtree+"/")
+		if !ok {
+			continue
+		}
+		for dir := path.Clean("/" + group); ; dir = path.Dir(dir) {
+			for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
+				lower(read(path.Join(mount[4], dir, name)))
+			}
+			// Version 1 also reports the limits of ancestors outside the mount.
+			_, rest, _ := strings.Cut(read(path.Join(mount[4], dir, "memory.stat")), "hierarchical_memory_limit ")
+			value, _, _ := strings.Cut(rest, "\n")
+			if lower(value); dir == "/" {
+				break
+			}
+		}
+	}
+	return limit
+}
