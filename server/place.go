@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/cluster/operate"
+	"holdfast/internal/disks"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 )
@@ -43,11 +44,12 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 		return p, nil
 	}
 	var beside []string
+	location := disks.Locate(at)
 	for i := range drives {
 		switch d := &drives[i]; {
 		case filepath.Clean(d.Path) == path: // it is one already
 			return p, nil
-		case d.FileSystem == room.Device && room.Device != 0:
+		case d.FileSystem == cmp.Or(location.Pool, room.Device) && room.Device != 0:
 			beside = append(beside, d.Path)
 		}
 	}

@@ -3,6 +3,8 @@ package server
 import (
 	"slices"
 	"strings"
+
+	"holdfast/internal/disks"
 )
 
 // warnOfSharedDisks says once that drives are on one file system: they fail together, so the redundancy is less than it looks.
@@ -16,6 +18,7 @@ func (s *storage) warnOfSharedDisks() {
 			on[st.FileSystem] = append(on[st.FileSystem], st.Path)
 		}
 	}
+	s.warnOfSharedHardware(on)
 	var together []string
 	for _, paths := range on {
 		if len(paths) > 1 {
@@ -25,5 +28,24 @@ func (s *storage) warnOfSharedDisks() {
 	if len(together) > 0 {
 		slices.Sort(together)
 		s.cfg.Logger.Warn("several drives are on one file system, so one failed disk can lose all of them; use a disk per drive", "paths", strings.Join(together, "; "))
+	}
+}
+
+// warnOfSharedHardware warns about file systems on one disk, such as partitions or logical volumes.
+// paths lists the drives of each file system.
+func (s *storage) warnOfSharedHardware(paths map[uint64][]string) {
+	onDisk := map[string][]string{}
+	for _, drives := range paths {
+		for _, disk := range disks.Locate(drives[0]).Disks {
+			if !slices.Contains(onDisk[disk], drives[0]) {
+				onDisk[disk] = append(onDisk[disk], drives[0])
+			}
+		}
+	}
+	for disk, drives := range onDisk {
+		if len(drives) > 1 {
+			slices.Sort(drives)
+			s.cfg.Logger.Warn("several drives are on one disk, so they fail together; use a disk per drive", "disk", disk, "paths", strings.Join(drives, ", "))
+		}
 	}
 }

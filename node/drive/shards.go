@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -297,7 +298,7 @@ func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.S
 func (d *Drive) Status() node.Status {
 	room := d.space.now()
 	s := node.Status{
-		ID: d.ID(), Path: d.cfg.Path, TotalBytes: room.Total, FreeBytes: room.Free, FileSystem: room.Device,
+		ID: d.ID(), Path: d.cfg.Path, TotalBytes: room.Total, FreeBytes: room.Free, FileSystem: cmp.Or(d.space.pool, room.Device),
 		Shards: d.index.Shards(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
 	}
 	if s.ReadOnly {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/disks"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
 )
@@ -26,6 +27,7 @@ type space struct {
 	fs      vfs.FS
 	path    string
 	reserve int64
+	pool    uint64 // see disks.Location
 
 	qgroup    string                    // see btrfsQgroup; empty on other file systems
 	committed atomic.Pointer[time.Time] // when commitIfShort last started a commit
@@ -44,6 +46,7 @@ type space struct {
 
 func (s *space) init(cfg Config) error {
 	s.fs, s.path, s.reserve = cfg.FS, cfg.Path, cfg.ReserveBytes
+	s.pool = disks.Locate(s.path).Pool
 	var err error
 	if isBtrfs(s.path) {
 		s.qgroup, err = btrfsQgroup(s.path)

@@ -1,0 +1,87 @@
+// Package disks finds the storage that a directory shares with others, from Linux's /proc and /sys.
+package disks
+
+import (
+	"fmt"
+	"hash/fnv"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Location describes the storage below a directory. Unknown parts are zero.
+type Location struct {
+	// Pool identifies the Btrfs file system or ZFS pool. Its subvolumes or datasets have different
+	// device numbers, but share their free space.
+	Pool uint64
+	// Disks names the whole disks, such as sda, or the pool if its disks are unknown.
+	Disks []string
+}
+
+// Locate returns the location of an existing directory.
+func Locate(dir string) Location {
+	f, err := os.Open(dir)
+	if err != nil {
+		return Location{}
+	}
+	defer f.Close()
+	// Without these files, as on other systems, no mount matches.
+	info, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", f.Fd()))
+	mounts, _ := os.ReadFile("/proc/self/mountinfo")
+	_, rest, _ := strings.Cut(string(info), "mnt_id:")
+	mountID, _, _ := strings.Cut(rest, "\n")
+	for line := range strings.Lines(string(mounts)) {
+		if strings.HasPrefix(line, strings.TrimSpace(mountID)+" ") {
+			return locateMount(line, "/sys")
+		}
+	}
+	return Location{}
+}
+
+// locateMount interprets a line of mountinfo. sys is the mount point of sysfs.
+func locateMount(line, sys string) (l Location) {
+	before, after, _ := strings.Cut(line, " - ")
+	mount, system := strings.Fields(before), strings.Fields(after)
+	if len(mount) < 3 || len(system) < 2 {
+		return l
+	}
+	var pool string
+	switch system[0] {
+	case "btrfs":
+		pool = "btrfs " + mount[2]
+		if device, err := filepath.EvalSymlinks(system[1]); err == nil {
+			l.Disks = wholeDisks(filepath.Join(sys, "class/block", filepath.Base(device)))
+		}
+	case "zfs":
+		name, _, _ := strings.Cut(system[1], "/")
+		pool = "zfs " + name
+	default:
+		return Location{Disks: wholeDisks(filepath.Join(sys, "dev/block", mount[2]))}
+	}
+	if len(l.Disks) == 0 {
+		l.Disks = []string{pool}
+	}
+	h := fnv.New64a()
+	h.Write([]byte(pool))
+	l.Pool = h.Sum64()
+	return l
+}
+
+// wholeDisks follows a block device in sysfs through partitions, LVM, encryption and RAID.
+func wholeDisks(device string) (names []string) {
+	device, err := filepath.EvalSymlinks(device)
+	if err != nil {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
+		device = filepath.Dir(device)
+	}
+	lower, _ := os.ReadDir(filepath.Join(device, "slaves")) // A physical disk has none.
+	if len(lower) == 0 {
+		return []string{filepath.Base(device)}
+	}
+	for _, e := range lower {
+		names = append(names, wholeDisks(filepath.Join(device, "slaves", e.Name()))...)
+	}
+	return names
+}
