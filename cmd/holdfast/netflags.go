@@ -40,7 +40,7 @@ func (n *networkFlags) bind(f *pflag.FlagSet) {
 	addressVar(f, &n.peer, "peer-address", ":"+peerPort, "listen `address` for other nodes: requests, shards and metadata; used only with --join or --expect")
 	addressVar(f, &n.gossip, "gossip-address", ":"+gossipPort, "listen `address` for gossip, TCP and UDP; used only with --join or --expect")
 	f.StringVar(&n.advertise, "advertise", "", "`host` name or IP address that other nodes use to reach this one (default: host of --peer-address, or this machine's address)")
-	f.StringVar(&n.readCache, "read-cache", "256MiB", "maximum `size` of the memory cache for data that is read repeatedly from other nodes; 0 disables it")
+	f.StringVar(&n.readCache, "read-cache", "256MiB", "maximum `size` of the memory cache for data that is read repeatedly from other nodes; 0 disables it. The default shrinks to an eighth of a cgroup limit")
 	n.readCacheFlag = f.Lookup("read-cache")
 	durationVar(f, &n.repairAfter, "repair-after", 15*time.Minute, "time that a drive can be unreachable before its data is rebuilt on other drives")
 }

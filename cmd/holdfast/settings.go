@@ -75,7 +75,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "time between the stop signal and the end of service; /-/ready answers 503 meanwhile, so that load balancers notice")
 	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time for running requests to finish when the server stops") // Kubernetes kills after 30
-	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit of the Go heap, at least 64MiB (default: GOMEMLIMIT, or 512MiB and more under load)")
+	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit of the Go heap, at least 64MiB (default: GOMEMLIMIT, or 512MiB and more under load, kept below the cgroup limit)")
 	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that /-/metrics asks of every client (default: no token, and only this machine can read metrics)")
 }
 
