@@ -6,7 +6,7 @@
 //
 // Contents are arbitrary at Get. Secrets are cleared before Put.
 //
-// In tests, and in binaries built with the tag hostile, the pool is hostile. It fills returned buffers with garbage and hands the last
+// In tests, and in binaries linked with mode=hostile, the pool is hostile. It fills returned buffers with garbage and hands the last
 // one out first. It ends the process when a buffer is returned twice, or changes after its return, and prints the stacks of the
 // returns. A panic would not do: servers recover from those. Benchmarks (go test -bench) have the pool of a release.
 package buffer

@@ -30,10 +30,14 @@ var garbage = func() (page [Align]byte) {
 // shelves hold what was returned to hostile pools. A release leaves them empty.
 var shelves [len(classes)]shelf
 
+// mode is set by the linker: -ldflags=-X=holdfast/internal/buffer.mode=hostile. Unlike a build tag,
+// that does not recompile the packages that import this one.
+var mode string
+
 // hostile is set in tests, but not in those of a run that measures.
 var hostile = func() bool {
 	bench := func(arg string) bool { return strings.HasPrefix(arg, "-test.bench=") }
-	return built || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
+	return mode == "hostile" || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
 }()
 
 // Hostile reports whether the process looks for faults of ownership.

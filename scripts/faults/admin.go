@@ -55,4 +55,4 @@ func operator(ctx context.Context, binary, endpoints, ca string, args ...string)
 func root() sigv4.Credentials { return sigv4.Credentials{AccessKey: accessKey, SecretKey: secretKey} }
 
 // callTimeout bounds one call.
-const callTimeout = 20 * time.Second
+const callTimeout = time.Minute

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/scripts/faults/burst"
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/report"
 )
 
@@ -219,8 +220,14 @@ func (p *pressure) compare(ctx context.Context) error {
 		errs = append(errs, m.stop())
 	}
 	report, err := p.census(ctx)
-	if errs = append(errs, err); report != nil && (report.Equal < leastEqual || objects < leastEqual) {
-		errs = append(errs, fmt.Errorf("%d objects and the shards of %d records were compared, at least %d are wanted", objects, report.Equal, leastEqual))
+	errs = append(errs, err)
+	const compared = "%d objects and the shards of %d records were compared; the minimum is %d"
+	switch {
+	case report == nil:
+	case report.Equal == 0 || objects == 0:
+		errs = append(errs, fmt.Errorf(compared, objects, report.Equal, 1))
+	case report.Equal < leastEqual || objects < leastEqual:
+		errs = append(errs, limit.Missed(compared, objects, report.Equal, leastEqual))
 	}
 	return errors.Join(errs...)
 }

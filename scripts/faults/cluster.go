@@ -249,8 +249,11 @@ func (s *scene) census(ctx context.Context, ignore ...string) (*census.Report, e
 // idleFor is how long the cluster is watched while nothing happens.
 const idleFor = 5 * time.Second
 
-// idle measures what nodes cost without load.
+// idle reports the CPU use of nodes without load. It checks nothing, so short runs skip it.
 func (s *scene) idle(ctx context.Context) error {
+	if s.short {
+		return nil
+	}
 	all := s.fleet.all()
 	before := make([]time.Duration, len(all))
 	for i, m := range all {

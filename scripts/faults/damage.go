@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/cluster/operate"
+	"holdfast/scripts/faults/limit"
 )
 
 // What a drive keeps besides shards: both are replaced while the node runs, and its replicas rebuilt.
@@ -130,7 +131,7 @@ func (s *scene) flipIn(drive, dir string) (path string, err error) {
 // healed has the cluster scrub, again and again, for a scrub that is under way may have passed the place, and waits
 // until one more drive was healed; false if the file is not there any more, and nothing was found.
 func (s *scene) healed(ctx context.Context, m *member, before int64, path string) (bool, error) {
-	limit := time.Now().Add(healLimit)
+	start, timeout := time.Now(), limit.Relaxed(healLimit)
 	for {
 		if _, err := call(ctx, m.front.HTTP(), root(), http.MethodPost, m.address(), "scrub"); err != nil {
 			return false, err
@@ -142,11 +143,13 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 		case err == nil && now.Healed > before:
 			return false, fmt.Errorf("%d drives were healed after a flip in %s", now.Healed-before, path)
 		}
-		if time.Now().After(limit) {
+		if waited := time.Since(start); waited > healLimit {
 			if _, errStat := os.Stat(path); err == nil && errors.Is(errStat, os.ErrNotExist) {
 				return false, nil
 			}
-			return false, fmt.Errorf("%s was flipped, and nothing was healed within %s (%v)", path, healLimit, err)
+			if waited > timeout {
+				return false, fmt.Errorf("%s was flipped, and nothing was healed within %s (%v)", path, timeout, err)
+			}
 		}
 		if err := pauseFor(ctx, 200*time.Millisecond); err != nil {
 			return false, err

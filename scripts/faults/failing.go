@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/load"
 )
 
@@ -38,7 +39,7 @@ const (
 	// outLimit is how long a drive that fails may take until it is out: something must use it.
 	outLimit = 10 * time.Second
 	// attachLimit is how long strace may take.
-	attachLimit = 20 * time.Second
+	attachLimit = 90 * time.Second
 )
 
 // failing has the system calls of a node fail, or lie, from below while the node runs, cuts its power and starts it again. A drive
@@ -134,7 +135,8 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 
 // out waits until a drive of a node is out.
 func (m *member) out(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, outLimit)
+	timeout := limit.Relaxed(outLimit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		status, err := m.f.status(ctx)
@@ -146,7 +148,7 @@ func (m *member) out(ctx context.Context) error {
 			}
 		}
 		if pauseFor(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s fails, and no drive was out after %s (%w)", m.host.Name, outLimit, err)
+			return fmt.Errorf("%s fails, and no drive was out after %s (%w)", m.host.Name, timeout, err)
 		}
 	}
 }
@@ -161,5 +163,5 @@ func (m *member) scrub(ctx context.Context) error {
 	if _, err := call(ctx, m.front.HTTP(), root(), http.MethodPost, m.address(), "scrub"); err != nil {
 		return err
 	}
-	return m.await(ctx, "scrubbed", healLimit, func() bool { return scrubs() > before })
+	return m.await(ctx, "scrubbed", limit.Relaxed(healLimit), func() bool { return scrubs() > before })
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/cluster/operate"
+	"holdfast/scripts/faults/limit"
 )
 
 const (
@@ -116,7 +117,7 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.srv.stopWithin(goneStop); err != nil {
+	if err := r.srv.stopWithin(limit.Relaxed(goneStop)); err != nil {
 		return err
 	}
 	if how.mend != nil {
@@ -140,7 +141,7 @@ func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error 
 	}
 	r.page.Struck("drive " + how.name)
 	begin, why := time.Now(), ""
-	err := r.srv.await(ctx, "without the drive", goneLimit, func() bool {
+	err := r.srv.await(ctx, "without the drive", limit.Relaxed(goneLimit), func() bool {
 		why = r.srv.outFor(ctx, drive)
 		return why != ""
 	})
@@ -176,11 +177,11 @@ func (s *server) outFor(ctx context.Context, drive string) string {
 }
 
 // stopWithin is stop, and kills a server that takes longer.
-func (s *server) stopWithin(limit time.Duration) error {
-	late := time.AfterFunc(limit, func() { _ = s.cmd.Process.Signal(syscall.SIGKILL) })
+func (s *server) stopWithin(timeout time.Duration) error {
+	late := time.AfterFunc(timeout, func() { _ = s.cmd.Process.Signal(syscall.SIGKILL) })
 	err := s.stop()
 	if !late.Stop() {
-		return fmt.Errorf("the server did not stop within %s", limit)
+		return fmt.Errorf("the server did not stop within %s", timeout)
 	}
 	return err
 }

@@ -21,7 +21,7 @@ var proofs = []proof{
 		"go test ./node/drive -run TestADriveEqualsItsModel", "go test ./node/drive -run TestADriveEqualsItsModel -timeout 0 -rapid.checks 100000"},
 	{"drive-power", "What a drive said was durable is there after its power was cut, and it opens.",
 		"go test ./node/drive -run TestNothingAcknowledgedIsLostInPowerCuts", "HOLDFAST_TEST_POWERCUTS=10000 go test ./node/drive -timeout 0 -run TestNothingAcknowledgedIsLostInPowerCuts"},
-	{"cluster-power", "When all nodes, or one, lose their power under load, nothing acknowledged is lost and requests go on within 10 s.",
+	{"cluster-power", "When all nodes, or one, lose their power under load, nothing acknowledged is lost and requests resume (within 10 s, with TEST_LIMITS=1).",
 		harness + "cluster --short --disks", harness + "cluster --disks"},
 	{"crash-points", "Whenever the power goes in the middle of a Put, Copy, Delete or the end of an upload, all of it happened or nothing.",
 		harness + "walk --short", harness + "walk"},

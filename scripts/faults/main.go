@@ -43,6 +43,9 @@
 // what was done and at which rate, which faults struck, which this machine cannot do, and what was lost or
 // wrong. It works in a temporary directory, talks to loopback or to its own network only, and ends the
 // servers that it started.
+//
+// Pauses, latencies and rates are reported, but they fail a run only with TEST_LIMITS=1: see
+// package limit.
 package main
 
 import (

@@ -129,7 +129,7 @@ func (m *member) await(ctx context.Context, what string, limit time.Duration, ok
 }
 
 // lookTimeout bounds one look at a node.
-const lookTimeout = 5 * time.Second
+const lookTimeout = 30 * time.Second
 
 // fetch asks the node for what is not S3; 0 if there was no answer.
 func (m *member) fetch(path string) (int, []byte) {

@@ -41,7 +41,7 @@ func (s *scene) powerCut(struck ...*member) scenario {
 			if everyone {
 				s.say("%s: ready again %s after all were started", name, took)
 				if took > restoreLimit {
-					s.note(name, "the cluster took longer than "+restoreLimit.String())
+					s.missed(name, "the cluster took longer than %s", restoreLimit)
 				}
 			}
 			return nil

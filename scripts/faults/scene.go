@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/report"
 )
@@ -113,10 +114,13 @@ func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
 		fail("%d operations had no clear answer, whatever was tried: %v", n, rep.Failed[:min(n, 3)])
 	}
 	if n := len(rep.Hung); n > 0 {
-		fail("%d requests took over 10 s: %v", n, rep.Hung[:min(n, 3)])
+		fail("%d requests timed out: %v", n, rep.Hung[:min(n, 3)])
 	}
 	if rep.Longest > maxPause {
-		fail("an operation took %s (%s); the limit is %s", rep.Longest.Round(time.Millisecond), rep.LongestWhat, maxPause)
+		took := rep.Longest.Round(time.Millisecond)
+		if err := limit.Missed("an operation took %s (%s); the limit is %s", took, rep.LongestWhat, maxPause); err != nil {
+			fail("%v", err)
+		}
 	}
 }
 

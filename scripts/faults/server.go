@@ -62,15 +62,6 @@ func newServer(ctx context.Context, dir, binary string) (*server, error) {
 	return &server{dir: dir, binary: binary, address: address, data: filepath.Join(dir, "data")}, nil
 }
 
-// build makes the program that is broken. With the tag, memory that was given back is overwritten at once: a use after that shows.
-func build(ctx context.Context, binary string, flags ...string) error {
-	args := append([]string{"build", "-tags", "hostile", "-o", binary}, flags...)
-	if out, err := exec.CommandContext(ctx, "go", append(args, "./cmd/holdfast")...).CombinedOutput(); err != nil {
-		return fmt.Errorf("build holdfast: %w\n%s", err, out)
-	}
-	return nil
-}
-
 // start runs the server and waits until it is ready.
 func (s *server) start(ctx context.Context) error {
 	log, err := os.OpenFile(filepath.Join(s.dir, "holdfast.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)

@@ -15,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/client"
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/netns"
 	"holdfast/scripts/faults/report"
 	"holdfast/scripts/faults/sites"
@@ -30,7 +31,7 @@ type sitesOptions struct {
 
 const (
 	siteBucket = "everywhere"
-	// siteCalm is how long clients write before the link is cut, and after it works again.
+	// siteCalm is how long clients write after the link is restored.
 	siteCalm = 10 * time.Second
 	// equalLimit is how long the sites may take to be equal after the last write.
 	equalLimit = 2 * time.Minute
@@ -194,13 +195,15 @@ func (p *pair) play(ctx context.Context) error {
 		for n := range p.writers {
 			run(func() error { return s.Write(ctx, p.seed+uint64(i*100+n), p.gap, stop) })
 		}
-		w := &sites.Watch{From: s, To: p.sites[1-i], Reported: p.fleets[i].lag, Short: lagShort, Long: lagLong}
+		w := &sites.Watch{From: s, To: p.sites[1-i], Reported: p.fleets[i].lag, Short: limit.Relaxed(lagShort), Long: limit.Relaxed(lagLong)}
 		watches = append(watches, w)
 		run(func() error { return w.Run(ctx, stop) })
 	}
+	start := time.Now()
 	err := p.strike(ctx)
 	close(stop)
 	all.Wait()
+	under := time.Since(start)
 	if err := errors.Join(append(failures, err)...); err != nil {
 		return err
 	}
@@ -211,19 +214,19 @@ func (p *pair) play(ctx context.Context) error {
 	}
 	p.page.Checked("both sites have the same %d versions, markers, tags and locks in the same order, %s after the last write", n, time.Since(began).Round(time.Second))
 	for _, w := range watches {
-		said, err := w.Result(p.cutFor - lagShort)
+		said, err := w.Result(p.cutFor - w.Short)
 		p.page.Checked("%s", said)
 		if err != nil {
 			p.page.Fail("lag", err.Error())
 		}
 	}
-	p.page.Done(report.Done{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), Reads: int64(n), Under: p.cutFor + 3*siteCalm})
+	p.page.Done(report.Done{Writes: int64(p.sites[0].Ledger.Count() + p.sites[1].Ledger.Count()), Reads: int64(n), Under: under})
 	return nil
 }
 
 // strike is what happens while clients write.
 func (p *pair) strike(ctx context.Context) error {
-	err := pauseFor(ctx, siteCalm)
+	err := pauseFor(ctx, calmFor)
 	if err == nil {
 		err = p.cut(ctx)
 	}
@@ -253,7 +256,7 @@ func (p *pair) strike(ctx context.Context) error {
 		err = p.fleets[1].bystanders[0].start(ctx)
 	}
 	if err == nil {
-		err = pauseFor(ctx, siteCalm)
+		err = pauseFor(ctx, calmFor)
 	}
 	return err
 }

@@ -134,7 +134,7 @@ func (s *scene) beside(name string, hinder func(context.Context, *member) (*hind
 		}
 		s.say("%s: it led %d groups, and %d after %s; reads through the others took %s, and meanwhile %s", name, led, left, handOver, before, meanwhile)
 		if meanwhile.P99 > max(slowLimit*before.P99, slowFloor) {
-			s.note(name, fmt.Sprintf("reads took %s before, and %s meanwhile", before, meanwhile))
+			s.missed(name, "reads took %s before, and %s meanwhile", before, meanwhile)
 		}
 		return nil
 	}}

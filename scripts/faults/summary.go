@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/report"
 )
 
@@ -14,6 +15,13 @@ func (s *scene) say(format string, args ...any) { s.page.Say(format, args...) }
 
 // note is a failure that no row has.
 func (s *scene) note(where, what string) { s.page.Fail(where, what) }
+
+// missed reports a measurement outside its limit, which is a failure if limits are enforced.
+func (s *scene) missed(where, format string, args ...any) {
+	if err := limit.Missed(format, args...); err != nil {
+		s.note(where, err.Error())
+	}
+}
 
 // String is a row as it is told while the run goes on.
 func (r *row) String() string {

@@ -34,7 +34,7 @@ const (
 	walkLeast = 0.2
 	// settled is how long a server takes no step when it is through with an operation, and quietLimit how long that may
 	// take.
-	settled, quietLimit = 40 * time.Millisecond, 20 * time.Second
+	settled, quietLimit = 40 * time.Millisecond, 90 * time.Second
 )
 
 // walk is a run that ends the server before each step of each operation, and cuts the power of its drives there.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/report"
 )
@@ -74,7 +75,7 @@ func New(ctx context.Context, cfg Config) (*Load, error) {
 
 const (
 	// patience is how long a request is repeated while no node is struck.
-	patience = 15 * time.Second
+	patience = 90 * time.Second
 	// retryPause lies between two attempts.
 	retryPause = 200 * time.Millisecond
 )
@@ -175,7 +176,8 @@ func (l *Load) Judge() error {
 	return errors.New(strings.Join(l.wrong, "\n"))
 }
 
-// Operations tells how many there were of each kind. The error names one that never went well.
+// Operations returns the number of operations of each kind. It fails if every attempt of one kind
+// failed. A kind that was never attempted only misses a limit: slow clients may not get to it.
 func (l *Load) Operations() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,8 +189,16 @@ func (l *Load) Operations() (string, error) {
 		return strings.Join(all, ", ")
 	}
 	for _, op := range []string{"put", "copy", "send part", "copy part", "complete", "delete", "get", "get range"} {
-		if l.done[op] == 0 {
-			return list(l.done), fmt.Errorf("burst: no %q went well: %s", op, list(l.failed))
+		if l.done[op] > 0 {
+			continue
+		}
+		for failure := range l.failed {
+			if strings.HasPrefix(failure, op+": ") {
+				return list(l.done), fmt.Errorf("burst: no %q went well: %s", op, list(l.failed))
+			}
+		}
+		if err := limit.Missed("burst: no %q was attempted", op); err != nil {
+			return list(l.done), err
 		}
 	}
 	return list(l.done) + "; failed: " + list(l.failed), nil

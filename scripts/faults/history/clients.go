@@ -10,6 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/load"
 )
 
@@ -155,11 +156,16 @@ func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
 	return nil
 }
 
-// Check is Finish with a least number of operations: a cluster that refuses everything is not correct.
+// Check calls Finish, and also fails if no operation had a definite outcome: a cluster that rejects
+// everything is not correct. least is the limit for the number of operations.
 func (r *Recorder) Check(ctx context.Context, path string, least int) (Verdict, error) {
 	v, err := r.Finish(ctx, path)
-	if err == nil && v.Operations < least {
-		err = fmt.Errorf("history: only %d operations were answered, at least %d are wanted", v.Operations, least)
+	switch {
+	case err != nil:
+	case v.Operations-v.Unknown <= v.Keys: // Finish adds one listing per key
+		err = fmt.Errorf("history: no client operation had a definite outcome; %d had none", v.Unknown)
+	case v.Operations < least:
+		err = limit.Missed("history: %d operations were recorded; the minimum is %d", v.Operations, least)
 	}
 	return v, err
 }

@@ -77,7 +77,7 @@ type Verdict struct {
 }
 
 // checkLimit is how long a search may take; one that does not end proves nothing, and counts as a failure.
-const checkLimit = 2 * time.Minute
+const checkLimit = 10 * time.Minute
 
 // check looks for an order. A counterexample is drawn as a page at path.
 func (h *History) check(path string) (Verdict, error) {

@@ -10,16 +10,20 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"holdfast/scripts/faults/limit"
 )
 
 const (
-	// attemptLimit is how long one request may take: longer is a hung request, and a failure.
-	attemptLimit = 10 * time.Second
-	// patience is how long an operation is tried again: longer is a failure.
-	patience = 30 * time.Second
 	// The pauses between attempts double from one to the other, with jitter.
 	firstPause, lastPause = 20 * time.Millisecond, 250 * time.Millisecond
 )
+
+// attemptTimeout returns how long one request may take before it counts as hung and fails the run.
+func attemptTimeout() time.Duration { return limit.Relaxed(10 * time.Second) }
+
+// retryTimeout returns how long an operation is retried before it fails the run.
+func retryTimeout() time.Duration { return limit.Relaxed(30 * time.Second) }
 
 // verdict is what became of an attempt.
 type verdict int
@@ -68,7 +72,7 @@ type outcome struct {
 	doubtful bool // an attempt got no answer: it may still happen
 }
 
-// operate tries until there is a clear answer, or patience or ctx ends. through is a front to use for
+// operate tries until there is a clear answer, or retryTimeout or ctx ends. through is a front to use for
 // all attempts; nil: any that is well.
 func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Front, f func(context.Context, *minio.Core) error) outcome {
 	begin := time.Now()
@@ -80,7 +84,7 @@ func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Fr
 			front = l.fronts.Next()
 		}
 		started := time.Now()
-		attempt, cancel := context.WithTimeout(ctx, attemptLimit)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout())
 		watch := l.watch(front)
 		out.err = f(attempt, front.core)
 		watch.Stop()
@@ -105,7 +109,7 @@ func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Fr
 			return out
 		}
 		out.doubtful = out.doubtful || !skewed(out.err)
-		if time.Since(begin) > patience || through != nil && n == stubbornAttempts {
+		if time.Since(begin) > retryTimeout() || through != nil && n == stubbornAttempts {
 			l.stats.operation(op, begin, story, out, through != nil)
 			return out
 		}

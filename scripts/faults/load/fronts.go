@@ -83,7 +83,7 @@ func (f *Fronts) Add(name, address string) (*Front, error) {
 	x := &Front{Name: name, Address: address, transport: &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
 		TLSClientConfig:     &tls.Config{RootCAs: f.access.Roots, ServerName: f.access.ServerName},
-		TLSHandshakeTimeout: attemptLimit, MaxIdleConnsPerHost: 64, DisableCompression: true,
+		TLSHandshakeTimeout: attemptTimeout(), MaxIdleConnsPerHost: 64, DisableCompression: true,
 	}}
 	client, err := minio.New(address, &minio.Options{
 		Creds: credentials.NewStaticV4(f.access.User, f.access.Password, ""), Secure: true, Transport: x.transport, MaxRetries: 1, Region: "us-east-1",

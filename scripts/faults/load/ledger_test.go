@@ -118,9 +118,9 @@ func TestAReportHasThePauseAndTheFailures(t *testing.T) {
 	s.operation("put", now.Add(-4*time.Second), []string{"n1 timeout", "n2"}, late, false)
 	s.operation("put", now.Add(-time.Minute), []string{"n1 timeout"}, silent, true) // through a struck node: nobody promised
 	s.operation("put", now, []string{"n1 timeout"}, silent, false)
-	s.attempt("put", attemptLimit, silent, &Front{Name: "n1"}, Well)
-	s.attempt("put", attemptLimit, silent, &Front{Name: "n2"}, Dead)
-	s.attempt("put", attemptLimit, silent, &Front{Name: "n3"}, Cut)
+	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n1"}, Well)
+	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n2"}, Dead)
+	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n3"}, Cut)
 	r := s.phase("next")
 	if r.Longest < 4*time.Second || r.Longest > 30*time.Second {
 		t.Errorf("the longest is %s", r.Longest)

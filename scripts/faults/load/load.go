@@ -237,7 +237,7 @@ func (l *Load) verifyListing(ctx context.Context, when, prefix string, known map
 			})
 		}
 		out := ask()
-		for end := time.Now().Add(patience); out.verdict == unclear && ctx.Err() == nil && time.Now().Before(end); out = ask() {
+		for end := time.Now().Add(retryTimeout()); out.verdict == unclear && ctx.Err() == nil && time.Now().Before(end); out = ask() {
 			wait(ctx, lastPause)
 		}
 		if out.verdict != done {

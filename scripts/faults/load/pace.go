@@ -71,12 +71,13 @@ func atOnce(do func(reader int) error) error {
 	return errors.Join(errs...)
 }
 
-// Measure reads for a while. An error of any read is one.
+// Measure reads for the given duration, or longer until it has leastReads samples. It fails if any
+// read does.
 func (p *Reads) Measure(ctx context.Context, lasting time.Duration) (Pace, error) {
 	end := time.Now().Add(lasting)
 	took := make([][]time.Duration, paceReaders)
 	err := atOnce(func(reader int) error {
-		for i := reader; i < len(p.order) && time.Now().Before(end); i += paceReaders {
+		for i := reader; i < len(p.order) && (i < leastReads || time.Now().Before(end)); i += paceReaders {
 			began := time.Now()
 			if err := p.read(ctx, p.order[i]); err != nil {
 				return err
@@ -90,9 +91,6 @@ func (p *Reads) Measure(ctx context.Context, lasting time.Duration) (Pace, error
 		return Pace{}, err
 	}
 	all := slices.Concat(took...)
-	if len(all) < leastReads {
-		return Pace{}, fmt.Errorf("load: %d reads in %s are too few to tell how long one in a hundred takes", len(all), lasting)
-	}
 	slices.Sort(all)
 	return Pace{len(all), all[len(all)/2], all[len(all)*99/100]}, nil
 }

@@ -48,7 +48,7 @@ func (s *stats) attempt(op string, took time.Duration, out outcome, front *Front
 		}
 		s.now.errors[what]++
 	}
-	if took >= attemptLimit && how <= Cut {
+	if took >= attemptTimeout() && how <= Cut {
 		s.now.hung = append(s.now.hung, fmt.Sprintf("%s through %s", op, front.Name))
 	}
 }

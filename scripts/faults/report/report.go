@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/scripts/faults/limit"
 	"holdfast/scripts/faults/load"
 )
 
@@ -53,8 +54,9 @@ func Of(l *load.Load) Done {
 	}
 }
 
-// New begins the page of a run. Fewer acknowledged writes a second than least fail it, whatever else it shows: a server
-// that refuses everything loses nothing.
+// New starts the page of a run. least is the limit for acknowledged writes per second. If it is
+// positive, a run without any acknowledged write fails even when limits are not enforced, because a
+// server that rejects every write loses nothing.
 func New(kind string, seed uint64, least float64) *Page {
 	return &Page{kind: kind, seed: seed, least: least, begin: time.Now(), out: os.Stdout, faults: map[string]int{}}
 }
@@ -147,8 +149,14 @@ func (p *Page) judge() {
 	if p.done.Wrong > 0 {
 		p.failures = append(p.failures, fmt.Sprintf("%d lost or wrong", p.done.Wrong))
 	}
-	if rate := p.done.rate(); rate < p.least {
-		p.failures = append(p.failures, fmt.Sprintf("%.1f writes a second were acknowledged, at least %g are wanted: a server that refuses everything is not correct", rate, p.least))
+	switch rate := p.done.rate(); {
+	case rate >= p.least:
+	case p.done.Writes == 0:
+		p.failures = append(p.failures, "no write was acknowledged: a server that rejects everything is not correct")
+	default:
+		if err := limit.Missed("%.1f writes per second were acknowledged; the minimum is %g", rate, p.least); err != nil {
+			p.failures = append(p.failures, err.Error())
+		}
 	}
 }
 

@@ -1,5 +1,0 @@
-//go:build !hostile
-
-package buffer
-
-const built = false
