@@ -24,8 +24,9 @@ import (
 
 const (
 	refillBucket = "filler"
-	// refillDiskBytes leaves about 200 MiB for data beside the reserve of 256 MiB and the logs.
-	refillDiskBytes = 640 << 20
+	// refillDiskBytes is just enough for an emptied drive to accept writes again: that takes 320 MiB
+	// of free space, while its logs, its ballast and the metadata of btrfs can keep 400 MiB.
+	refillDiskBytes = 768 << 20
 	// refillWorkers is the number of concurrent requests that fill, read and delete.
 	refillWorkers = 8
 	// inlineBytes is the size of objects that are stored in the metadata, shardedBytes of others.
@@ -104,7 +105,7 @@ func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
 	}
 	for round := range rounds {
 		// The second round fills the drives mostly with metadata, the others mostly with shards.
-		inlinePerSharded := []uint64{20, 1000}[round%2]
+		inlinePerSharded := []uint64{20, 300}[round%2]
 		if err := r.underLoad(ctx, func() error { return r.fillAndEmpty(ctx, inlinePerSharded) }); err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
@@ -178,7 +179,7 @@ func (r *refill) fillAndEmpty(ctx context.Context, inlinePerSharded uint64) erro
 // must survive, and the drive must return when the quota is raised.
 func (r *refill) exhaustHiddenQuota(ctx context.Context) error {
 	r.page.Struck("hidden quota exhausted")
-	if err := r.hidden.SetHiddenQuota(refillDiskBytes / 4); err != nil {
+	if err := r.hidden.SetHiddenQuota(refillDiskBytes / 5); err != nil {
 		return err
 	}
 	filling, stop := context.WithCancel(ctx)
