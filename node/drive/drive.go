@@ -316,6 +316,7 @@ func (d *Drive) OpenRaftLog(replay func(p log.Pos, kind uint8, payload []byte) e
 
 func (d *Drive) raftConfig() log.Config {
 	cfg := d.logConfig(raftName)
+	cfg.Contiguous = true // several records are in flight, and each continues the previous one
 	if cfg.Spares = raftSpares; cfg.SegmentBytes == 0 {
 		cfg.SegmentBytes = raftSegmentBytes
 	}

@@ -40,6 +40,8 @@ var planted = []plant{
 		"./node/drive", "TestNothingAcknowledgedIsLostInPowerCuts"},
 	{"an answer without fsync, in a cluster", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
 		simulated, "TestClusterSurvives"},
+	{"a Raft log that continues after a rejected write", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
+		"./node/drive/log", "TestContiguousLogHasNoGapAfterOneFailedCall"},
 	{"a stop that waits for a disk that hangs", "server/ending.go", "!within(backgroundLimit, end)", "!within(time.Hour, end)", "./server", "TestStopWaitsNotForeverForBackgroundWork"},
 	{"a learner in the place of a replica on another drive", "meta/replica/move.go", "case c.voterOn(to) != 0 && from != to:", "case learner == 0 && c.voterOn(to) != 0 && from != to:",
 		"./meta/replica", "TestALearnerTakesOnlyThePlaceOfItsDrive"},

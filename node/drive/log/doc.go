@@ -48,6 +48,7 @@
 //   - One writer goroutine; one fdatasync in flight; done callbacks in the order of Append.
 //   - After a failed write or fdatasync nothing is acknowledged any more. Full is not a failure: what was
 //     refused is as if it had never been asked for, and the log goes on when there is room.
+//     The exception is a log with Config.Contiguous, which fails at the first rejected record.
 //   - Segments are filled with zeros before they are used, off the writer's goroutine: to
 //     overwrite is twice as fast to fdatasync as to grow. They grow from 1 MiB to SegmentBytes, so
 //     that a young log is small. With Config.Spares removed segments are overwritten instead

@@ -61,6 +61,10 @@ type Config struct {
 	// Gaps allows segments to be missing in the middle (a log whose segments are collected in
 	// any order). Without it a missing segment is damage.
 	Gaps bool
+	// Contiguous is for records that depend on their predecessors. After one record is rejected for
+	// any reason, including a full file system, the log fails and rejects all later records until
+	// it is reopened. The stored records are therefore always a prefix of the appended ones.
+	Contiguous bool
 	// Salvage, if set, is told of each damaged range [from, to) that Open finds, and Open goes
 	// on behind it. Without it Open fails with ErrDamaged. It is told of a lost end, too.
 	Salvage func(from, to Pos, err error)
@@ -155,10 +159,6 @@ func (l *Log) Append(kind uint8, payload [][]byte, done func(Pos, error)) {
 	size := 0
 	for _, p := range payload {
 		size += len(p)
-	}
-	if size > MaxPayload {
-		done(Pos{}, fmt.Errorf("log: record of %d bytes is over the limit of %d", size, MaxPayload))
-		return
 	}
 	e := entry{kind: kind, parts: payload, size: size, sum: payloadSum(payload), done: done}
 	if !l.queue.put(e) {

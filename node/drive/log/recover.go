@@ -24,6 +24,7 @@ type recovery struct {
 	from   Pos
 	replay func(Pos, uint8, []byte) error
 	chain  chain
+	synced int64 // offset at which the batch of the last record starts
 }
 
 // recover finds the segments, replays the records from from on and sets the writer behind the last.
@@ -187,11 +188,12 @@ func (r *recovery) segment(id uint64, last bool) error {
 				return err
 			}
 		}
-		r.chain = chain{h.sum, true}
+		r.chain, r.synced = chain{h.sum, true}, int64(h.synced)
 		off += h.size()
 		if h.form == formEnd {
 			if last {
 				r.resume(s, off, true, false)
+				return r.rewriteLastBatch(s, off)
 			}
 			return nil
 		}
@@ -271,6 +273,31 @@ func (r *recovery) tail(s *scanner, off int64, mark header, last bool) error {
 		}
 	}
 	r.resume(s, off, false, mark.form == formMark)
+	if mark.form == formMark {
+		return nil
+	}
+	return r.rewriteLastBatch(s, off)
+}
+
+// rewriteLastBatch makes the batch that ends at end durable. Without a mark after it, it may have
+// been read from the page cache only. A sync alone is not enough: after a failed fdatasync, Linux
+// marks the pages clean without having written them.
+func (r *recovery) rewriteLastBatch(s *scanner, end int64) error {
+	if r.synced >= end {
+		return nil
+	}
+	batch := make([]byte, min(end-r.synced, tornMax))
+	start := end - int64(len(batch))
+	_, err := s.file.ReadAt(batch, start)
+	if err == nil {
+		_, err = s.file.WriteAt(batch, start)
+	}
+	if err == nil {
+		err = s.file.Sync()
+	}
+	if err != nil {
+		return fmt.Errorf("log: rewrite the last batch of segment %d: %w", s.id, err)
+	}
 	return nil
 }
 

@@ -60,9 +60,13 @@ func (l *Log) run() {
 // commit makes the first records of batch durable and returns the others.
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
+	if size := batch[0].size; size > MaxPayload { // fit never puts such a record after another
+		refuse(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes is over the limit of %d", size, MaxPayload)))
+		return batch[1:]
+	}
 	if w.failed == nil {
 		if err := l.room(); err != nil {
-			return refuse(batch, err)
+			return refuse(batch, l.reject(err))
 		}
 	}
 	if w.failed != nil {
@@ -96,11 +100,21 @@ func refuse(batch []entry, err error) []entry {
 	return nil
 }
 
-// unwritten handles a failed write. A full file system is not the end: the place is erased, the
-// batch refused, and the next one tries again.
+// reject returns the error for records that are not written. A contiguous log fails, because a
+// later record would leave a gap.
+func (l *Log) reject(err error) error {
+	if l.cfg.Contiguous && l.w.failed == nil {
+		l.w.failed = l.fail(err)
+		return l.w.failed
+	}
+	return err
+}
+
+// unwritten handles a failed write. Unless the log is contiguous, a full file system is not fatal:
+// the header is erased, the batch is rejected, and the next batch is written in its place.
 func (l *Log) unwritten(batch []entry, b gathered, err error) []entry {
 	w := &l.w
-	if vfs.IsFull(err) {
+	if vfs.IsFull(err) && !l.cfg.Contiguous {
 		if _, eraseErr := w.seg.file.WriteAt(make([]byte, headerLen), w.pos); eraseErr == nil {
 			return refused(batch, b, err)
 		}
@@ -127,11 +141,16 @@ func (l *Log) room() error {
 		before = Pos{Segment: w.seg.id, Offset: w.pos}
 	}
 	id := before.Segment + 1
-	if !w.preparing {
+	ahead := w.preparing
+	if !ahead {
 		w.preparing = true
 		l.prepare(id, l.segmentSize(w.size))
 	}
 	p := <-l.next
+	if ahead && vfs.IsFull(p.err) { // the error may be old
+		l.prepare(id, l.segmentSize(w.size))
+		p = <-l.next
+	}
 	w.preparing = false
 	if p.err != nil {
 		if !vfs.IsFull(p.err) {
