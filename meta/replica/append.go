@@ -154,6 +154,9 @@ func (l *loop) respond(r *replica, m *pb.Message) {
 		l.post(r, m)
 		return
 	}
+	if r.gapBlocks(m) {
+		return
+	}
 	l.echo(r, m)
 	_ = r.node.Step(m)
 	l.touch(r)

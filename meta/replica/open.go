@@ -162,6 +162,10 @@ func readKV(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
 func (l *loop) restore(group uint32, g *found, st *kvState) error {
 	r := &replica{group: group, id: g.raftID, st: &g.st, hard: g.hard, kept: g.hard, config: st.config, baseConfig: g.config}
 	r.st.log, r.st.snapshot = l.log, r.makeSnapshot
+	if r.gap = g.gap; r.gap != nil {
+		l.cfg.Logger.Warn("the raft log has a gap from a rejected write; dropped the entries after it",
+			"drive", l.drive.ID, "group", group, "last_kept", r.st.last(), "last_dropped", r.gap.floor.index)
+	}
 	if g.stateless {
 		return l.restoreStateless(r, st)
 	}

@@ -23,6 +23,10 @@ type found struct {
 	behind bool
 	// stateless: the log is sound, and what the KV had is lost. See refill.go.
 	stateless bool
+	// gap is set while entries are missing (see gap.go). The commit index of later records may
+	// cover entries that the missing record replaced, so appendCommit counts instead.
+	gap          *logGap
+	appendCommit uint64 // the commit index when entries were last appended
 }
 
 // started reports whether there is more than the beginning of a new group.
@@ -64,7 +68,7 @@ func (r *recovery) section(pos log.Pos, s *section) error {
 		return nil // written before it was dropped, carried behind by a rewrite
 	}
 	g, based := r.groups[s.group], s.flags&hasBase != 0
-	if g == nil || based && g.raftID != s.raftID {
+	if g == nil || g.raftID < s.raftID || based && g.raftID != s.raftID { // the base may be in a gap
 		g = &found{raftID: s.raftID, floating: true, st: storage{cacheLimit: r.cache}}
 		r.groups[s.group] = g
 	}
@@ -103,12 +107,19 @@ func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
 	if first := s.entries[0].id.index; g.floating && (len(g.st.refs) == 0 || first <= g.st.base.index) {
 		g.st.reset(entryID{index: first - 1}) // of unknown term; merge moves it
 	}
+	if s.entries[0].id.index > g.st.last()+1 {
+		g.skipAfterGap(s.entries[len(s.entries)-1].id)
+		return nil
+	}
 	if err := g.st.append(entries); err != nil {
 		return fmt.Errorf("%w: group %d at %s: %w", errRecord, s.group, pos, err)
 	}
 	for _, e := range s.entries {
 		g.st.ref(e.id.index).size = uint32(len(e.data))
 		g.st.placed(e.id, pos, e.offset)
+	}
+	if g.appendCommit = g.hard.commit; g.gap != nil && !g.st.lastID().olderThan(g.gap.floor) {
+		g.gap = nil
 	}
 	g.st.uncache(applied) // their data were not kept
 	g.st.shrink()
@@ -181,6 +192,9 @@ func (g *found) mergeStateless(old *kvState) (*kvState, error) {
 func (g *found) finish(applied uint64) error {
 	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
 		return fmt.Errorf("%w: term %d, but the last entry is of term %d", errLost, g.hard.term, last)
+	}
+	if g.gap != nil {
+		g.hard.commit = g.appendCommit
 	}
 	g.hard.commit = min(max(g.hard.commit, applied), g.st.last())
 	return nil

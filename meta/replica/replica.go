@@ -21,6 +21,7 @@ type replica struct {
 	id    uint64 // raft ID
 	node  *raft.RawNode
 	st    *storage
+	gap   *logGap // nil unless entries are missing from the log
 
 	hard   hardState // raft's newest
 	kept   hardState // what the log has, or is about to; commit may lag

@@ -49,7 +49,7 @@ func (l *loop) summary() []byte {
 	}
 	s = binary.AppendUvarint(s, uint64(len(l.resting)))
 	for _, r := range l.resting {
-		if r.installing || r.st.hardPos.IsZero() {
+		if r.installing || r.gap != nil || r.st.hardPos.IsZero() {
 			return nil
 		}
 		s = appendUvarints(s, uint64(r.group), r.id, r.st.base.index, r.st.base.term, uint64(len(r.baseConfig)))

@@ -142,7 +142,7 @@ func (l *loop) owed(r *replica) uint64 {
 // cutLog removes old segments. A replica that was idle has its hard state and its few entries in
 // them: these are written again at the end of the log first.
 func (l *loop) cutLog(segments []log.SegmentInfo) {
-	if l.trim.rewrote > l.durable {
+	if l.gapPinsLog() || l.trim.rewrote > l.durable {
 		return
 	}
 	var total int64

@@ -1,0 +1,122 @@
+package replica
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// Recovery from a gap. Up to release 0.3.0, a log could reject one record on a full file system and
+// store the next ones. Replay keeps the entries before the gap and the newest term and vote. Every
+// record carries the hard state, so no vote that was sent is missing.
+//
+// The replica applied nothing from the gap on, but as a follower it may have acknowledged those
+// entries. It therefore votes as if it still had them, and cannot win an election, until a leader
+// has filled its log.
+//
+// If no voter has the entries, that would block the group forever. A client is answered only after
+// a replica has applied its command, and so has it before any gap. Once all other voters have
+// reported their last entries in pre-votes, it is enough to require the newest of these. A sole
+// voter has no reports to wait for.
+
+// logGap describes entries that a replica may have acknowledged but does not have.
+type logGap struct {
+	floor    entryID            // the newest such entry
+	reported map[uint64]entryID // the last entries of other members, by raft ID
+}
+
+var errGapUnfilled = errors.New("replica: no leader filled a gap in the raft log before the log reached its size limit")
+
+// olderThan compares the last entries of two logs by Raft's election rule.
+func (e entryID) olderThan(other entryID) bool {
+	return e.term < other.term || e.term == other.term && e.index < other.index
+}
+
+func (s *storage) lastID() entryID {
+	term, _ := s.Term(s.last()) // the last index is always in range
+	return entryID{s.last(), term}
+}
+
+// skipAfterGap records that replay dropped the entries up to last.
+func (g *found) skipAfterGap(last entryID) {
+	if g.gap == nil {
+		g.gap = &logGap{reported: map[uint64]entryID{}}
+	}
+	if g.gap.floor.olderThan(last) {
+		g.gap.floor = last
+	}
+}
+
+// gapBlocks reports whether m must be dropped because it could elect a leader that lacks entries
+// from the gap. It records the last entry of a candidate.
+func (r *replica) gapBlocks(m *pb.Message) bool {
+	if r.gap == nil {
+		return false
+	}
+	switch m.GetType() {
+	case pb.MsgPreVote, pb.MsgVote:
+		last := entryID{m.GetIndex(), m.GetLogTerm()}
+		r.gap.reported[m.GetFrom()] = last
+		r.reviewGap()
+		return r.gap != nil && last.olderThan(r.gap.floor)
+	case pb.MsgPreVoteResp, pb.MsgTimeoutNow:
+		r.reviewGap()
+		return r.gap != nil && !m.GetReject()
+	}
+	return false
+}
+
+// reviewGap lowers the floor if all voters have reported, and ends the restriction once the log has
+// reached the floor or an operator has forced a quorum.
+func (r *replica) reviewGap() {
+	if r.gap == nil {
+		return
+	}
+	if newest, ok := r.newestReported(); ok && newest.olderThan(r.gap.floor) {
+		r.gap.floor = newest
+	}
+	if !r.st.lastID().olderThan(r.gap.floor) || len(r.givenUp) > 0 {
+		r.gap = nil
+	}
+}
+
+// newestReported returns the newest last entry of all other voters, if all have reported theirs.
+func (r *replica) newestReported() (newest entryID, ok bool) {
+	if !r.config.isVoter(r.id) || r.stepped < r.hard.commit { // the configuration may be outdated
+		return newest, false
+	}
+	voters := r.config.voters()
+	for i := max(r.stepped, r.st.base.index) + 1; i <= r.st.last(); i++ {
+		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // it may have promoted a learner
+			voters = slices.Collect(maps.Keys(r.config.members))
+			break
+		}
+	}
+	for _, raftID := range voters {
+		last, reported := r.gap.reported[raftID]
+		if !reported && raftID != r.id {
+			return newest, false
+		}
+		if newest.olderThan(last) {
+			newest = last
+		}
+	}
+	return newest, true
+}
+
+// gapPinsLog reports whether the log must not be cut, because the next replay has to find a gap
+// again. If the log is too large to wait, replicas with a gap are marked as lost instead.
+func (l *loop) gapPinsLog() (pins bool) {
+	for _, r := range l.replicas {
+		if r.reviewGap(); r.gap == nil {
+			continue
+		}
+		if pins = true; l.trim.over {
+			l.silence(r)
+			l.giveUp(r.group, r.id, errGapUnfilled)
+		}
+	}
+	return pins
+}
