@@ -72,7 +72,7 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 			s.cfg.Logger.Warn("added a drive, but could not save that for the next start", "path", path, "error", err)
 		}
 	}
-	if d.OutOfRoom() || d.KV().Damage() != nil {
+	if d.Recoverable() || d.KV().Damage() != nil {
 		s.opener.Suspect(d.ID(), nil) // it said so itself, but was not to be found here yet
 	}
 	return d, nil

@@ -151,7 +151,7 @@ func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
 
 // verify reads the metadata on a drive. One without room is not read: it is opened again anyway.
 func verify(ctx context.Context, d *drive.Drive) error {
-	if d == nil || d.OutOfRoom() {
+	if d == nil || d.Recoverable() {
 		return nil
 	}
 	if err := d.VerifyTables(ctx); err != nil {

@@ -35,7 +35,7 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 		t.cause = verify(ctx, old)
 	}
 	corrupt := kind.Is(t.cause, kind.Damaged)
-	if old == nil || !corrupt && !old.OutOfRoom() {
+	if old == nil || !corrupt && !old.Recoverable() {
 		return t.cause
 	}
 	defer t.waits.Store(nil)
@@ -63,7 +63,7 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 // try reopens a drive if it may. A pause says that it is to be tried again, and the error why. While a drive waits, others may be repaired.
 func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time.Duration, err error) {
 	poll := sparePoll/2 + rand.N(sparePoll)
-	if old.OutOfRoom() {
+	if old.Recoverable() { // this also keeps reopenings half a second apart
 		if err := old.AwaitRoom(ctx); err != nil {
 			return 0, err
 		}
@@ -77,7 +77,7 @@ func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time
 	}
 	defer end()
 	if t.retry == 0 { // else it is closed already
-		if err := verify(ctx, old); !kind.Is(err, kind.Damaged) && !old.OutOfRoom() { // one reading is not enough to give up replicas
+		if err := verify(ctx, old); !kind.Is(err, kind.Damaged) && !old.Recoverable() { // one reading is not enough to give up replicas
 			return 0, err
 		}
 	}
@@ -151,7 +151,10 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) error {
 	d, path, begin, log := old.ID(), old.Status().Path, time.Now(), o.cfg.Logger
 	corrupt := kind.Is(cause, kind.Damaged)
-	if !corrupt {
+	transient := !corrupt && !old.OutOfRoom()
+	if transient {
+		log.Info("reopening a drive after a transient error", "drive", d, "path", path)
+	} else if !corrupt {
 		log.Info("the file system of a drive has room again: opening the drive", "drive", d, "path", path)
 	} else {
 		log.Warn("metadata on a drive is corrupt: rebuilding it", "drive", d, "path", path, "damage", cause)
@@ -172,6 +175,10 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	}
 	o.cfg.Serve(fresh)
 	took := time.Since(begin).Round(time.Millisecond).String()
+	if transient {
+		log.Info("a drive is online again after a transient error", "drive", d, "path", path, "took", took)
+		return nil
+	}
 	if !corrupt {
 		log.Info("a drive serves again after its file system was full", "drive", d, "path", path, "took", took)
 		return nil

@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"io/fs"
+	"syscall"
 	"time"
 
 	"holdfast/internal/kind"
@@ -25,9 +26,21 @@ func (d *Drive) Fail(err error) {
 	}
 	close(d.wentOut)
 	d.log.Error("a drive failed and is offline", "error", err)
-	if outOfRoom(err) && d.cfg.OnDamage != nil {
+	if d.Recoverable() && d.cfg.OnDamage != nil {
 		go d.cfg.OnDamage(d.ID(), err)
 	}
+}
+
+// Recoverable reports whether the drive is offline for a reason that reopening cures: a full file
+// system, or a temporary shortage such as of file descriptors or memory. It matches the text of the
+// error too, because Badger and Raft do not wrap their causes.
+func (d *Drive) Recoverable() bool {
+	err := d.Failed()
+	if err == nil || outOfRoom(err) {
+		return err != nil
+	}
+	temporary := func(e syscall.Errno) bool { return vfs.IsFull(e) || ofProcess(e) }
+	return says(err.Error(), temporary) && !saysBroken(err.Error())
 }
 
 func (d *Drive) fail(err error) error {
