@@ -19,10 +19,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gomodule/redigo/redis"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	amqp "github.com/rabbitmq/amqp091-go"
-	"github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -106,9 +106,12 @@ func redisReceiver(t *testing.T) receiver {
 	port := freePort(t)
 	runServer(t, port, nil, "redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "")
 	return receiver{Target{Kind: Redis, URL: "redis://127.0.0.1:" + port + "/1", Topic: "events"}, func(t *testing.T, _ int) []string {
-		c := redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + port, DB: 1})
+		c, err := redis.Dial("tcp", "127.0.0.1:"+port, redis.DialDatabase(1))
+		if err != nil {
+			t.Fatal(err)
+		}
 		defer c.Close()
-		all, err := c.LRange(t.Context(), "events", 0, -1).Result()
+		all, err := redis.Strings(c.Do("LRANGE", "events", 0, -1))
 		if err != nil {
 			t.Fatal(err)
 		}

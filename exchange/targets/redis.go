@@ -1,21 +1,29 @@
 package targets
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/gomodule/redigo/redis"
 )
 
-// silent keeps the library from writing to standard error: its errors are returned as well, and logged by the outbox.
-type silent struct{}
-
-// Printf does nothing.
-func (silent) Printf(context.Context, string, ...any) {}
+// maxIdleRedisConns is the number of connections kept open for concurrent deliveries to one target.
+const maxIdleRedisConns = 16
 
 // redisSender appends events to a list.
 type redisSender struct {
-	client *redis.Client
-	list   string
+	options        *redisOptions
+	user, password string
+	tls            *tls.Config // nil without TLS
+	list           string
+	pool           *redis.Pool
 }
 
 func newRedis(t *Target, c *Credentials) (sender, error) {
@@ -23,14 +31,62 @@ func newRedis(t *Target, c *Credentials) (sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := redis.ParseURL(t.at.url.String())
+	o, err := parseRedisURL(t.at)
 	if err != nil {
-		return nil, invalid("The address of a Redis target is redis://HOST:PORT/DATABASE, where the database is a number.")
+		return nil, err
 	}
-	o.Username, o.Password, o.TLSConfig = c.User, c.Password, config
-	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = dialTimeout, sendTimeout, sendTimeout
-	o.MaxRetries, o.DisableIdentity = -1, true // the outbox tries again
-	return &redisSender{client: redis.NewClient(o), list: t.Topic}, nil
+	r := &redisSender{options: o, user: c.User, password: c.Password, tls: config, list: t.Topic}
+	// The callers limit the active connections. Do not set Wait: a canceled waiter panics if the
+	// pool is closed at the same time.
+	r.pool = &redis.Pool{
+		DialContext: r.dial, MaxIdle: maxIdleRedisConns, IdleTimeout: o.maxIdleTime, MaxConnLifetime: o.maxLifetime,
+	}
+	return r, nil
+}
+
+// dial opens a connection that is ready for RPUSH. It does not use redis.DialContext, which ignores
+// the context during the TLS handshake and cannot authenticate a user without a password.
+func (r *redisSender) dial(ctx context.Context) (redis.Conn, error) {
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	dial := dialer.DialContext
+	if r.tls != nil {
+		dial = (&tls.Dialer{NetDialer: dialer, Config: r.tls}).DialContext
+	}
+	socket, err := dial(ctx, "tcp", r.options.address)
+	if err != nil {
+		return nil, err
+	}
+	conn := redis.NewConn(socket, sendTimeout, sendTimeout)
+	err = r.authenticate(ctx, conn)
+	if err == nil && r.options.database != 0 {
+		_, err = redis.DoContext(conn, ctx, "SELECT", r.options.database)
+	}
+	if err == nil && r.options.clientName != "" {
+		_, err = redis.DoContext(conn, ctx, "CLIENT", "SETNAME", r.options.clientName)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (r *redisSender) authenticate(ctx context.Context, conn redis.Conn) error {
+	if r.password == "" && (r.user == "" || !r.options.authEmptyPassword) {
+		return nil
+	}
+	// With a user name, AUTH also succeeds on a server that needs no password.
+	_, err := redis.DoContext(conn, ctx, "AUTH", cmp.Or(r.user, "default"), r.password)
+	var rejected redis.Error
+	if r.user == "" && errors.As(err, &rejected) { // Redis has users since version 6
+		_, err = redis.DoContext(conn, ctx, "AUTH", r.password)
+	}
+	if errors.As(err, &rejected) {
+		// The reply to an unknown command quotes its arguments, and thus the password.
+		reason, _, _ := strings.Cut(string(rejected), ", with args")
+		return fmt.Errorf("failed to authenticate: %s", reason)
+	}
+	return err
 }
 
 func (r *redisSender) send(ctx context.Context, m *message) error {
@@ -38,15 +94,32 @@ func (r *redisSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
+// sendAll appends all messages or none.
 func (r *redisSender) sendAll(ctx context.Context, all []message) (int, error) {
-	values := make([]any, len(all))
+	args := append(make([]any, 0, 1+len(all)), r.list)
 	for i := range all {
-		values[i] = all[i].body
+		args = append(args, all[i].body)
 	}
-	if err := r.client.RPush(ctx, r.list, values...).Err(); err != nil { // all or none
+	err := rpush(ctx, r.pool.GetContext, args)
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+		// The server may have closed the connection while it was idle, which is not a failure of
+		// the target. The outbox retries all other errors.
+		err = rpush(ctx, r.dial, args)
+	}
+	if err != nil {
 		return 0, err
 	}
 	return len(all), nil
 }
 
-func (r *redisSender) close() { r.client.Close() }
+func rpush(ctx context.Context, connect func(context.Context) (redis.Conn, error), args []any) error {
+	conn, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = redis.DoContext(conn, ctx, "RPUSH", args...)
+	return err
+}
+
+func (r *redisSender) close() { r.pool.Close() }

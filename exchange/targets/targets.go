@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/access"
@@ -111,7 +109,6 @@ func New(cfg Config) (*Targets, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	redis.SetLogger(silent{}) // of the whole process, so before there is a connection
 	box, err := access.NewBox(cfg.Secret, collection, cfg.Rand)
 	if err != nil {
 		return nil, err

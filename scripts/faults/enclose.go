@@ -66,6 +66,9 @@ func enclosed(title string, e *enclosure, run func(ctx context.Context, dir stri
 	} else if e.binary, err = filepath.Abs(e.binary); err != nil {
 		return err
 	}
+	if err := downloadModules(ctx, dir, previousRelease); err != nil { // most runs do not need them
+		fmt.Fprintln(os.Stderr, "building the previous release may fail:", err)
+	}
 	fmt.Printf("%s; seed %d\n", title, e.seed)
 	stop() // from now on a signal is passed on to the process inside
 	_, err = netns.Enter(envDir+"="+dir, envBinary+"="+e.binary, fmt.Sprintf("%s=%d", envSeed, e.seed))

@@ -3,17 +3,18 @@ package receivers
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/gomodule/redigo/redis"
 )
 
 // Redis is a real one, which keeps what it acknowledged when it is killed.
 type Redis struct {
 	*Program
 	Inbox
-	client *redis.Client
-	read   int64 // messages
+	endpoint string
+	read     int64 // messages
 }
 
 // readLimit bounds one look into a receiver, which may be slow.
@@ -23,8 +24,8 @@ const readLimit = 30 * time.Second
 func NewRedis(dir, port string) *Redis {
 	address := "127.0.0.1:" + port
 	return &Redis{
-		Program: command(dir, address, "redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", "always"),
-		client:  redis.NewClient(&redis.Options{Addr: address, ReadTimeout: readLimit, DisableIdentity: true}),
+		Program:  command(dir, address, "redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "", "--appendonly", "yes", "--appendfsync", "always"),
+		endpoint: address,
 	}
 }
 
@@ -40,15 +41,32 @@ func (r *Redis) Become(ctx context.Context, w Way) error {
 	case Refuses:
 		right = "-rpush"
 	}
-	if err := r.client.ConfigSet(ctx, "maxmemory", memory).Err(); err != nil {
+	if _, err := r.do(ctx, "CONFIG", "SET", "maxmemory", memory); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}
-	return r.client.Do(ctx, "ACL", "SETUSER", "default", right).Err()
+	_, err := r.do(ctx, "ACL", "SETUSER", "default", right)
+	return err
+}
+
+// do runs a command on a new connection, because the server may have been restarted.
+func (r *Redis) do(ctx context.Context, name string, args ...any) (any, error) {
+	conn, err := redis.DialContext(ctx, "tcp", r.endpoint, redis.DialReadTimeout(readLimit))
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	for end := time.Now().Add(readLimit); ; time.Sleep(20 * time.Millisecond) {
+		reply, err := redis.DoContext(conn, ctx, name, args...)
+		// After a restart Redis accepts connections before it has loaded its data.
+		if err == nil || !strings.HasPrefix(err.Error(), "LOADING") || time.Now().After(end) {
+			return reply, err
+		}
+	}
 }
 
 // Missing implements Receiver.
 func (r *Redis) Missing(ctx context.Context, all map[string][]Change) ([]Change, error) {
-	messages, err := r.client.LRange(ctx, Topic, r.read, -1).Result()
+	messages, err := redis.Strings(r.do(ctx, "LRANGE", Topic, r.read, -1))
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
 	}
