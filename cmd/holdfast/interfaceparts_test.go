@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding"
 	"encoding/json"
 	"errors"
 	"io"
@@ -87,7 +88,7 @@ func shape(prefix string, v any, seen map[string]string) []string {
 		case map[string]any:
 			lines = append(lines, path+" object")
 			for name, e := range v {
-				if slices.Contains([]string{"warnings", "moved", "finishes_at"}, name) { // they depend on the machine or the moment; their types are listed
+				if slices.Contains([]string{"warnings", "moved", "finishes_at", "days"}, name) { // they depend on the machine or the moment; their types are listed
 					continue
 				}
 				if text, ok := e.(string); ok {
@@ -143,6 +144,10 @@ func fieldsOf(prefix string, v any) (lines []string) {
 		switch kind := t.Kind(); {
 		case kind == reflect.Pointer:
 			visit(path, t.Elem())
+		case t == reflect.TypeFor[json.RawMessage]():
+			lines = append(lines, prefix+" "+path[1:]+" json")
+		case t != reflect.TypeFor[time.Time]() && t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+			lines = append(lines, prefix+" "+path[1:]+" string")
 		case kind == reflect.Slice:
 			visit(path+"[]", t.Elem())
 		case t == reflect.TypeFor[time.Time]():

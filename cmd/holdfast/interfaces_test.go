@@ -19,10 +19,14 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/cluster/operate"
+	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/exchange/importer"
 	"holdfast/exchange/replicator"
+	"holdfast/exchange/restore"
 	"holdfast/exchange/targets"
+	"holdfast/internal/audit"
+	"holdfast/rescue"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
@@ -142,10 +146,20 @@ POST accounts/create?name=lab&email=lab@example.org&id=123456789012
 POST accounts/key?name=lab
 POST accounts/set?name=lab&email=&disabled=true
 POST accounts/delete?name=lab
+POST accounts/export?to={exportkey}
 GET buckets?prefix=b&after=a
 POST buckets/quota?name=bucket&bytes=1000000
 GET buckets/usage?name=bucket
 GET buckets/access?name=bucket
+GET usage?prefix=history&after=&users=true
+GET usage/days
+GET audit?bucket=history&key=key&whole=true&user=root&operation=PutObject&since=&until=&changes=true&limit=1
+GET lost?bucket=history&after=
+POST lost/give-up?bucket=history&cluster={cluster}
+GET metadata
+!POST metadata/revive?code=wrong
+!POST drives/lose?drive={drive}&cluster={cluster}
+!POST nodes/lose?node=here&cluster={cluster}
 POST master-keys/create?name=k
 POST master-keys/rotate?name=k
 POST master-keys/disable?name=k
@@ -164,7 +178,7 @@ POST rebalance/resume
 POST rebalance/kick
 POST rebalance/rate?bytes_per_second=1000000
 POST repair/after?seconds=1000
-POST scrub
+POST scrub?deep=false
 POST drives/add?node=here&path={added}
 POST drives/remove?drive={id}&force=true
 GET activity
@@ -173,7 +187,7 @@ POST secret/rotate {secret}
 !POST secret/finish?force=false&end_sessions=false
 POST secret/cancel?force=true
 POST oidc/test {token}
-POST targets/add?target=hook&kind=webhook&format=aws&topic=&exchange=&batch=1&core=false&region= {hook}
+POST targets/add?target=hook&kind=webhook&format=aws&topic=&exchange=&batch=1&core=false&region=&allow_http=false {hook}
 POST targets/test?target=hook
 POST targets/allow?target=hook&account=root&buckets=
 !POST targets/deny?target=hook&account=root
@@ -193,8 +207,9 @@ POST imports/stop?source=old
 GET imports?source=old
 POST imports/start?source=old
 POST imports/verify?source=old
+POST imports/skip?source=old&buckets=videos
 !POST imports/skip?source=old&buckets=photos
-POST imports/switch?source=old&force=true
+POST imports/switch?source=old&force=true&compare=false
 POST imports/finish?source=old&abandon=true`
 
 // adminCommands are those of holdfast admin, likewise.
@@ -208,6 +223,15 @@ account delete shop
 bucket list
 bucket quota bucket 1GiB
 bucket usage bucket
+bucket restore history --to 0s
+usage --prefix history
+usage --by-account
+usage --by-user
+audit search --bucket history --operation PutObject
+lost
+revive
+drive list
+node list
 user create ann
 user list
 key create ann
@@ -261,6 +285,8 @@ replication source list
 replication source remove home
 replication target add dr --url {store} --target-credentials {sourcefile} --target-ca {storeca}
 replication target test dr
+replication target allow dr root photos
+!replication target deny dr root
 replication status
 replication target remove dr
 role create backup {trust}
@@ -281,6 +307,7 @@ import plan old photos
 !import users old --root /
 import start old photos
 import stop old
+import skip old videos
 import status old
 import start old
 import switch old
@@ -293,10 +320,17 @@ target list`
 func TestReleasedAnswersStay(t *testing.T) {
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 1})
 	f.Config.Network = server.Network{Expect: 1, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
+	f.Config.Audit.Dir = t.TempDir()
 	r := f.Start(t)
 	operateWith(t, r)
-	if code, text := r.Ask(t, servertest.Root, "s3", "PUT", "/bucket", ""); code != http.StatusOK {
-		t.Fatalf("%d %s", code, text)
+	for _, put := range [][2]string{
+		{"/bucket", ""}, {"/history", ""},
+		{"/history?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"},
+		{"/history/key", "content"},
+	} {
+		if code, text := r.Ask(t, servertest.Root, "s3", "PUT", put[0], put[1]); code != http.StatusOK {
+			t.Fatalf("PUT %s: %d %s", put[0], code, text)
+		}
 	}
 	given := surroundings(t, r)
 	given["added"] = filepath.Join(f.Dir, "added")
@@ -304,7 +338,7 @@ func TestReleasedAnswersStay(t *testing.T) {
 	if _, text := r.Ask(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); json.Unmarshal([]byte(text), &status) != nil || len(status.Drives) == 0 {
 		t.Fatal(text)
 	}
-	given["drive"] = status.Drives[0].ID
+	given["drive"], given["cluster"] = status.Drives[0].ID, status.Cluster
 	seen := maps.Clone(given)
 
 	var lines []string
@@ -330,6 +364,11 @@ func TestReleasedAnswersStay(t *testing.T) {
 		"activity": operate.Activity{}, "secret status": operate.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
 		"import source": importer.Source{}, "import plan": importer.PlannedBucket{}, "import job": importer.Job{}, "import": importer.Status{}, "imported users": importer.ImportedUsers{},
 		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": drained{},
+		"audit page": operate.AuditPage{}, "audit line": audit.Entry{}, "audit verify": audit.Report{},
+		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": grown{},
+		"usage row": usageRow{}, "user usage row": userUsageRow{}, "replication sources": admin.SourceList{},
+		"lost": admin.LostPage{}, "revive": revive.Losses{}, "restore": restore.Report{},
+		"rescue": rescue.Report{}, "rescue entry": rescue.Entry{},
 	} {
 		lines = append(lines, fieldsOf("type "+name, v)...)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/erasure"
+	"holdfast/identity/access"
 	"holdfast/identity/oidc/oidctest"
 	"holdfast/server/servertest"
 )
@@ -23,8 +25,10 @@ func surroundings(t *testing.T, r *servertest.Server) map[string]string {
 	t.Cleanup(receiver.Close)
 
 	store := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
-	if code, text := store.Ask(t, servertest.Root, "s3", "PUT", "/photos", ""); code != http.StatusOK {
-		t.Fatalf("%d %s", code, text)
+	for _, bucket := range []string{"/photos", "/videos"} {
+		if code, text := store.Ask(t, servertest.Root, "s3", "PUT", bucket, ""); code != http.StatusOK {
+			t.Fatalf("%d %s", code, text)
+		}
 	}
 	ca, err := os.ReadFile(store.CA)
 	if err != nil {
@@ -45,11 +49,17 @@ func surroundings(t *testing.T, r *servertest.Server) map[string]string {
 	r.IAM(t, "CreateOpenIDConnectProvider", "Url", provider.Issuer, "ClientIDList.member.1", "app")
 	token := provider.Sign(t, time.Now(), nil)
 
+	exportKey, err := access.NewImporter()
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	_, secret, _ := command(t, "secret", "new")
 	all := map[string]string{
 		"receiver": receiver.URL, "hook": `{"url":"` + receiver.URL + `"}`,
 		"store": "https://" + store.Address, "storeca": store.CA, "keys": string(keys),
 		"issuer": provider.Issuer, "token": token, "secret": secret,
+		"exportkey": base64.RawURLEncoding.EncodeToString(exportKey.Public()),
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{
