@@ -180,7 +180,7 @@ func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metap
 		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
-	if _, err = e.commit(ctx, t, cmd); err != nil && surely(err) {
+	if _, err = e.commit(ctx, t, cmd); err != nil && definitelyFailed(err) {
 		e.discard(ctx, s.part)
 	}
 	return err
@@ -332,7 +332,7 @@ func (e *Engine) adoptPart(ctx context.Context, t target, p *AdoptedPart, u *met
 	cmd := e.command(t)
 	cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: s.part}}
 	if _, err := e.commit(ctx, t, cmd); err != nil {
-		if surely(err) {
+		if definitelyFailed(err) {
 			e.discard(ctx, s.part)
 		}
 		return nil, nil, errors.Join(err, ctx.Err())

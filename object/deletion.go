@@ -76,7 +76,7 @@ func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucke
 	if err == nil {
 		var gone *metapb.Bucket
 		gone, err = e.mark(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
-		if err == nil || !surely(err) { // what is not known to be refused may have ended the bucket
+		if err == nil || !definitelyFailed(err) { // what is not known to be refused may have ended the bucket
 			return gone, err
 		}
 	}

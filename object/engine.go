@@ -249,10 +249,3 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 	return nil
 }
-
-// surely reports whether a failed commit certainly did not happen, so that its shards may go. That a group is full is said
-// before anything is proposed to it.
-func surely(err error) bool {
-	k := kind.Of(err)
-	return k >= 100 || k == kind.Conflict || k == kind.Full
-}

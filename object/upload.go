@@ -115,7 +115,7 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest) (PartInfo, *metapb.
 	cmd := e.command(t)
 	cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: s.part}}
 	if _, err := e.commit(ctx, t, cmd); err != nil {
-		if surely(err) {
+		if definitelyFailed(err) {
 			e.discard(ctx, s.part)
 		}
 		return PartInfo{}, nil, err
