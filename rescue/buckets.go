@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/vfs"
 	"holdfast/proto/metapb"
 )
 
@@ -55,8 +56,7 @@ func saveBuckets(dir string, all map[string]*metapb.Bucket) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, BucketsName)
-	return errors.Join(os.WriteFile(path+".new", append(text, '\n'), private), os.Rename(path+".new", path))
+	return vfs.ReplaceFile(vfs.OS{}, dir, BucketsName, append(text, '\n'))
 }
 
 // loadBuckets reads them. A bucket that is not in the file has versions if one of its own is not the null version.

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"holdfast/internal/vfs"
 )
 
 // identityName is the file beside the list with what it is a list of.
@@ -38,8 +40,7 @@ func (i identity) check(dir string) error {
 		if err != nil {
 			return err
 		}
-		path := filepath.Join(dir, identityName)
-		return errors.Join(os.WriteFile(path+".new", append(text, '\n'), private), os.Rename(path+".new", path))
+		return vfs.ReplaceFile(vfs.OS{}, dir, identityName, append(text, '\n'))
 	}
 	switch {
 	case err != nil:
