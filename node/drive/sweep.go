@@ -39,15 +39,29 @@ func (d *Drive) findBlobs(ctx context.Context, below uint64, rest time.Duration)
 	if err != nil {
 		return err
 	}
+	var swept sweepCounts
+	defer func() { d.logSweep(swept) }()
 	for _, n := range unknown {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := d.judgeBlob(ctx, n); err != nil {
+		if err := d.judgeBlob(ctx, n, &swept); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// sweepCounts holds the number of files that a sweep has recovered and removed.
+type sweepCounts struct{ recovered, removed int }
+
+func (d *Drive) logSweep(swept sweepCounts) {
+	if swept.recovered > 0 {
+		d.log.Info("recovered data files that the log did not list", "files", swept.recovered)
+	}
+	if swept.removed > 0 {
+		d.log.Info("removed the data files of unfinished uploads", "files", swept.removed)
+	}
 }
 
 // knownBlobs are the numbers that the index names, sorted. It rests after each page.
@@ -74,7 +88,7 @@ func (d *Drive) knownBlobs(ctx context.Context, rest time.Duration) ([]uint64, e
 	}
 }
 
-func (d *Drive) judgeBlob(ctx context.Context, n uint64) error {
+func (d *Drive) judgeBlob(ctx context.Context, n uint64, swept *sweepCounts) error {
 	spec, err := d.blobs.Head(n)
 	if err == nil {
 		err = d.blobs.Verify(n, spec, nil)
@@ -88,12 +102,18 @@ func (d *Drive) judgeBlob(ctx context.Context, n uint64) error {
 			return gerr
 		}
 		if !there {
-			d.log.Info("recovered a data file that the log did not list", "blob", n, "shard", spec.Shard.String())
-			return d.adopt(ctx, n, spec)
+			if err := d.adopt(ctx, n, spec); err != nil {
+				return err
+			}
+			swept.recovered++
+			return nil
 		}
 	}
-	d.log.Info("removed the data file of an unfinished upload", "blob", n)
-	return d.blobs.Remove(n)
+	if err := d.blobs.Remove(n); err != nil {
+		return err
+	}
+	swept.removed++
+	return nil
 }
 
 // adopt records a whole blob as a shard.
