@@ -13,6 +13,15 @@ import (
 	"holdfast/object"
 )
 
+// While a bucket is being imported, its document `import` holds the name of the source. Abandoning
+// the import replaces that document with `import-abandoned`, which is JSON:
+//
+//	source  the name of the source
+//	ended   when the import was abandoned, RFC 3339
+//
+// The mark allows a new import from the same source although the bucket has objects, unless clients
+// have written to it since. An import that opens the bucket for writes removes the mark.
+
 // abandonedSetting is the name of the document by which a bucket remembers an import that was given up.
 const abandonedSetting = "import-abandoned"
 

@@ -58,6 +58,21 @@ type RefusedSource struct {
 	At        time.Time `json:"at"`
 }
 
+// Each replication source is a JSON document in the collection `replication-sources` of the system
+// group, stored under its name in lower case:
+//
+//	name              as the operator spelled it
+//	access_key        starts with HFRS
+//	secret            base64 of the secret key, sealed like the secret key of a user and bound to
+//	                  the string "source\n" followed by the access key
+//	buckets           the canonical ID of each bucket's owner, by bucket name
+//	lift_locks        true if the source may remove legal holds and governance retention
+//	created, changed  RFC 3339
+//
+// The collection `replication-refused` records attempts to replicate with the key of a user. Its
+// documents have the fields `bucket`, `access_key` and `at`. Their name is the FNV-1a hash (32 bits)
+// of the bucket's name modulo 64, in decimal.
+
 type sourceDoc struct {
 	Name      string            `json:"name"`
 	AccessKey string            `json:"access_key"`

@@ -15,6 +15,13 @@
 // line of each file has the event "file" and repeats the chain before it as "after_chain", so that a file can be verified by itself. A line with the event
 // "start" says whether the node had stopped in order, one with "stop" that it did, and one with "gap" how many lines could not be written.
 //
+// NUMBER has 12 decimal digits. The chain before line 1 is the empty string. The directory holds
+// two more kinds of file:
+//
+//	unwritten         20 decimal digits: the number of lines that wait in memory because the log
+//	                  cannot be written. The next start reports them in a "gap" line
+//	sent-TARGET.json  {"seq":N}: the number of the last line that the target has received
+//
 // Anyone who can write to the files can also compute a new chain. So send the lines to a receiver on another machine: there they keep their numbers and chains.
 //
 // No line has a header, a query, a signature, a token or a key of SSE-C.
