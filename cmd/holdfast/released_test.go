@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -36,9 +38,13 @@ func TestReleasedDataOpens(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			checkReleasedAudit(t, s, dir, false)
 			var later []*set.Object // stored by this version
 			reopen(t, s, dir, func(c *set.Client) error {
-				if err := s.Check(t.Context(), c); err != nil {
+				if err := errors.Join(
+					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
+					s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
+				); err != nil {
 					return err
 				}
 				for _, u := range s.Uploads {
@@ -62,6 +68,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				}
 				return err
 			})
+			checkReleasedAudit(t, s, dir, true)
 		})
 	}
 }
@@ -107,6 +114,9 @@ func reopen(t *testing.T, s *set.Set, dir string, do func(*set.Client) error) {
 		}}
 		for _, d := range drives {
 			f.Config.Data = append(f.Config.Data, filepath.Join(dir, d))
+		}
+		if s.AuditLines != nil {
+			f.Config.Audit.Dir, f.Config.Network.Name = filepath.Join(dir, s.AuditDir(n)), s.NodeDir(n)
 		}
 		if len(s.Nodes) > 1 {
 			f.Config.Network = server.Network{Join: peers, Peer: peers[n], Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: s.NodeDir(n)}

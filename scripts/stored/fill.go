@@ -36,9 +36,17 @@ func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f.receivers()
 	f.settings()
 	f.uploads()
+	f.replicas()
+	f.writers()
+	f.accessLog()
 	f.operators()
 	f.listings()
 	f.members()
+	f.export()
+	f.auditSearches()
+	if f.err == nil {
+		s.Level, f.err = c.Level(ctx)
+	}
 	return f.err
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/ecdh"
+	"encoding/base64"
 	"encoding/json"
 	"net/url"
 
@@ -71,6 +73,26 @@ func (f *filler) identities() {
 	f.admin("POST", "accounts/set?name=closed&disabled=true")
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs"})
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs/key", Body: "theirs"})
+}
+
+// export records an export of all accounts.
+func (f *filler) export() {
+	if f.err != nil {
+		return
+	}
+	key, err := ecdh.X25519().NewPrivateKey(set.ExportKey())
+	if err != nil {
+		f.err = err
+		return
+	}
+	var export struct {
+		Sealed []byte `json:"sealed"`
+	}
+	r := f.admin("POST", "accounts/export?to="+base64.RawURLEncoding.EncodeToString(key.PublicKey().Bytes()))
+	if f.err == nil {
+		f.err = json.Unmarshal(r.Body, &export)
+	}
+	f.s.Export = export.Sealed
 }
 
 // key makes an access key of a user and keeps it under a name.

@@ -1,8 +1,8 @@
 // Command stored makes data directories as a release writes them, with a manifest of all that later versions must find.
 // TestReleasedDataOpens in cmd/holdfast holds each later version to them.
 //
-//	go run ./scripts/stored make --release 0.3.0                     # a server and a cluster, by the version in this directory
-//	go run ./scripts/stored make --release 0.2.0 --server BINARY     # by another
+//	go run ./scripts/stored make --release 0.4.0                     # a server and a cluster, by the version in this directory
+//	go run ./scripts/stored make --release 0.3.0 --server BINARY     # by another
 //	go run ./scripts/stored check --server BINARY                    # open all sets with that version
 package main
 
@@ -93,6 +93,7 @@ func makeSet(ctx context.Context, binary, path, release string, shape shape) err
 	s := &set.Set{
 		Release: release, Warning: "All keys and passwords here are made for this test and protect nothing.",
 		Identities: map[string]set.Identity{set.Root: {AccessKey: set.RootUser, SecretKey: set.RootPassword}},
+		Killed:     shape.end == syscall.SIGKILL, AuditLines: make([]int, shape.nodes),
 	}
 	for n := range shape.nodes {
 		var node []string
@@ -104,7 +105,18 @@ func makeSet(ctx context.Context, binary, path, release string, shape shape) err
 	if err := newSecret(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
 		return err
 	}
-	if err := serving(ctx, binary, dir, s, &shape, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
+	// The system group records the token of the first start. The next two starts are too short for
+	// that, so start.json ends up with both a last token and a list of pending ones.
+	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return awaitStartTokens(ctx, dir, s) }); err != nil {
+		return err
+	}
+	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return nil }); err != nil {
+		return err
+	}
+	if err := serving(ctx, binary, dir, s, shape.end, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
+		return err
+	}
+	if err := errors.Join(recordStarts(dir, s), countAuditLines(dir, s)); err != nil {
 		return err
 	}
 	if err := s.Save(path, dir); err != nil {
@@ -136,7 +148,7 @@ func checkSet(ctx context.Context, binary, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := serving(ctx, binary, dir, s, nil, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
+	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	fmt.Printf("%s: %d objects, %d uploads and %d answers of release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)

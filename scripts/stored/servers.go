@@ -27,9 +27,9 @@ func newSecret(ctx context.Context, binary, path string) error {
 	return nil
 }
 
-// serving runs a process for each node of the set while do speaks to the first. With a shape it makes a new cluster, and
-// ends it as the shape says.
-func serving(ctx context.Context, binary, dir string, s *set.Set, fresh *shape, do func(*set.Client) error) (err error) {
+// serving runs a process for each node of the set while do speaks to the first. It forms a new
+// cluster if the set has no CA yet, and stops the nodes with the signal end.
+func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Signal, do func(*set.Client) error) (err error) {
 	var addresses []string
 	for range 3 * len(s.Nodes) {
 		address, release, err := ports.Reserve("127.0.0.1")
@@ -40,10 +40,7 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, fresh *shape, 
 		addresses = append(addresses, address)
 	}
 	var running []*exec.Cmd
-	end := syscall.SIGTERM
-	if fresh != nil {
-		end = fresh.end
-	}
+	fresh := s.CA == ""
 	defer func() {
 		for _, cmd := range running {
 			err = errors.Join(err, cmd.Process.Signal(end))
@@ -55,7 +52,7 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, fresh *shape, 
 		}
 	}()
 	for n := range s.Nodes {
-		cmd := exec.Command(binary, arguments(dir, s, n, addresses, fresh != nil)...)
+		cmd := exec.Command(binary, arguments(dir, s, n, addresses, fresh)...)
 		cmd.Env = []string{"HOLDFAST_ROOT_USER=" + set.RootUser, "HOLDFAST_ROOT_PASSWORD=" + set.RootPassword}
 		cmd.Stderr = os.Stderr
 		if err := cmd.Start(); err != nil {
@@ -68,7 +65,7 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, fresh *shape, 
 			return err
 		}
 	}
-	if fresh != nil {
+	if fresh {
 		ca, err := os.ReadFile(filepath.Join(dir, s.NodeDir(0), "certs", "ca.pem"))
 		if err != nil {
 			return err
@@ -84,6 +81,10 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, fresh *shape, 
 func arguments(dir string, s *set.Set, n int, addresses []string, form bool) []string {
 	args := []string{
 		"server", "--cluster-secret-file", filepath.Join(dir, set.SecretName), "--address", addresses[3*n], "--log-level", "warn", "--scrub-interval", "0",
+		"--node-name", s.NodeDir(n),
+	}
+	if s.AuditLines != nil {
+		args = append(args, "--audit-log", filepath.Join(dir, s.AuditDir(n)))
 	}
 	for _, d := range s.Nodes[n] {
 		args = append(args, "--data", filepath.Join(dir, d))
@@ -91,7 +92,7 @@ func arguments(dir string, s *set.Set, n int, addresses []string, form bool) []s
 	if len(s.Nodes) == 1 {
 		return args
 	}
-	args = append(args, "--peer-address", addresses[3*n+1], "--gossip-address", addresses[3*n+2], "--node-name", s.NodeDir(n))
+	args = append(args, "--peer-address", addresses[3*n+1], "--gossip-address", addresses[3*n+2])
 	for other := range s.Nodes {
 		args = append(args, "--join", addresses[3*other+1])
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"net/url"
+	"time"
 
 	"holdfast/scripts/stored/set"
 )
@@ -21,6 +22,7 @@ const nowhere = "127.0.0.1:1"
 func (f *filler) receivers() {
 	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=hook&kind=webhook"), Body: `{"url":"http://` + nowhere + `/"}`})
 	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=dr&kind=s3"), Body: `{"url":"https://` + nowhere + `","user":"dr","password":"dr-password"}`})
+	f.admin("POST", "targets/allow?target=dr&account=research&buckets=elsewhere")
 }
 
 // settings gives a bucket one of each kind.
@@ -64,6 +66,34 @@ func (f *filler) settings() {
 	f.refused(set.Request{As: "alice", Target: "/settings/listed?tagging="})
 }
 
+// accessLog enables access logging for a bucket. The target's contents are not recorded, because
+// every later request to the bucket adds to them.
+func (f *filler) accessLog() {
+	f.put("/logged", "")
+	f.put("/logs", "")
+	f.put("/logs?policy=", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},`+
+		`"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}]}`)
+	f.put("/logged?logging=", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket><TargetPrefix>logged/</TargetPrefix>"+
+		"</LoggingEnabled></BucketLoggingStatus>")
+	f.look("/logged?logging=", "BucketLoggingStatus/LoggingEnabled/")
+	f.s.AccessLog = &set.AccessLog{Bucket: "logged", Target: "logs", Prefix: "logged/"}
+}
+
+// writers stores an object as a user and records the usage per writer (protocol level 3).
+func (f *filler) writers() {
+	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Text(77))})
+	f.note("plain", "bob", "", 77, false)
+	f.look(admin("usage?prefix=plain&users=true"), "buckets/users/")
+}
+
+// auditSearches records searches of the audit log. The upper time limit excludes later lines.
+func (f *filler) auditSearches() {
+	until := "&until=" + url.QueryEscape(time.Now().UTC().Format(time.RFC3339Nano))
+	for _, filter := range []string{"bucket=versions&key=deleted&changes=true", "user=bob", "operation=iam:PutUserPolicy"} {
+		f.look(admin("audit?"+filter+until), "lines/")
+	}
+}
+
 // operators changes what operators can set, and notes it.
 func (f *filler) operators() {
 	f.admin("POST", "buckets/quota?name=plain&bytes=1000000000")
@@ -73,7 +103,7 @@ func (f *filler) operators() {
 	f.look(admin("status"), "cluster=", "scheme=", "drives/id=", "nodes/id=", "rebalance/paused=", "rebalance/limit_bytes_per_second=", "repair/repair_after_seconds=")
 	f.look(admin("master-keys"))
 	f.look(admin("accounts"))
-	f.look(admin("targets"), "name=", "kind=", "url=", "arn=", "added=")
+	f.look(admin("targets"), "name=", "kind=", "url=", "arn=", "added=", "allow/")
 	f.look(admin("secret"), "changing=", "current=")
 	f.look(admin("buckets"))
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked", "settings", "theirs"} {

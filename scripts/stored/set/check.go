@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -127,6 +128,19 @@ func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Objec
 	}
 	sum := sha256.Sum256(text)
 	return &Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
+}
+
+// Level returns the active protocol level of the cluster.
+func (c *Client) Level(ctx context.Context) (int, error) {
+	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
+	if err := failure(r, err); err != nil {
+		return 0, fmt.Errorf("read the protocol level: %w", err)
+	}
+	var upgrade struct {
+		Level int `json:"level"`
+	}
+	err = json.Unmarshal(r.Body, &upgrade)
+	return upgrade.Level, err
 }
 
 // failure is the error of a request that was not carried out.

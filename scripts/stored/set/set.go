@@ -41,6 +41,15 @@ func CustomerKey() []byte {
 	return key
 }
 
+// ExportKey returns the private X25519 key that opens Set.Export: the bytes 32 to 63.
+func ExportKey() []byte {
+	key := CustomerKey()
+	for i := range key {
+		key[i] += 32
+	}
+	return key
+}
+
 // Set is the manifest.
 type Set struct {
 	Release string `json:"release"`
@@ -49,6 +58,22 @@ type Set struct {
 	CA string `json:"ca"`
 	// Nodes are the directories of each node's drives, relative to the archive's root.
 	Nodes [][]string `json:"nodes"`
+
+	// The fields of this group are absent from the sets of 0.1.0 and 0.2.0.
+
+	// Level is the active protocol level.
+	Level int `json:"level,omitempty"`
+	// Killed reports whether the nodes were killed instead of being stopped cleanly.
+	Killed bool `json:"killed,omitempty"`
+	// Starts holds the content of start.json by drive directory.
+	Starts map[string]Start `json:"starts,omitempty"`
+	// AuditLines holds the number of lines in the audit log of each node.
+	AuditLines []int `json:"audit_lines,omitempty"`
+	// AccessLog names a bucket with access logging, and its target.
+	AccessLog *AccessLog `json:"access_log,omitempty"`
+	// Export is an export of all accounts, sealed for ExportKey.
+	Export []byte `json:"export,omitempty"`
+
 	// Identities are the access keys by the names that requests use.
 	Identities map[string]Identity `json:"-"`
 	Objects    []Object            `json:"objects"`
@@ -60,6 +85,25 @@ type Set struct {
 type Identity struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
+}
+
+// Start holds the tokens in a drive's start.json.
+type Start struct {
+	Last string   `json:"last"`
+	Next []string `json:"next"`
+}
+
+// ReadStart reads the start.json of a drive directory.
+func ReadStart(drive string) (s Start, err error) {
+	err = read(filepath.Join(drive, "start.json"), &s)
+	return s, err
+}
+
+// AccessLog describes the access log setting of a bucket.
+type AccessLog struct {
+	Bucket string `json:"source"`
+	Target string `json:"target"`
+	Prefix string `json:"prefix"`
 }
 
 // Object is one version of an object.
@@ -134,6 +178,14 @@ func read(path string, v any) error {
 
 // NodeDir is the directory with the drives of a node, and the certificates that it made.
 func (s *Set) NodeDir(n int) string { return filepath.Dir(s.Nodes[n][0]) }
+
+// AuditDir returns the directory of a node's audit log, relative to the archive's root.
+func (s *Set) AuditDir(n int) string { return filepath.Join(s.NodeDir(n), "audit") }
+
+// AuditFiles returns the audit files of a node in a set that is unpacked in dir.
+func (s *Set) AuditFiles(dir string, n int) ([]string, error) {
+	return filepath.Glob(filepath.Join(dir, s.AuditDir(n), "audit-*.log"))
+}
 
 // Save packs the directories of all nodes, which are below dir, and writes the manifest beside the archive.
 func (s *Set) Save(path, dir string) error {

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"holdfast/scripts/stored/set"
+)
+
+// startTokenTimeout limits the wait for start tokens, which a node records 30 s after its start.
+const startTokenTimeout = 2 * time.Minute
+
+// awaitStartTokens waits until the system group has recorded the start token of every drive.
+func awaitStartTokens(ctx context.Context, dir string, s *set.Set) error {
+	ctx, cancel := context.WithTimeout(ctx, startTokenTimeout)
+	defer cancel()
+	for _, drive := range slices.Concat(s.Nodes...) {
+		for {
+			start, err := set.ReadStart(filepath.Join(dir, drive))
+			if err != nil {
+				return err
+			}
+			if start.Last != "" {
+				break
+			}
+			select {
+			case <-ctx.Done():
+				return fmt.Errorf("the start token of %s was not recorded: %w", drive, ctx.Err())
+			case <-time.After(200 * time.Millisecond):
+			}
+		}
+	}
+	return nil
+}
+
+// recordStarts copies the start tokens of all drives into the manifest.
+func recordStarts(dir string, s *set.Set) error {
+	s.Starts = map[string]set.Start{}
+	for _, drive := range slices.Concat(s.Nodes...) {
+		start, err := set.ReadStart(filepath.Join(dir, drive))
+		if err != nil {
+			return err
+		}
+		if len(start.Next) == 0 {
+			return fmt.Errorf("%s has no pending start token because filling took over 30 s; retry on a less busy machine", drive)
+		}
+		s.Starts[drive] = start
+	}
+	return nil
+}
+
+// countAuditLines records the length of each node's audit log in the manifest.
+func countAuditLines(dir string, s *set.Set) error {
+	for n := range s.Nodes {
+		files, err := s.AuditFiles(dir, n)
+		if err != nil {
+			return err
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				return err
+			}
+			s.AuditLines[n] += bytes.Count(text, []byte("\n"))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"crypto/md5" //nolint:gosec // S3 defines the ETag as an MD5
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+
+	"holdfast/scripts/stored/set"
+)
+
+// replicas adds a replication source and delivers a version and a delete marker as that source.
+// Both keep the time that they had at the source (protocol level 3).
+func (f *filler) replicas() {
+	const (
+		version  = "0123456789abcdef0123456789abcdef"
+		marker   = "fedcba9876543210fedcba9876543210"
+		modified = 1_700_000_000_000
+		length   = 1000
+	)
+	f.put("/replicas", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
+	var source set.Identity
+	added := f.admin("POST", "replication/sources/add?source=Primary&buckets=replicas&lift_locks=true")
+	if f.err == nil {
+		f.err = json.Unmarshal(added.Body, &source)
+	}
+	f.s.Identities["source"] = source
+
+	content := set.Text(length)
+	etag := md5.Sum(content) //nolint:gosec // S3 defines the ETag as an MD5
+	put := replica("/replicas/key", string(content), fmt.Sprintf(
+		`{"id":%q,"modified_ms":%d,"changed_ms":%d,"etag":"%x","size":%d,"tags":"a=1","legal_hold":true}`,
+		version, modified, modified+1000, etag, length))
+	f.send(put)
+	f.send(replica("/replicas/key", "", fmt.Sprintf(`{"id":%q,"delete_marker":true,"modified_ms":%d}`, marker, modified+60_000)))
+	f.note("replicas", "key", version, length, false)
+	f.look("/replicas?versions=")
+	f.look(admin("replication/sources"), "sources/")
+
+	// Delivery is idempotent, so repeating it verifies the source's key and its list of buckets.
+	f.answer(put)
+	put.Target = "/versions/key"
+	f.refused(put)
+	f.refused(set.Request{As: "source", Target: "/replicas/key"})
+}
+
+// replica returns the request with which a source delivers the version that description specifies.
+func replica(target, body, description string) set.Request {
+	return set.Request{
+		As: "source", Method: "PUT", Target: target, Body: body,
+		Header: map[string]string{"X-Holdfast-Replica": base64.StdEncoding.EncodeToString([]byte(description))},
+	}
+}
