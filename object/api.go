@@ -226,6 +226,7 @@ type CopyRequest struct {
 	ChecksumAlgorithm metapb.Checksum_Algorithm // NONE keeps the source's
 	Condition         Condition
 	Events            Announce
+	OnPreview         PreviewFunc // optional
 }
 
 // CreateUploadRequest begins a multipart upload.
@@ -268,6 +269,7 @@ type PartCopyRequest struct {
 	Bucket, Key, UploadID string
 	Number                int
 	Customer              *seal.CustomerKey
+	OnPreview             PreviewFunc // optional
 }
 
 // PartInfo describes a stored part.
@@ -300,6 +302,7 @@ type CompleteRequest struct {
 	Condition             Condition
 	ExpectSize            *int64 // x-amz-mp-object-size
 	Events                Announce
+	OnPreview             PreviewFunc // optional
 }
 
 // ListPartsRequest asks for a page of an upload's parts, of those with numbers above After.

@@ -17,6 +17,9 @@ import (
 func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	for try := 1; ; try++ {
 		res, err := e.completeOnce(ctx, r)
+		if err == nil { // an earlier request may have completed the upload under other versioning
+			err = r.OnPreview.report(Preview{VersionID: res.VersionID, SSE: res.SSE})
+		}
 		if !kind.Is(err, kind.Conflict) || try == commitTries {
 			return res, err
 		}
@@ -44,6 +47,12 @@ func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult
 	if err != nil {
 		return PutResult{}, err
 	}
+	preview := func(t target) error {
+		return r.OnPreview.report(Preview{VersionID: newVersionText(u.VersionId, t.versioning), SSE: sseOf(u.Envelope)})
+	}
+	if err := preview(t); err != nil {
+		return PutResult{}, err
+	}
 	key, err := e.completionKey(ctx, t, u, chosen, &r)
 	if err != nil {
 		return PutResult{}, err
@@ -66,6 +75,9 @@ func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult
 	if t, err = e.renew(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
+	if err := preview(t); err != nil {
+		return PutResult{}, err
+	}
 	complete.Versioning, complete.Order, complete.Replication = t.versioning, t.order, replicationOf(t.events)
 	cmd := e.command(t)
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
@@ -74,7 +86,7 @@ func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult
 		return PutResult{}, err
 	}
 	out := PutResult{SSE: sseOf(u.Envelope), ETag: res.Manifest.GetEtag(), Modified: modified(res.Manifest.GetModifiedMs()), Size: int64(res.Manifest.GetSize()), Tags: res.Manifest.GetTags(),
-		VersionID: newVersionText(res.Manifest, t.versioning)}
+		VersionID: committedVersionText(res.Manifest)}
 	if sum != nil {
 		out.Checksum = checksumValue(complete.Checksum, sum)
 	}

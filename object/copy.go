@@ -13,15 +13,21 @@ import (
 // customer key for a sealed object), it makes a version that shares the data: a rewrap reads and
 // writes no data byte.
 func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
+	// All attempts use one version ID, because the client may have received it already. A conflict
+	// proves that the previous attempt was not applied.
+	version, err := id.Random[id.Version](e.cfg.Rand)
+	if err != nil {
+		return PutResult{}, err
+	}
 	for try := 1; ; try++ {
-		res, err := e.copyOnce(ctx, r)
+		res, err := e.copyOnce(ctx, r, version)
 		if !kind.Is(err, kind.Conflict) || try == commitTries {
 			return res, err
 		}
 	}
 }
 
-func (e *Engine) copyOnce(ctx context.Context, r CopyRequest) (PutResult, error) {
+func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
 	src, err := e.openSource(ctx, r.Source)
 	if err != nil {
 		return PutResult{}, err
@@ -37,14 +43,25 @@ func (e *Engine) copyOnce(ctx context.Context, r CopyRequest) (PutResult, error)
 	if err != nil {
 		return PutResult{}, err
 	}
+	var p Preview
+	preview := func(t target) error {
+		p = Preview{VersionID: newVersionText(version[:], t.versioning), SourceVersionID: src.VersionID, SSE: r.SSE}
+		if t.versioning == metapb.Versioning_SUSPENDED { // AWS returns it for a copy, but not for a put
+			p.VersionID = nullVersion
+		}
+		return r.OnPreview.report(p)
+	}
+	if err := preview(t); err != nil {
+		return PutResult{}, err
+	}
 	way := e.copyData
 	if r.sharesData(t, src) {
 		way = e.share
 	}
-	res, err := way(ctx, t, src, r)
+	res, err := way(ctx, t, src, r, version, preview)
 	res.SourceVersionID = src.VersionID
-	if err == nil && res.VersionID == "" && t.versioning == metapb.Versioning_SUSPENDED { // AWS tells who copies, and not who puts
-		res.VersionID = nullVersion
+	if err == nil {
+		res.VersionID = p.VersionID
 	}
 	return res, err
 }
@@ -85,11 +102,7 @@ func (f found) checksumAlgorithm() metapb.Checksum_Algorithm {
 
 // share commits a version with the source's parts. Only the envelope and the metadata are new. The group has the parts:
 // 10,000 of them with their placements would not fit into a command.
-func (e *Engine) share(ctx context.Context, t target, src found, r CopyRequest) (PutResult, error) {
-	version, err := id.Random[id.Version](e.cfg.Rand)
-	if err != nil {
-		return PutResult{}, err
-	}
+func (e *Engine) share(ctx context.Context, t target, src found, r CopyRequest, version id.Version, beforeCommit func(target) error) (_ PutResult, err error) {
 	old := src.manifest
 	m := newManifest(version, r.Attributes, old.Parts[0])
 	m.Parts, m.Size, m.Etag, m.Multipart, m.Checksum = nil, old.Size, old.Etag, old.Multipart, old.Checksum
@@ -102,12 +115,15 @@ func (e *Engine) share(ctx context.Context, t target, src found, r CopyRequest) 
 	if t, err = e.renew(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
+	if err := beforeCommit(t); err != nil {
+		return PutResult{}, err
+	}
 	res, err := e.publish(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.proto(), Versioning: t.versioning, ShareFrom: old.VersionId}, nil)
 	res.Checksum = src.Checksum
 	return res, err
 }
 
-func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyRequest) (PutResult, error) {
+func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
 	if src.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.InvalidRequest, "The specified copy source is larger than the maximum allowable size for a copy source: %d", int64(MaxPutSize))
 	}
@@ -117,8 +133,8 @@ func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyReques
 	}
 	body := e.pipe(ctx, src, 0, src.Size)
 	defer body.Close()
-	return e.Put(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
-		Condition: r.Condition, Attributes: r.Attributes, Checksum: askFor(algorithm), Events: r.Events})
+	return e.putVersion(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
+		Condition: r.Condition, Attributes: r.Attributes, Checksum: askFor(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
 // askFor is a checksum without a claim.

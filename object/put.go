@@ -12,14 +12,20 @@ import (
 
 // Put stores one object; doc.go tells the way. An object that comes without a checksum gets a CRC64NVME, as on AWS.
 func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
+	version, err := id.Random[id.Version](e.cfg.Rand)
+	if err != nil {
+		return PutResult{}, err
+	}
+	return e.putVersion(ctx, r, version, func(target) error { return nil })
+}
+
+// putVersion stores an object under the given version ID. It calls beforeCommit with the bucket's
+// final settings; an error from it aborts the write.
+func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
 	if r.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
 	t, err := e.target(ctx, r.Bucket, r.Key)
-	if err != nil {
-		return PutResult{}, err
-	}
-	version, err := id.Random[id.Version](e.cfg.Rand)
 	if err != nil {
 		return PutResult{}, err
 	}
@@ -45,7 +51,10 @@ func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
 	if err := e.inTime(ctx, s); err != nil {
 		return PutResult{}, err
 	}
-	if t, err = e.renew(ctx, t, r.Events); err != nil {
+	if t, err = e.renew(ctx, t, r.Events); err == nil {
+		err = beforeCommit(t)
+	}
+	if err != nil {
 		e.discard(ctx, s.part)
 		return PutResult{}, err
 	}
@@ -88,7 +97,7 @@ func (e *Engine) publish(ctx context.Context, t target, m *metapb.Manifest, put 
 		return PutResult{}, err
 	}
 	out := putResult(m, sum)
-	out.VersionID = newVersionText(m, t.versioning)
+	out.VersionID = newVersionText(m.VersionId, t.versioning)
 	return out, nil
 }
 

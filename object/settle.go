@@ -94,6 +94,6 @@ func (e *Engine) completedBefore(ctx context.Context, t target, r CompleteReques
 		return PutResult{}, err
 	}
 	out := putResult(m, sum)
-	out.VersionID = newVersionText(m, t.versioning)
+	out.VersionID = committedVersionText(m)
 	return out, nil
 }

@@ -79,12 +79,12 @@ func (e *Engine) upload(ctx context.Context, bucket, key, uploadID string, withP
 
 // PutPart stores one attempt of a part; the last one counts.
 func (e *Engine) PutPart(ctx context.Context, r PartRequest) (PartInfo, error) {
-	info, _, err := e.putPart(ctx, r)
+	info, _, err := e.putPart(ctx, r, nil)
 	return info, err
 }
 
 // putPart is PutPart, with the upload.
-func (e *Engine) putPart(ctx context.Context, r PartRequest) (PartInfo, *metapb.Upload, error) {
+func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFunc) (PartInfo, *metapb.Upload, error) {
 	if r.Number < 1 || r.Number > MaxParts {
 		return PartInfo{}, nil, kind.New(kind.InvalidArgument, "Part number must be an integer between 1 and 10000, inclusive")
 	}
@@ -104,6 +104,9 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest) (PartInfo, *metapb.
 		return PartInfo{}, nil, err
 	}
 	defer key.Zero()
+	if err := onPreview.report(Preview{SSE: sseOf(u.Envelope)}); err != nil {
+		return PartInfo{}, nil, err
+	}
 	s, err := e.store(ctx, content{group: t.group, number: uint32(r.Number), body: r.Body, size: r.Size,
 		contentMD5: r.ContentMD5, checksum: checksum, objectKey: key, showMD5: showsMD5(u.Envelope), combine: combine})
 	if err != nil {
@@ -170,8 +173,12 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 	}
 	body := e.pipe(ctx, src, first, length)
 	defer body.Close()
+	preview := func(p Preview) error {
+		p.SourceVersionID = src.VersionID
+		return r.OnPreview.report(p)
+	}
 	part, u, err := e.putPart(ctx, PartRequest{Bucket: r.Bucket, Key: r.Key, UploadID: r.UploadID, Number: r.Number,
-		Body: body, Size: length, Customer: r.Customer})
+		Body: body, Size: length, Customer: r.Customer}, preview)
 	part.SourceVersionID = src.VersionID
 	if u.GetChecksumAlgorithm() == metapb.Checksum_NONE { // as on AWS, which tells who uploads a part
 		part.Checksum = nil

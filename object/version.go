@@ -29,11 +29,20 @@ func versionText(m *metapb.Manifest, v metapb.Versioning) string {
 
 // newVersionText is versionText of a version that was just put: AWS shows the ID of a null version of a suspended
 // bucket to who reads it, not to who writes it.
-func newVersionText(m *metapb.Manifest, v metapb.Versioning) string {
+func newVersionText(version []byte, v metapb.Versioning) string {
 	if v != metapb.Versioning_ENABLED {
 		return ""
 	}
-	return hex.EncodeToString(m.VersionId)
+	return hex.EncodeToString(version)
+}
+
+// committedVersionText returns what newVersionText returned when m was committed, regardless of the
+// bucket's current versioning.
+func committedVersionText(m *metapb.Manifest) string {
+	if m.GetNullVersion() {
+		return ""
+	}
+	return hex.EncodeToString(m.GetVersionId())
 }
 
 // proto is nil for nil.

@@ -25,7 +25,8 @@ func (c *call) completeUpload() error {
 		return err
 	}
 	var res object.PutResult
-	return c.patiently(func() (err error) {
+	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
+		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.CompleteUpload(c.ctx, req)
 		return err
 	}, func(x *xmlio.Writer) {

@@ -18,7 +18,8 @@ func (c *call) copyObject() error {
 		return badRequest("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes.")
 	}
 	var res object.PutResult
-	return c.patiently(func() (err error) {
+	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
+		req.OnPreview = onPreview
 		res, err = c.s.cfg.Engine.Copy(c.ctx, req)
 		return err
 	}, func(x *xmlio.Writer) {

@@ -391,6 +391,7 @@ func (f *fakeEngine) permit(s object.Source, i object.Info) error {
 
 func (f *fakeEngine) Copy(_ context.Context, r object.CopyRequest) (object.PutResult, error) {
 	if f.hold != nil {
+		_ = r.OnPreview(object.Preview{}) // the first preview is always accepted
 		<-f.hold
 	}
 	f.mu.Lock()

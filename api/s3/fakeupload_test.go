@@ -95,6 +95,7 @@ func (f *fakeEngine) CopyPart(_ context.Context, r object.PartCopyRequest) (obje
 
 func (f *fakeEngine) CompleteUpload(_ context.Context, r object.CompleteRequest) (object.PutResult, error) {
 	if f.hold != nil {
+		_ = r.OnPreview(object.Preview{}) // the first preview is always accepted
 		<-f.hold
 	}
 	f.mu.Lock()

@@ -5,12 +5,15 @@ import (
 	"time"
 
 	"holdfast/internal/xmlio"
+	"holdfast/object"
 )
 
 // patiently runs what may take long, and answers with the document that result writes. After a while the answer begins: with
 // 200, the head of the document, and a space now and then, so that nobody on the way takes the silence for the end. An error
 // after that stands in the document, as on AWS; headers that result sets come too late then.
-func (c *call) patiently(do func() error, result func(*xmlio.Writer)) error {
+// The early response therefore carries the headers of the preview that do reports, and does not
+// start before there is one.
+func (c *call) patiently(do func(object.PreviewFunc) error, result func(*xmlio.Writer)) error {
 	err := c.await(do)
 	if err != nil && (!c.w.begun || c.w.broken != nil) {
 		return err
@@ -32,7 +35,8 @@ func (c *call) patiently(do func() error, result func(*xmlio.Writer)) error {
 }
 
 // await runs do, and keeps the connection alive meanwhile.
-func (c *call) await(do func() error) (err error) {
+func (c *call) await(do func(object.PreviewFunc) error) (err error) {
+	var early earlyHeaders
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -41,7 +45,7 @@ func (c *call) await(do func() error) (err error) {
 				err = c.s.panicked(c, v)
 			}
 		}()
-		err = do()
+		err = do(early.update)
 	}()
 	tick := time.NewTicker(c.s.cfg.keepAlive)
 	defer tick.Stop()
@@ -53,6 +57,14 @@ func (c *call) await(do func() error) (err error) {
 		}
 		text := " "
 		if !c.w.begun {
+			p, ok := early.freeze()
+			if !ok {
+				continue
+			}
+			h := newHeaders(c.w.Header())
+			c.echoVersion(p.VersionID)
+			echoSourceVersion(&h, p.SourceVersionID)
+			c.echoEncryption(&h, p.SSE)
 			c.w.Header()["Content-Type"] = contentXML
 			text = xmlio.Head
 		}

@@ -156,9 +156,9 @@ func (c *call) uploadPartCopy() error {
 		}
 	}
 	var res object.PartInfo
-	return c.patiently(func() (err error) {
+	return c.patiently(func(onPreview object.PreviewFunc) (err error) {
 		res, err = c.s.cfg.Engine.CopyPart(c.ctx, object.PartCopyRequest{Source: src, Bucket: c.bucket, Key: c.key, UploadID: id,
-			Number: number, Customer: c.customer})
+			Number: number, Customer: c.customer, OnPreview: onPreview})
 		return err
 	}, func(x *xmlio.Writer) {
 		h := newHeaders(c.w.Header())
