@@ -32,6 +32,10 @@ func (s *server) mountedLate(ctx context.Context, path string, before clusterFil
 		return false
 	}
 	d, err := st.add(ctx, path)
+	if retryable(err) {
+		st.unopened.set(path, err, retryAdvice(err))
+		return false
+	}
 	if err != nil {
 		st.unopened.set(path, err, adviceRestart)
 	} else {

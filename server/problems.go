@@ -27,6 +27,7 @@ func (s *server) condition() operate.Condition {
 		}
 	}
 	c.Problems = append(c.Problems, s.bootstrapProblems()...)
+	c.Notes = s.core.storage.quarantineNotes()
 	return c
 }
 

@@ -26,8 +26,8 @@ func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.S
 	for _, path := range s.late {
 		s.opener.OpenWhenRoom(s.driveConfig(path), func(ctx context.Context) (*drive.Drive, error) {
 			d, err := s.add(ctx, path)
-			if err != nil && !kind.Is(err, kind.Full) { // else it is tried again
-				s.unopened.set(path, err, "")
+			if err != nil {
+				s.unopened.set(path, err, retryAdvice(err))
 			}
 			return d, err
 		})

@@ -9,40 +9,48 @@ import (
 	"holdfast/node/drive"
 )
 
-// awaitRoom waits, where no drive opened and some only for want of room, until one of these has it: a server without any
-// drive is of no use, and one that ends is started again at once, to no avail. Where others opened, those without room are
-// taken in later.
+// awaitRoom retries the drives that are full or failed with a transient error until at least one
+// drive is open. A server without drives is useless, and exiting would only cause a restart loop.
+// The remaining retryable drives are opened later, in the background.
 func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
-	var full []int
+	var pending []int
 	opened := false
 	for i, err := range errs {
 		opened = opened || err == nil
+		if configs[i].Path == "" || !retryable(err) { // without a path it is left to awaitMounts
+			continue
+		}
+		pending = append(pending, i)
 		if kind.Is(err, kind.Full) {
-			full = append(full, i)
 			s.cfg.Logger.Error("cannot open a drive, because its file system is full; waiting for free space", "path", configs[i].Path, "error", err)
+		} else {
+			s.cfg.Logger.Error("cannot open a drive because of a transient error; retrying", "path", configs[i].Path, "error", err)
 		}
 	}
-	for !opened && len(full) > 0 {
+	for !opened && len(pending) > 0 {
 		if err := beat.Pause(ctx, roomPoll); err != nil {
 			return err
 		}
-		for _, i := range full {
+		for _, i := range pending {
 			if kind.Is(drive.Room(configs[i]), kind.Full) {
 				continue
 			}
 			drives[i], errs[i] = drive.Open(ctx, configs[i])
-			if opened = opened || errs[i] == nil; !kind.Is(errs[i], kind.Full) && !opened {
+			if opened = opened || errs[i] == nil; !retryable(errs[i]) && !opened {
 				return nil // something else is wrong with it, which judge decides
 			}
 		}
 	}
-	for _, i := range full {
+	for _, i := range pending {
 		if errs[i] != nil {
 			s.late = append(s.late, configs[i].Path)
 		}
 	}
 	return nil
 }
+
+// retryable reports whether a drive that did not open with err is opened again without a restart.
+func retryable(err error) bool { return kind.Is(err, kind.Full) || drive.Temporary(err) }
 
 // roomPoll is how often a server that has no drive looks for room.
 const roomPoll = time.Second

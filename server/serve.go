@@ -415,7 +415,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	s.growth.Store(grows)
 	jobs := append([]func(context.Context){imports.ServeReads, deliver}, s.shipAudit(receivers)...)
 	if len(s.cfg.Data) > 0 {
-		jobs = append(jobs, operator.KeepLevel, grows.Run, imports.Run, copies.Run, s.awaitMounts, s.findLostShards)
+		jobs = append(jobs, operator.KeepLevel, grows.Run, imports.Run, copies.Run, s.awaitMounts, s.core.storage.watchQuarantine, s.findLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		jobs = append(jobs, s.newBootstrap(engine, api, who).Run)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"holdfast/cluster/operate"
+	"holdfast/internal/kind"
 )
 
 // unopenedDrives are the data directories whose drives did not open, by path, with the newest reason.
@@ -22,9 +23,22 @@ const (
 	adviceLater = "The node takes the drive in by itself once that is done"
 	// adviceRoom is for a drive that waits for free space.
 	adviceRoom = "Make room on its file system: the node takes the drive in by itself then"
+	// adviceRetry is for a drive that failed with a transient error.
+	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
 	// adviceRestart is for a drive that this process does not try again.
 	adviceRestart = "Restart the node to try again"
 )
+
+// retryAdvice returns the advice for a drive that did not open with err, or "" if it is not retried.
+func retryAdvice(err error) string {
+	switch {
+	case kind.Is(err, kind.Full):
+		return adviceRoom
+	case retryable(err):
+		return adviceRetry
+	}
+	return ""
+}
 
 // set notes why the drive at a path is not open.
 func (u *unopenedDrives) set(path string, reason error, advice string) {

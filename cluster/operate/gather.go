@@ -33,6 +33,9 @@ func (o *Operator) gather(ctx context.Context) Status {
 	s.Scrub = p.scrubStatus(reports)
 	for i := range reports {
 		s.Healed += reports[i].Healed
+		for _, note := range reports[i].Notes {
+			s.Notes = append(s.Notes, "node "+p.nodeName(reports[i].node.ID)+": "+note)
+		}
 	}
 	s.Redundancy = p.redundancy(s.Repair.Queued)
 	for _, t := range []*Tolerance{s.Redundancy.MayFail.Nodes, s.Redundancy.MayFail.Zones} {

@@ -34,6 +34,8 @@ type Condition struct {
 	Corrupt []Corrupt `json:"corrupt,omitempty"`
 	// Problems of the node, each with what to do about it.
 	Problems []string `json:"problems,omitempty"`
+	// Notes are cleanup tasks for the operator that do not affect the node's health.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Unopened is a data directory whose drive is not open.

@@ -21,6 +21,8 @@ type Status struct {
 	Capacity   Capacity        `json:"capacity"`
 	// Placement says why data cannot be spread as it should.
 	Placement []string `json:"placement,omitempty"`
+	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
+	Notes []string `json:"notes,omitempty"`
 	// Healed are drives whose tables or raft log were replaced since their node started.
 	Healed int64 `json:"healed"`
 	// Trouble is what is not as it should be, for people, and what to do about it.

@@ -28,6 +28,8 @@ type Opener struct {
 	mu        sync.Mutex
 	stopped   bool
 	suspected map[id.Drive]*task // are being handled, or wait for Start
+
+	recoveries map[id.Drive]recovery // guarded by mu
 }
 
 // task is the work on a suspected drive. One goroutine does it, and nobody else reopens that drive.

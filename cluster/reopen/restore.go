@@ -38,6 +38,16 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 	if old == nil || !corrupt && !old.Recoverable() {
 		return t.cause
 	}
+	if !corrupt && !old.OutOfRoom() { // a full drive waits for free space instead
+		backoff := o.relapseBackoff(t.drive)
+		defer o.recordRecovery(t.drive, backoff)
+		if backoff > 0 {
+			o.cfg.Logger.Warn("a drive failed again soon after it was reopened; backing off", "drive", t.drive, "for", backoff.String())
+			if err := beat.Pause(ctx, backoff); err != nil {
+				return err
+			}
+		}
+	}
 	defer t.waits.Store(nil)
 	for warned := (time.Time{}); ; {
 		pause, err := o.try(ctx, t, old)
@@ -64,7 +74,9 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time.Duration, err error) {
 	poll := sparePoll/2 + rand.N(sparePoll)
 	if old.Recoverable() { // this also keeps reopenings half a second apart
-		if err := old.AwaitRoom(ctx); err != nil {
+		if err := old.AwaitRoom(ctx); drive.Temporary(err) {
+			return poll, err
+		} else if err != nil {
 			return 0, err
 		}
 	}

@@ -2,15 +2,18 @@ package reopen
 
 import (
 	"context"
+	"time"
 
+	"holdfast/internal/beat"
 	"holdfast/internal/kind"
 	"holdfast/node/drive"
 )
 
-// OpenWhenRoom opens a drive that had no room at the start, as soon as there is, and puts it into service. It does not block.
+// OpenWhenRoom opens a drive that was full or failed with a transient error at the start, and puts
+// it into service. It waits for free space and retries transient errors. It does not block.
 func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
 	o.work.Go(func() {
-		for {
+		for backoff := time.Duration(0); ; {
 			var d *drive.Drive
 			err := drive.AwaitRoom(o.life, cfg)
 			if err == nil {
@@ -19,11 +22,16 @@ func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*dri
 			switch {
 			case err == nil:
 				o.cfg.Serve(d)
-				o.cfg.Logger.Info("a drive serves now: its file system has room again", "drive", d.ID(), "path", cfg.Path)
+				o.cfg.Logger.Info("a drive that did not open at the start is online", "drive", d.ID(), "path", cfg.Path)
 			case kind.Is(err, kind.Full):
 				continue
+			case drive.Temporary(err):
+				backoff = nextBackoff(backoff)
+				if beat.Pause(o.life, backoff) == nil {
+					continue
+				}
 			case o.life.Err() == nil:
-				o.cfg.Logger.Error("a drive whose file system was full does not open: check the drive, then restart the server", "path", cfg.Path, "error", err)
+				o.cfg.Logger.Error("cannot open a drive: check the drive, then restart the server", "path", cfg.Path, "error", err)
 			}
 			return
 		}

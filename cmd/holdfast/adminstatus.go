@@ -91,6 +91,7 @@ func printStatus(w io.Writer, s *operate.Status, l looks) error {
 	printSummary(w, s)
 	list(w, "Problems", s.Trouble)
 	list(w, "Placement limits", s.Placement)
+	list(w, "Notes", s.Notes)
 	fmt.Fprintln(w)
 	if err := nodeTable(s, l).write(w); err != nil {
 		return err

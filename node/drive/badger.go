@@ -189,7 +189,7 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 	if err != nil {
 		return nil, fmt.Errorf("drive: list %s: %w", dir, err)
 	}
-	old, aside := dir, dir+".damaged"
+	old, aside := dir, dir+quarantineSuffix
 	if slices.ContainsFunc(names, func(n fs.DirEntry) bool { return strings.HasSuffix(n.Name(), ".sst") }) {
 		old = aside
 	}

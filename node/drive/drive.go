@@ -332,7 +332,7 @@ func (d *Drive) ResetRaftLog() error {
 		return errors.New("drive: raft log is open")
 	}
 	dir := filepath.Join(d.cfg.Path, raftName)
-	aside := dir + ".damaged"
+	aside := dir + quarantineSuffix
 	if err := os.RemoveAll(aside); err != nil {
 		return fmt.Errorf("drive: clear %s: %w", aside, err)
 	}

@@ -39,6 +39,15 @@ func (d *Drive) Recoverable() bool {
 	if err == nil || outOfRoom(err) {
 		return err != nil
 	}
+	return Temporary(err)
+}
+
+// Temporary reports whether a drive that failed or did not open with err is worth opening again,
+// because err is a shortage of space, file descriptors or memory and not a fault of the device.
+func Temporary(err error) bool {
+	if err == nil || errors.Is(err, ErrLocked) {
+		return false
+	}
 	temporary := func(e syscall.Errno) bool { return vfs.IsFull(e) || ofProcess(e) }
 	return says(err.Error(), temporary) && !saysBroken(err.Error())
 }

@@ -1,0 +1,59 @@
+package reopen
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/node/drive"
+)
+
+func TestFirstOpenIsRetriedOnlyAfterTransientError(t *testing.T) {
+	for _, row := range []struct {
+		err   error
+		retry bool
+	}{{syscall.EMFILE, true}, {syscall.EIO, false}, {errors.Join(drive.ErrLocked, syscall.EAGAIN), false}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSingle(t)
+			s.start()
+			tries := 0
+			s.opener.OpenWhenRoom(drive.Config{Path: t.TempDir()}, func(context.Context) (*drive.Drive, error) {
+				tries++
+				return nil, row.err
+			})
+			time.Sleep(time.Minute)
+			s.opener.Stop()
+			if tries > 1 != row.retry || tries > 10 {
+				t.Errorf("%v: %d attempts in a minute; want retries with backoff: %t", row.err, tries, row.retry)
+			}
+		})
+	}
+}
+
+func TestReopenBacksOffWhileDriveKeepsFailing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSingle(t)
+		s.start()
+		d := s.current
+		outage := func() time.Duration {
+			start := time.Now()
+			d.Fail(syscall.EMFILE)
+			d = s.next()
+			return time.Since(start)
+		}
+		first, last := outage(), time.Duration(0)
+		for range 8 {
+			last = outage()
+		}
+		if last < 30*time.Second || last > 35*time.Second {
+			t.Errorf("the ninth outage in a row lasted %s, want about 30s", last)
+		}
+		time.Sleep(5 * time.Minute)
+		if got := outage(); got > first+time.Second {
+			t.Errorf("an outage after a stable period lasted %s, want about %s", got, first)
+		}
+	})
+}

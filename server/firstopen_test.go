@@ -1,0 +1,90 @@
+//go:build integration
+
+package server
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"holdfast/cluster"
+	"holdfast/erasure"
+	"holdfast/internal/vfs"
+	"holdfast/node/drive"
+)
+
+// scarceFS fails to create one directory with EMFILE while failures is positive.
+type scarceFS struct {
+	vfs.FS
+	path     string
+	failures atomic.Int32
+}
+
+func (f *scarceFS) MkdirAll(path string, mode os.FileMode) error {
+	if strings.HasPrefix(path, f.path) && f.failures.Add(-1) >= 0 {
+		return syscall.EMFILE
+	}
+	return f.FS.MkdirAll(path, mode)
+}
+
+func TestStartRetriesDriveAfterTransientError(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
+		dir := t.TempDir()
+		fs := &scarceFS{FS: vfs.OS{}, path: filepath.Join(dir, "a")}
+		cfg := &config{Config: Config{CertsDir: filepath.Join(dir, "certs"), Scheme: erasure.Scheme{K: 1}, Logger: slog.New(slog.DiscardHandler)}}
+		cfg.Drive.FS = fs
+		for _, name := range names {
+			cfg.Data = append(cfg.Data, filepath.Join(dir, name))
+		}
+		for _, failures := range []int32{0, 2} {
+			fs.failures.Store(failures)
+			s, err := openStorage(t.Context(), cfg, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			served := make(chan *drive.Drive, 1)
+			s.startReopening(func(d *drive.Drive) { served <- d }, s.localFleet)
+			if slices.Contains(s.late, fs.path) {
+				next(t, served)
+			}
+			if left, unopened := fs.failures.Load(), s.unopened.list(); left > 0 || len(unopened) > 0 {
+				t.Errorf("%d drives: %d failures left, unopened: %v", len(names), left, unopened)
+			}
+			if err := s.close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
+	st, served := openOne(t)
+	fs := &scarceFS{FS: vfs.OS{}, path: t.TempDir()}
+	st.cfg.Drive.FS = fs
+	config := st.driveConfig(fs.path)
+	config.Create = true
+	d, err := drive.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s := &server{core: &core{storage: st}}
+	s.cfg.Logger = st.cfg.Logger
+	s.register = func(context.Context) (cluster.State, error) { return cluster.State{}, nil }
+	fs.failures.Store(1)
+	if s.mountedLate(t.Context(), fs.path, clusterFile{}) {
+		t.Fatal("the drive is not retried")
+	}
+	if !s.mountedLate(t.Context(), fs.path, clusterFile{}) {
+		t.Fatalf("the drive did not open: %v", st.unopened.list())
+	}
+	next(t, served)
+}

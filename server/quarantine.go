@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"holdfast/internal/beat"
+)
+
+const (
+	// quarantinePoll is how long status may take to notice that a directory appeared or was deleted.
+	quarantinePoll = 10 * time.Second
+	// quarantineAdvice states when corrupt metadata that was moved aside is no longer needed.
+	quarantineAdvice = "delete it once status shows full redundancy and no objects are missing; until then it may be the last copy of some metadata"
+)
+
+// watchQuarantine tracks the corrupt metadata that drives have moved aside. It polls in the
+// background, so that a status request never waits for a disk.
+func (s *storage) watchQuarantine(ctx context.Context) {
+	for {
+		s.scanQuarantine()
+		if beat.Pause(ctx, quarantinePoll) != nil {
+			return
+		}
+	}
+}
+
+// scanQuarantine updates s.quarantined and logs the paths that are new.
+func (s *storage) scanQuarantine() {
+	s.mu.Lock()
+	drives := slices.Clone(s.drives)
+	s.mu.Unlock()
+	var paths []string
+	for _, d := range drives {
+		paths = append(paths, d.Quarantined()...)
+	}
+	known := s.quarantined.Swap(&paths)
+	for _, path := range paths {
+		if known == nil || !slices.Contains(*known, path) {
+			s.cfg.Logger.Warn("a directory holds corrupt metadata that was moved aside; "+quarantineAdvice, "path", path)
+		}
+	}
+}
+
+// quarantineNotes returns one line of status for each path that the last scan found.
+func (s *storage) quarantineNotes() (notes []string) {
+	if paths := s.quarantined.Load(); paths != nil {
+		for _, path := range *paths {
+			notes = append(notes, path+" holds corrupt metadata that was moved aside; "+quarantineAdvice)
+		}
+	}
+	return notes
+}
