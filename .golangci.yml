@@ -1,6 +1,9 @@
 # golangci-lint, version 2. `make lint` runs it. Which package may import which is in internal/tidy.
 version: "2"
 
+run:
+  build-tags: [integration]
+
 linters:
   default: none
   enable:

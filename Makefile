@@ -1,4 +1,4 @@
-# make check runs everything that CI runs. The tests alone are `go test ./...`.
+# There are three tiers of tests: `go test ./...`, `make check` (CI) and `make check-long`. See CONTRIBUTING.md.
 
 CACHE ?= $(or $(HOLDFAST_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holdfast)
 LINT_VERSION := v2.15.0
@@ -10,47 +10,64 @@ NFPM := $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 # looks at everything, whole servers too, which takes twenty minutes more.
 RACE := ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./exchange/importer ./exchange/replicator ./cluster/outbox
 
-# A binary that needs nothing of the machine it runs on, and all parts of make check build the same one. The race detector
-# is made with C.
-export CGO_ENABLED := 0
+# The packages in scripts, which ./... omits (see go.mod), except those with a module of their own.
+SCRIPTS = $(filter-out ./scripts/helm/ ./scripts/clients/signin/ ./scripts/faults/testdata/%,$(addprefix ./,$(sort $(dir $(shell git ls-files 'scripts/*.go')))))
+
+# Binaries that are shipped or run in containers are static. Everything else uses Go's default, and
+# so shares the build cache with a plain `go test`.
+build helm compose dist dist-check dist-reproduce: export CGO_ENABLED := 0
 race: export CGO_ENABLED := 1
 
-# Less to do for CI: lint has vetted the tests already, and nobody opens these binaries in a debugger.
-check: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
+# lint already runs vet, and test binaries need no debug information.
+check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 
 # The program knows its version, and its commit by the Go toolchain. VERSION gives a build of your own another one.
 VERSION ?=
 
-.PHONY: build check test race fmt vet lint vulns console helm clients faults receivers bytes cluster sites rescue compose rolling generate power walk plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites rescue compose rolling generate power refill walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
 
-# The tests come last, so that their summary is the last thing to read. lint does all that vet does. One part runs after the
-# other, because some of them hold pauses and latencies against limits. The whole must stay under 45 minutes on two cores.
-PARTS := fmt lint vulns console helm race dist-check clients faults receivers bytes cluster sites rescue rolling compose seeds test
+# No part of check may fail because the machine is slow. check-long enforces limits on latency,
+# memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
+check: PARTS := fmt lint vulns console test integration race seeds clients faults receivers bytes walk worst cluster sites rescue rolling
+check-long: PARTS := limits cluster-all power refill seeds-long plants helm dist-check compose
+check-long: export TEST_LIMITS := 1
 
-check:
+check check-long:
 	@times=; for part in $(PARTS); do \
-		began=$$(date +%s); $(MAKE) --no-print-directory $$part || exit; \
-		times="$$times $$part $$(($$(date +%s) - began))"; \
-	done; echo "seconds of each part:$$times"
+		start=$$(date +%s); $(MAKE) --no-print-directory $$part || exit; \
+		times="$$times $$part $$(($$(date +%s) - start))"; \
+	done; echo "seconds per part:$$times"
 
 test:
 	go test ./...
 
+# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
+# machine has cores.
+integration:
+	go test -tags integration -parallel 4 -timeout 30m ./... $(SCRIPTS)
+
+# The tests that call slowtest.EnforceLimits, one at a time.
+LIMIT_GREP = git grep -F -e slowtest.EnforceLimits
+limits:
+	TEST_LIMITS=1 go test -tags integration -count 1 -p 1 -parallel 1 \
+		-run "^($$($(LIMIT_GREP) -hp -- '*_test.go' | sed -n 's/^func \(Test[^(]*\).*/\1/p' | paste -sd '|'))\$$" \
+		$(addprefix ./,$(sort $(dir $(shell $(LIMIT_GREP) -l -- '*_test.go'))))
+
 race:
-	go test -race -short $(RACE)
+	go test -race -short -tags integration -parallel 4 $(RACE)
 
 fmt:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt -w these:"; echo "$$unformatted"; exit 1; fi
 
 vet:
-	go vet ./...
+	go vet -tags integration ./... $(SCRIPTS)
 
 lint: $(LINT)
-	$(LINT) run --allow-serial-runners ./...
+	$(LINT) run --allow-serial-runners ./... $(SCRIPTS)
 
 # Known vulnerabilities, if their database can be reached.
 vulns:
@@ -79,6 +96,7 @@ faults:
 	go run ./scripts/faults drives --rounds 1
 	go run ./scripts/faults gone --rounds 1
 	go run ./scripts/faults flip --rounds 1
+	go run ./scripts/faults events --rounds 2
 
 # Receivers of events, another site and another kind of store, which fail in turn. Ten rounds have every way of each.
 receivers:
@@ -88,15 +106,19 @@ receivers:
 bytes:
 	go run ./scripts/faults bytes --for 40s
 
-# Six nodes and a front in network namespaces, and the faults that show most in least time. One of each kind is in
-# faults-short; all of them, in half an hour: `go run ./scripts/faults cluster`.
+# Six nodes and a front in network namespaces, and the faults that show most in least time. cluster-all has one of
+# each kind; all of them, in half an hour: `go run ./scripts/faults cluster`.
 cluster:
 	go run ./scripts/faults cluster --short --only damage,add
 
-# Two clusters that replicate to each other: with their link cut, and upgraded one after the other from the last release.
+cluster-all:
+	go run ./scripts/faults cluster --short
+
+# Two clusters that replicate to each other: their link is cut, they are upgraded from the last release, and one is lost.
 sites:
 	go run ./scripts/faults sites --cut-for 20s
 	go run ./scripts/faults sites --upgrade --writers 2
+	go run ./scripts/faults lost --rounds 1 --writers 2
 
 # A cluster is killed, some of its drives are taken away, and its objects are rescued from the others.
 rescue:
@@ -105,6 +127,13 @@ rescue:
 # The same cluster on file systems of its own, whose power is cut: one node's, then everybody's at once.
 power:
 	go run ./scripts/faults cluster --short --disks
+
+# A cluster on small ext4 and btrfs file systems is filled and emptied three times.
+refill:
+	go run ./scripts/faults refill
+
+worst:
+	go run ./scripts/faults worst --nodes 4 --changes 30
 
 # From the last release to this version, node by node under load, with half of the way back in between.
 rolling:
@@ -118,21 +147,22 @@ walk:
 plants:
 	go run ./scripts/faults plants
 
-# Everything that breaks something, in its short form, and a quarter of the planted bugs, every hour another one. Eleven
-# minutes. go run ./scripts/faults --list says what each proves.
-faults-short: faults receivers bytes walk power sites rescue
+# Everything that breaks something, in its short form, and a quarter of the planted bugs, every hour another one.
+# go run ./scripts/faults --list says what each proves.
+faults-short: faults receivers bytes walk worst cluster-all power refill sites rescue
 	go run ./scripts/faults plants --few
-	go run ./scripts/faults cluster --short
-	go run ./scripts/faults worst --nodes 4 --changes 30
 
 # Whole clusters in one process, with a clock of their own and faults from a seed: make sim SEEDS=1000 SEED0=1. With -bench, buffers are those
-# of a release: a fifth more seeds in the same time. The others are for go test ./internal/sim.
+# of a release: a fifth more seeds in the same time. make integration uses the poisoning ones.
 sim:
-	go test ./internal/sim -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
+	go test -tags integration ./internal/sim -run TestClusterSurvives -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
 
-# The seeds that each change must pass; go test runs the ten before them.
+# The seeds that each change must pass. make integration runs seeds 1 to 10.
 seeds:
-	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=11
+	$(MAKE) --no-print-directory sim SEEDS=20 SEED0=11
+
+seeds-long:
+	$(MAKE) --no-print-directory sim SEEDS=180 SEED0=31
 
 # The long forms, with other seeds each time, for as long as you like: make faults-long HOURS=8
 faults-long:

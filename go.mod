@@ -2,6 +2,17 @@ module holdfast
 
 go 1.26.8
 
+// The pattern ./... skips the harnesses in scripts and the SDKs that they import. They can still be
+// named (go run ./scripts/faults). Listing them as tools keeps their dependencies in this file.
+ignore ./scripts
+
+tool (
+	holdfast/scripts/bench
+	holdfast/scripts/clients/awsgo
+	holdfast/scripts/clients/miniogo
+	holdfast/scripts/faults
+)
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/aws-sdk-go-v2 v1.48.0

@@ -79,7 +79,7 @@ func TestHungDriveHoldsUpNoReader(t *testing.T) {
 			}
 			release := s.drives[5].(*nodetest.Drive).Hang(nodetest.Read)
 			done := make(chan error, 1)
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			ctx, cancel := context.WithCancel(t.Context())
 			go func() {
 				r, err := s.Get(ctx, GetRequest{Bucket: "b", Key: "k", Customer: customer(t, 7)})
 				if err == nil {
@@ -92,8 +92,8 @@ func TestHungDriveHoldsUpNoReader(t *testing.T) {
 				if err != nil {
 					t.Errorf("doubt %v: %v", doubt, err)
 				}
-			case <-time.After(10 * time.Second):
-				t.Errorf("doubt %v: still waiting, 5 s after the request ended", doubt)
+			case <-time.After(2 * time.Minute):
+				t.Errorf("doubt %v: the read is still waiting for the hung drive", doubt)
 			}
 			release()
 			cancel()

@@ -9,10 +9,13 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestStalledUploadsHoldNoMemory: clients that announce a body and send next to nothing keep nobody waiting.
 func TestStalledUploadsHoldNoMemory(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		var stalled sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -233,6 +234,7 @@ func (f *front) chance(r *rand.Rand, late *sync.WaitGroup) {
 
 // TestDeletionsCreationsAndWritesInAnyOrder: what was acknowledged is in the bucket, which is there or not, and takes writes if it is.
 func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rounds := uint64(2000)
 	if testing.Short() {

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"io"
 	"testing"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestLargePlainObjectIsHealedByItsMD5: two wrong shards of six leave as many right ones as are needed, whatever the size of the object.
 func TestLargePlainObjectIsHealedByItsMD5(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -139,6 +140,7 @@ func (r *reader) listVersions(t *testing.T) {
 // TestEveryListingHasWhatWasFinishedBefore: through every node, in pages of any size, with and without a
 // delimiter, while others write, delete and remove versions, and while the power of a node is cut.
 func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	const writers, keysEach = 6, 12
 	f, d := newFleet(t, 3, 4), newDiary()

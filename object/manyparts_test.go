@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/proto/metapb"
@@ -56,6 +57,7 @@ func synthetic(t *testing.T, group uint32, number int) *metapb.Part {
 // TestObjectsOfTheMostPartsFitIntoMessages: they are read, in whole and in ranges, and get new metadata in place, from nodes
 // that do not lead their group.
 func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("ten thousand parts, one after the other")

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
@@ -197,6 +198,7 @@ func (p *pairs) read(what string) (err error) {
 // TestTwoFaultsOnRealDrivesChangeNothing: whatever is wrong with any two of six drives, every object is read. With a third
 // one gone it is read or refused, and never wrong.
 func TestTwoFaultsOnRealDrivesChangeNothing(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	p := newPairs(t)
 	n, refused := 0, 0

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/meta/replica"
 	nodeclient "holdfast/node/client"
@@ -65,6 +66,7 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 
 // TestReplicasOfAHangingDriveLeaveTheOthersClean: the loops of all drives end, and only the one whose disk hangs is left as it is.
 func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
 	s := &storage{cfg: &config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, cluster: id.Cluster{1}}

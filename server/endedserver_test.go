@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/server/servertest"
 )
 
@@ -39,7 +40,9 @@ func TestEndedServerFailsItsTest(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestEndedServerFailsItsTest$")
 			cmd.Env = append(os.Environ(), waits+"="+how)
 			out, err := cmd.CombinedOutput()
-			if took := time.Since(began); err == nil || took > servertest.Patience/2 || !strings.Contains(string(out), "address already in use") {
+			took := time.Since(began)
+			late := slowtest.EnforceLimits() && took > servertest.Patience/2
+			if err == nil || late || !strings.Contains(string(out), "address already in use") {
 				t.Errorf("after %s: %v\n%s", took, err, out)
 			}
 		})

@@ -18,6 +18,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/server/servertest"
 )
 
@@ -117,6 +118,7 @@ func load(t *testing.T, r *servertest.Server) (stop func() int64) {
 
 // TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns, under a load of which no request fails.
 func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	f.Config.Logger = slog.New(slog.NewTextHandler(t.Output(), nil)) // which drive waits for which, if it fails

@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
 
 // TestUnmountedDiskGetsNoDrive: what a drive below its mount point took while the disk is not mounted would be gone when it is.
 func TestUnmountedDiskGetsNoDrive(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	if err := f.Start(t).End(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 	"holdfast/server"
 	"holdfast/server/servertest"
@@ -24,6 +25,7 @@ import (
 // TestTheMetadataGoesOnWithoutMostOfTheDrives: three of five are lost for good, so there is no majority and no server. The operator gives them
 // up. Small objects are in the records; of larger ones with 3+2 too few shards are left, and they have names.
 func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 5, erasure.Scheme{K: 3, M: 2})
 	first := f.Start(t)

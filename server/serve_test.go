@@ -18,6 +18,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
@@ -33,6 +34,7 @@ func customerKey(t *testing.T) encrypt.ServerSide {
 
 // TestASecondStartFindsEverythingAgain, and a drive that was wiped in between is rebuilt.
 func TestASecondStartFindsEverythingAgain(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	key, small, large := customerKey(t), servertest.Payload(1000), servertest.Payload(1_000_000)
@@ -172,6 +174,7 @@ func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
 
 // TestANodeWithoutItsDrivesFormsNoOtherCluster: after a power cut no machine may have its drives at first.
 func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Network = server.Network{Expect: 1, Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Advertise: "127.0.0.1"}
@@ -351,13 +354,14 @@ func waitRefused(t *testing.T, address string) {
 
 // TestAFrontTakesNoDrives: it starts without them, and each would be given up, and come back, for ever.
 func TestAFrontTakesNoDrives(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
-	f.Config.Network = server.Network{Expect: 1, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
+	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
 	f.Start(t)
 	front := &servertest.Fixture{Dir: t.TempDir(), Config: f.Config}
 	front.Config.Data, front.Config.CertsDir = nil, filepath.Join(front.Dir, "certs")
-	front.Config.Network = server.Network{Join: []string{f.Config.Network.Peer}, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
+	front.Config.Network = server.Network{Join: []string{f.Config.Network.Peer}, Peer: front.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"}
 	path := filepath.Join(front.Dir, "added")
 	status, text := front.Start(t).Ask(t, servertest.Root, "s3", "POST", admin.Prefix+"drives/add?path="+url.QueryEscape(path), "")
 	if status != http.StatusNotImplemented || !strings.Contains(text, "front") {

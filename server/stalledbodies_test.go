@@ -17,6 +17,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/server/servertest"
 )
 
@@ -87,6 +88,9 @@ func (b *stalledBody) head(t *testing.T, address string) string {
 
 // TestStalledBodiesShareMemory: clients that stop within a body take no more memory than there is for bodies, on whatever way.
 func TestStalledBodiesShareMemory(t *testing.T) {
+	if !slowtest.EnforceLimits() {
+		t.Skip("measures memory: run with TEST_LIMITS=1")
+	}
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	r := f.Start(t)

@@ -16,6 +16,7 @@ import (
 
 	"holdfast/cluster/operate"
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
@@ -44,6 +45,7 @@ func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s opera
 
 // TestAProcessAloneTakesDrivesInAndOut while it is read from: as a cluster does.
 func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
 	r := f.Start(t)
@@ -110,6 +112,7 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 
 // TestServerGoesOnWithoutADeletedDrive: the status says what is wrong with it, writes pass it by, and the server stops as ever.
 func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
 	r := f.Start(t)
@@ -137,7 +140,7 @@ func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 	if err := r.End(); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(began); took > f.Config.Drain+server.StopLimit {
+	if took := time.Since(began); slowtest.EnforceLimits() && took > f.Config.Drain+server.StopLimit {
 		t.Errorf("the stop took %s", took)
 	}
 }

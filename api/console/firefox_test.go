@@ -1,3 +1,5 @@
+//go:build integration
+
 package console_test
 
 import (
@@ -12,7 +14,7 @@ import (
 	"holdfast/internal/browsertest"
 )
 
-// One way from start to end in Firefox. To run all tests of this package in it: TEST_BROWSER=firefox go test ./api/console
+// One way from start to end in Firefox. To run all tests of this package in it: TEST_BROWSER=firefox go test -tags integration ./api/console
 func TestUploadAndDownloadInFirefox(t *testing.T) {
 	t.Setenv(browsertest.Choice, "firefox")
 	s := newStage(t, 1, erasure.Scheme{})

@@ -20,6 +20,7 @@ import (
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/telemetry"
 	"holdfast/object"
 )
@@ -100,6 +101,7 @@ func (b *bench) call(method, what, body string, sealed, answered bool) (int, str
 
 // TestUsersOfScripts: what a script does with mc to give an application a user, a policy and a service account.
 func TestUsersOfScripts(t *testing.T) {
+	slowtest.Integration(t)
 	b := newBench(t)
 	if err := b.Engine.CreateBucket(t.Context(), object.CreateBucketRequest{Name: "photos", Owner: b.Who.First().Canonical}); err != nil {
 		t.Fatal(err)

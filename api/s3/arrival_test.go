@@ -15,6 +15,7 @@ import (
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 )
 
@@ -82,6 +83,7 @@ func withBodies(b *bench, k *changing) (refused, done []string) {
 // TestRightsAreThoseOfWhenTheBodyIsHere: whoever holds back the end of a request finishes nothing with rights or a key that are gone, nor in a bucket
 // that is somebody else's by then.
 func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for name, later := range map[string]*access.Identity{"as before": rootOf(rootAccount), "without rights": userWith(t, ""), "of another account": rootOf(otherAccount), "no key": nil} {
 		k := &changing{}
@@ -157,6 +159,7 @@ func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
 
 // TestTagsByS3ControlNeedTheAuditLog, as all changes do where it is required.
 func TestTagsByS3ControlNeedTheAuditLog(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	log, err := audit.Open(audit.Config{Dir: t.TempDir(), Node: "n", Required: true})
 	if err != nil {

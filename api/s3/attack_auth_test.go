@@ -20,6 +20,7 @@ import (
 
 	"holdfast/identity/sigv4"
 	"holdfast/identity/sigv4/sigv4test"
+	"holdfast/internal/slowtest"
 )
 
 // open makes bucket docs everybody's: there a request that lost its authentication on the way would do anything.
@@ -87,6 +88,7 @@ func flipSignature(r *http.Request) {
 // Every route × every form of authentication and of body, with one digit of the signature changed: 403 and nothing
 // stored, even where the anonymous might do it all.
 func TestAttack_A1_EveryFormOfEveryRouteIsVerified(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	b := newBench(t).fill("some/key", "source").open()
 	for name, sign := range proofs {
@@ -183,6 +185,7 @@ func namesInSource(t *testing.T) []string {
 
 // Every x-amz- header that the code knows is refused where the signature does not cover it, in any case of letters.
 func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	b := newBench(t).fill("k").open()
 	b.resetCalls()

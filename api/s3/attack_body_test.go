@@ -16,6 +16,7 @@ import (
 	"holdfast/identity/sigv4"
 	"holdfast/identity/sigv4/sigv4test"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 )
 
@@ -181,6 +182,7 @@ func TestAttack_A3_AChunkedBodyThatLiesStoresNothing(t *testing.T) {
 
 // A body is never held in memory, however it is signed.
 func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("short, as with the race detector, which allocates for itself")
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/seal"
 )
 
@@ -68,6 +69,7 @@ var tamperings = []tampering{
 // Every route × every bad authentication: 403, and the engine is never asked anything. The
 // conditional headers and the range would tell of an object if they were looked at first (A16).
 func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	b := newBench(t).fill("some/key", "source")
 	etag := b.engine.objects["docs/some/key"].ETag

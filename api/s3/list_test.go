@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -60,6 +61,7 @@ func (b *bench) page(target string) v2Page {
 
 // Page by page, of every size, both versions give each key and each common prefix once.
 func TestPagesAreExact(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	b := oddBench(t)
 	for _, delimiter := range []string{"", "/", "a", "//", "o"} {

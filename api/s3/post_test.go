@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 )
 
 const testScope = "20261122/us-east-1/s3/aws4_request"
@@ -135,6 +136,7 @@ func TestPostObjectStoresWhatItsPolicyAllows(t *testing.T) {
 
 // What is behind the file counts for nothing, however long the file is: often it is the button of the form.
 func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	b := newBench(t).fill()
 	for _, size := range []int{0, 11, postAhead, postAhead + 1, postAhead + maxPostBehind, postAhead + maxPostBehind + 500, 3 << 20} {

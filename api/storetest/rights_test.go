@@ -1,3 +1,5 @@
+//go:build integration
+
 package storetest_test
 
 import (
@@ -54,7 +56,7 @@ type world struct {
 // TestRandomRequestsKeepRights sends random requests of all operations by callers with random rights. None may weaken a lock, read or change
 // what a policy denies, or leave the caller's account.
 //
-//	go test ./api/storetest -seeds 1000 -seed0 1
+//	go test -tags integration ./api/storetest -seeds 1000 -seed0 1
 func TestRandomRequestsKeepRights(t *testing.T) {
 	ops, done := operations(), map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/proto/formpb"
 )
 
@@ -164,6 +165,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 // TestRandomCrashesAndCuts: nodes crash and links fail at random for a while; when that ends there is
 // one cluster.
 func TestRandomCrashesAndCuts(t *testing.T) {
+	slowtest.Integration(t)
 	rounds := 150
 	if testing.Short() {
 		rounds = 20

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/release"
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 )
 
 // logs are what a node says.
@@ -181,6 +182,7 @@ func TestNodesFindEachOtherAndTellAllOfThemselves(t *testing.T) {
 
 // TestDeathIsNoticedInTime: by all, over many random orders of probing.
 func TestDeathIsNoticedInTime(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
@@ -332,6 +334,7 @@ func TestAnotherSecretIsNotUnderstood(t *testing.T) {
 }
 
 func TestNudgeReachesAll(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
@@ -385,6 +388,7 @@ func TestNothingIsSaidInTheClear(t *testing.T) {
 
 // TestRealSockets: over UDP and TCP of this machine, on ports that the system picks.
 func TestRealSockets(t *testing.T) {
+	slowtest.Integration(t)
 	open := func(n int, seeds ...string) *Gossip {
 		g, err := Start(Config{Self: nodeOf(n), Secrets: []secret.Cluster{secretOf(t, "s")}, Listen: "127.0.0.1:0", Seeds: func(context.Context) []string { return seeds }})
 		if err != nil {

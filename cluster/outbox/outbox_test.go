@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/slowtest"
 	"holdfast/meta/fsm"
 	"holdfast/meta/metatest"
 	"holdfast/proto/metapb"
@@ -198,6 +199,7 @@ func (w *world) complete() {
 
 // TestEventsArriveWhateverFails: each event arrives, in the order of its key, although the target fails, and leaders change, stop and die.
 func TestEventsArriveWhateverFails(t *testing.T) {
+	slowtest.Integration(t)
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
 			random, chance := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))

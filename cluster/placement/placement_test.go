@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 )
 
 func dataID(n int) id.Data {
@@ -257,6 +258,7 @@ func moved(before, after []Candidate, n int) float64 {
 // TestLittleMovesWhenADriveComesOrGoes. With one zone and one node the minimum is met: what the new
 // drive gets, what the old one had. With zones the spread may force a second shard to move.
 func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
+	slowtest.Integration(t)
 	for _, c := range []struct {
 		zones, nodes, drives int
 		slack                float64

@@ -16,6 +16,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/meta"
 	"holdfast/node"
 	"holdfast/node/nodetest"
@@ -28,6 +29,7 @@ var scheme42 = erasure.Scheme{K: 4, M: 2}
 // TestANodeThatJoinsTakesItsShareAndNoMore: every shard ends up where placement wants it, what was left
 // behind is deleted, and hardly more is moved than the least possible.
 func TestANodeThatJoinsTakesItsShareAndNoMore(t *testing.T) {
+	slowtest.Integration(t)
 	for _, c := range []struct {
 		scheme        erasure.Scheme
 		nodes, drives int
@@ -371,6 +373,7 @@ func TestNodesThatMoveAtOnceDoNoHarm(t *testing.T) {
 // TestReadersAlwaysGetTheRightBytes: those that look data up before, during and after their shards move. No
 // reader even misses a shard where it was told to look, within the grace.
 func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 2)
 		w.fill(30, 300_000)

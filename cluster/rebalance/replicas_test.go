@@ -16,6 +16,7 @@ import (
 	"holdfast/cluster/upkeep"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -179,6 +180,7 @@ func spreadOfCounts(counts map[id.Drive]int, drives []id.Drive) (lo, hi int) {
 // TestReplicasLevelWhenANodeJoins: with little more moves than the new drives have in the end; and then
 // they rest, however long one waits. Nothing moves in a cluster as it begins.
 func TestReplicasLevelWhenANodeJoins(t *testing.T) {
+	slowtest.Integration(t)
 	for _, c := range []struct {
 		nodes, drives, factor int
 		planned               bool // they begin as placement would have it, not rotated

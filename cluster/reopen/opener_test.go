@@ -15,6 +15,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive"
@@ -251,6 +252,7 @@ func TestDriveThatIsOutIsOpenedAgain(t *testing.T) {
 
 // TestNeededDriveIsRepairedInTheEnd: also when the others need it for hours.
 func TestNeededDriveIsRepairedInTheEnd(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSingle(t)

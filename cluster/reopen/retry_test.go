@@ -11,6 +11,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/node"
 	"holdfast/node/drive"
@@ -176,6 +177,7 @@ func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
 // TestDriveComesBackWheneverRoomGoes: others take the room again after any number of looks at it, also between the opener's and
 // that of the drive which closes. The drive stayed out for good then.
 func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
+	slowtest.Integration(t)
 	for _, corrupt := range []bool{false, true} {
 		for looks := range int32(6) {
 			synctest.Test(t, func(t *testing.T) {

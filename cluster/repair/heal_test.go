@@ -12,6 +12,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/nodetest"
 	"holdfast/object"
@@ -90,6 +91,7 @@ func (w *world) written() (n int) {
 // TestASecondFaultDuringAHealIsHealedToo: a drive has lost all its shards; while they are rebuilt another fault
 // strikes. In the end every shard is there and right, and another heal writes nothing.
 func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
+	slowtest.Integration(t)
 	broken := errors.New("input/output error")
 	// What is unfinished must be on the queues; what was whole when it was looked at takes a scrub to be missed.
 	unfinished := map[string]bool{"the new drive does not commit": true, "the new drive is out": true}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 )
 
@@ -79,6 +80,7 @@ func (c *contest) run(r *rand.Rand, others ...func()) {
 // TestNoCleanerTakesPartsOfAnObject: completions, an abortion and another attempt of a part race with the reaper, the
 // sweep and the repair. What was acknowledged stays readable, and in the end no shard is there that nothing names.
 func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
+	slowtest.Integration(t)
 	rounds := 300
 	if testing.Short() {
 		rounds = 60

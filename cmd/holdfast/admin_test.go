@@ -23,6 +23,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
@@ -459,7 +460,7 @@ func TestWhatIsMissingIsAskedFor(t *testing.T) {
 func TestAStartingServerIsToldFromARefusal(t *testing.T) {
 	office(t, &fakeCluster{})
 	f := servertest.New(t, 1, erasure.Scheme{})
-	f.Config.Address = servertest.Address(t)
+	f.Config.Address = f.Listen(t)
 	f.Config.Network = server.Network{Expect: 2, Join: []string{servertest.Address(t)}, Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0", Advertise: "127.0.0.1"}
 	f.Boot(t)
 	url := "http://" + f.Config.Address
@@ -494,6 +495,7 @@ func emptying(drive int, lefts ...int64) func(int) *operate.Status {
 }
 
 func TestADrainIsWaitedForWithRateAndTimeLeft(t *testing.T) {
+	slowtest.Integration(t)
 	f := &fakeCluster{status: emptying(1, -1, 300, 200, 100)}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	office(t, f)
@@ -658,6 +660,7 @@ func TestAWatchGoesOnUntilItIsInterrupted(t *testing.T) {
 }
 
 func TestAScrubIsWaitedFor(t *testing.T) {
+	slowtest.Integration(t)
 	restarted := func(s *operate.Status) { // a node is back, idle, and has completed none since its start
 		s.Scrub.Oldest, s.Scrub.Nodes[0].Last, s.Scrub.Nodes[0].Complete = time.Time{}, time.Time{}, 0
 	}

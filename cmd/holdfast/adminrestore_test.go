@@ -17,11 +17,13 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/exchange/restore"
+	"holdfast/internal/slowtest"
 	"holdfast/server/servertest"
 )
 
 // TestABucketIsBroughtBack: what was overwritten, deleted, changed or added after a moment is undone, for each kind of object.
 func TestABucketIsBroughtBack(t *testing.T) {
+	slowtest.Integration(t)
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	operateWith(t, r)
 	ctx := t.Context()

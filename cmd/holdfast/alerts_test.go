@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/slowtest"
 )
 
 // healthy are the metrics of two nodes that are well, as promtool writes series.
@@ -43,6 +45,7 @@ func seriesOf(series, node string) string {
 
 // TestAlertsFire when something is wrong with one of two nodes, and only then.
 func TestAlertsFire(t *testing.T) {
+	slowtest.Integration(t)
 	if _, err := exec.LookPath("promtool"); err != nil {
 		if os.Getenv("CI_MUST_RUN") != "" {
 			t.Fatal(err)

@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 	"holdfast/server/servertest"
 )
 
 // TestReleasedOperationsStay covers the operations of S3, IAM and STS. Those of S3 are in the table that the tests of api/s3
 // make of its routes; the others are asked for.
 func TestReleasedOperationsStay(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	text, err := os.ReadFile("../../api/s3/testdata/routes.txt")
 	if err != nil {

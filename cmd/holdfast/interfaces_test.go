@@ -26,6 +26,7 @@ import (
 	"holdfast/exchange/restore"
 	"holdfast/exchange/targets"
 	"holdfast/internal/audit"
+	"holdfast/internal/slowtest"
 	"holdfast/rescue"
 	"holdfast/server"
 	"holdfast/server/servertest"
@@ -318,8 +319,9 @@ target list`
 
 // TestReleasedAnswersStay asks a running server for everything that operators can ask.
 func TestReleasedAnswersStay(t *testing.T) {
+	slowtest.Integration(t)
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 1})
-	f.Config.Network = server.Network{Expect: 1, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
+	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
 	f.Config.Audit.Dir = t.TempDir()
 	r := f.Start(t)
 	operateWith(t, r)

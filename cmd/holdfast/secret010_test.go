@@ -13,6 +13,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 	"holdfast/node/drive"
 	"holdfast/server"
 	"holdfast/server/servertest"
@@ -38,12 +39,13 @@ func formatAsReleased(t *testing.T, f *servertest.Fixture) {
 
 // TestSecretOfFirstReleaseChanges on a server alone and on a node of a cluster: all that the old secret sealed still opens.
 func TestSecretOfFirstReleaseChanges(t *testing.T) {
+	slowtest.Integration(t)
 	for name, network := range map[string]server.Network{
 		"alone": {}, "node": {Expect: 1, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := servertest.New(t, 1, erasure.Scheme{})
-			f.Config.Address = servertest.Address(t) // of the presigned URL
+			f.Config.Address = f.Listen(t) // of the presigned URL
 			formatAsReleased(t, f)
 			r := f.Start(t)
 			if f.Config.Network = network; network.Enabled() { // a node finds its drives as it left them under 0.1.0

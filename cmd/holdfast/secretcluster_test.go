@@ -31,6 +31,7 @@ import (
 	"holdfast/internal/keyfile"
 	"holdfast/internal/rpc"
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 	"holdfast/server"
 	"holdfast/server/servertest"
 )
@@ -47,8 +48,8 @@ func newMembers(t *testing.T, storage int) (all []*member) {
 	var join []string
 	for n := range storage + 1 {
 		m := &member{Fixture: servertest.New(t, 1, erasure.Scheme{})}
-		m.Config.Address = servertest.Address(t)
-		m.Config.Network = server.Network{Expect: storage, Peer: servertest.Address(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "node" + string(rune('1'+n))}
+		m.Config.Address = m.Listen(t)
+		m.Config.Network = server.Network{Expect: storage, Peer: m.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "node" + string(rune('1'+n))}
 		m.Config.ElectionPatience = servertest.Patience
 		if join = append(join, m.Config.Network.Peer); n == storage {
 			m.Config.Data, m.Config.Network.Expect, m.Config.Network.Name = nil, 0, "front"
@@ -201,6 +202,7 @@ func secrets(t *testing.T, want int) (s operate.SecretStatus) {
 // TestClusterSecretChangesUnderLoad: one node is down when it begins, and comes back with the old secret. The front is started with
 // the new one while all others have the old one.
 func TestClusterSecretChangesUnderLoad(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	all := newMembers(t, 3)
 	former := all[0].Config.Secret
@@ -316,6 +318,7 @@ func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 
 // TestNodeThatMissedTheEndOfAChangeComesBack: its copy of the record still has both secrets, and the others have none but the new one.
 func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	all := newMembers(t, 3)[:3]
 	for _, m := range all {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/erasure"
+	"holdfast/internal/slowtest"
 )
 
 func near(t *testing.T, what string, got, want, tolerance float64) {
@@ -35,6 +36,7 @@ func TestTheTextbooksFormulaHolds(t *testing.T) {
 
 // TestTheArithmeticAgreesWithASimulation of drives and nodes that fail often.
 func TestTheArithmeticAgreesWithASimulation(t *testing.T) {
+	slowtest.Integration(t)
 	for _, c := range []Cluster{
 		{Scheme: erasure.Scheme{K: 4, M: 2}, Drives: 6, Nodes: 6, AFR: 2, Repair: Year / 100, Objects: 1},
 		{Scheme: erasure.Scheme{K: 4, M: 2}, Drives: 6, Nodes: 3, AFR: 1, NodeAFR: 0.5, Repair: Year / 50, Objects: 1},

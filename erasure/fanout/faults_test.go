@@ -13,6 +13,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/nodetest"
 )
@@ -76,6 +77,7 @@ func (r *rig) small(s erasure.Scheme, length int) PutSpec {
 // TestAnyMFaultsAreSurvived harms every pair of shards in every pair of ways and reads: the bytes
 // are right, also of ranges; what is damaged is told of; Check finds it and Rebuild heals it.
 func TestAnyMFaultsAreSurvived(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("many cases of what other tests do, too")
 	}
@@ -102,6 +104,7 @@ func TestAnyMFaultsAreSurvived(t *testing.T) {
 
 // TestAnyMFaultsOfLargerSchemesAreSurvived is the same for a sample of all choices.
 func TestAnyMFaultsOfLargerSchemesAreSurvived(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("many cases of what other tests do, too")
 	}
@@ -273,6 +276,7 @@ func TestADamagedBlockDoesNotCondemnItsShard(t *testing.T) {
 
 // TestEveryFlippedByteIsSeen flips each byte of each shard once (T10 for the shard path).
 func TestEveryFlippedByteIsSeen(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("many cases of what other tests do, too")

@@ -12,6 +12,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/nodetest"
 )
@@ -126,6 +127,7 @@ func TestDamageIsReportedOnceARequest(t *testing.T) {
 // TestASlowDriveIsHedged: a drive that hangs costs one hedge delay, not more, however many stripes;
 // and once that is known, nothing.
 func TestASlowDriveIsHedged(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, defaultHedge)

@@ -7,11 +7,13 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 )
 
 // TestTrialCanBeRepeated: an import that was given up starts again, also if the source has changed since. What clients have written
 // here meanwhile is not lost: the import of that bucket does not start, and names it.
 func TestTrialCanBeRepeated(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	ctx := t.Context()

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 )
 
@@ -91,6 +92,7 @@ func TestBucketOfAnotherAccountStaysEmpty(t *testing.T) {
 
 // TestUnreachableBucketHoldsNothingUp: for one bucket the source answers as if it were busy, always.
 func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	_, to, i := small(t, func(from, _ *store) {
 		from.in(func(w http.ResponseWriter, r *http.Request) {

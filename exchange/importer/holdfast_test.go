@@ -15,6 +15,7 @@ import (
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 )
 
 // operated answers the API for operators as well, as a Holdfast cluster does.
@@ -39,6 +40,7 @@ const (
 
 // TestHoldfastBringsEverything: users with their keys, and the settings that only Holdfast has. The comparison says so.
 func TestHoldfastBringsEverything(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
 	from.furnish(t)

@@ -24,6 +24,7 @@ import (
 	"holdfast/api/storetest"
 	"holdfast/exchange/importer"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 )
 
 const (
@@ -256,6 +257,7 @@ func nothing(string) bool { return false }
 
 // TestImportKeepsEverything: versions, IDs, times, ETags, metadata, tags, locks, checksums and settings are the same on both sides.
 func TestImportKeepsEverything(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	s := await(t, i, "two passes", passed(2))
@@ -273,6 +275,7 @@ func TestImportKeepsEverything(t *testing.T) {
 
 // TestClientsWriteAfterSwitch: until then the source is changed, and what changes there follows.
 func TestClientsWriteAfterSwitch(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t, "kept", "plain")
 	await(t, i, "a pass", passed(1))

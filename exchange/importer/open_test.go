@@ -18,6 +18,7 @@ import (
 	"holdfast/api/s3"
 	"holdfast/api/storetest"
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/documents"
 	"holdfast/object"
 )
@@ -250,6 +251,7 @@ func TestSettingIsNotedFirst(t *testing.T) {
 
 // TestForcedSwitchNeedsNoSettings: if the source does not tell the last settings of a bucket, this one waits, and says so. Force opens it without them.
 func TestForcedSwitchNeedsNoSettings(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := small(t, func(_, _ *store) {})
 	arrived(t, i, "aaa", "bbb", "ccc")

@@ -16,11 +16,13 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 )
 
 // TestClientKeepsWriting: a client writes and deletes all the time while 1,040 objects move, which are more than a page, and changes nothing but the address.
 // No version is lost, and all are in order.
 func TestClientKeepsWriting(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	ctx := t.Context()
@@ -97,6 +99,7 @@ func TestClientKeepsWriting(t *testing.T) {
 
 // TestReadsWhileDataIsAtSource: after the switch large objects can be read, changed and deleted before their data is here.
 func TestReadsWhileDataIsAtSource(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	ctx := t.Context()

@@ -11,6 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 )
 
@@ -26,6 +27,7 @@ func (s *store) in(front func(w http.ResponseWriter, r *http.Request)) {
 
 // TestImportContinuesElsewhere: the node that runs the import stops in the middle, and the one that leads next goes on.
 func TestImportContinuesElsewhere(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
 	from.furnish(t)
@@ -50,6 +52,7 @@ func TestImportContinuesElsewhere(t *testing.T) {
 
 // TestImportWaitsForSource: while the source does not answer, the import says so, and then it goes on.
 func TestImportWaitsForSource(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to := newStore(t), newStore(t)
 	from.furnish(t)
@@ -194,6 +197,7 @@ func TestPassSparesWhatClientsWrite(t *testing.T) {
 
 // TestMissingVersionIsCopiedInItsPlace: versions can only be added behind the newest one, so those above it are copied again.
 func TestMissingVersionIsCopiedInItsPlace(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t, "kept")
 	await(t, i, "a pass", passed(1))

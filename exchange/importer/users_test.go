@@ -10,6 +10,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 )
 
 // exported is what a MinIO with some users answers, file by file.
@@ -106,6 +107,7 @@ func TestUsersKeepTheirKeys(t *testing.T) {
 
 // TestQuotaComesAlong: with the switch, because a bucket may hold more than its quota by then.
 func TestQuotaComesAlong(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	from.in(func(w http.ResponseWriter, r *http.Request) {

@@ -11,11 +11,13 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/slowtest"
 )
 
 // TestVerifyFindsChangedTags: tags and locks change without a new version. Before the switch they are corrected here, and afterwards only
 // counted, as are deletions by clients.
 func TestVerifyFindsChangedTags(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t, "kept")
 	await(t, i, "a pass", passed(1))
@@ -49,6 +51,7 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 
 // TestSwitchFindsChangedTags: with compare, what changed since the last comparison is here when clients can write.
 func TestSwitchFindsChangedTags(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t, "kept")
 	await(t, i, "a pass", passed(1))
@@ -66,6 +69,7 @@ func TestSwitchFindsChangedTags(t *testing.T) {
 
 // TestSwitchWaitsForWhatDiffers: a later pass that compares less does not say that all is well.
 func TestSwitchWaitsForWhatDiffers(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	from, _, i := begin(t, "kept")
 	await(t, i, "a pass", passed(1))

@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 )
 
 // cutter is a connection that breaks after every so many bytes of objects.
@@ -32,6 +33,7 @@ func (c *cutter) Read(b []byte) (int, error) {
 
 // TestPartsArriveOverABrokenLink: each request breaks in the middle of a part, and the next one goes on with that part.
 func TestPartsArriveOverABrokenLink(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	a, b := pair(t, false)
 	const part, count = 5 << 20, 6
@@ -83,6 +85,7 @@ func TestTargetBecomesAnotherStore(t *testing.T) {
 
 // TestLargeObjectsReachOtherStores in parts, of which one fails first.
 func TestLargeObjectsReachOtherStores(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	a, b := pair(t, false)
 	failed := new(atomic.Bool)

@@ -27,6 +27,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 	"holdfast/seal/kms"
@@ -328,6 +329,7 @@ func TestLockedVersionsNeedObjectLock(t *testing.T) {
 
 // TestBothSitesEndUpEqual: clients write, delete and tag the same keys on both sides, while the link between them fails.
 func TestBothSitesEndUpEqual(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	a, b := pair(t, true)
 	for _, s := range []*site{a, b} { // a third of what comes from the other side is lost, before it is done or after

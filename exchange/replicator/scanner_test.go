@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/cluster/outbox"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/metatest"
 	"holdfast/object"
 )
@@ -103,6 +104,7 @@ func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
 
 // TestAKeyOfManyVersionsFitsItsOutbox: all of them wait in the same one. What it drops is looked for again, and would be dropped again.
 func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
+	slowtest.Integration(t)
 	s := &shelf{}
 	s.add("a", 2)
 	s.add("b", 2*outbox.Keep+1)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package targets
 
 import (
@@ -235,12 +237,6 @@ func amqpReceiver(t *testing.T) receiver {
 			all = append(all, string(m.Body))
 		}
 	}}
-}
-
-// event is the n-th of a key.
-func event(key string, n int) *metapb.Event {
-	return &metapb.Event{Name: "ObjectCreated:Put", Rule: "r", TimeMs: 1_700_000_000_123, Sequence: uint64(n), Key: key, Size: 3, Etag: "e", ContentType: "text/plain",
-		Source: &metapb.EventSource{Bucket: "photos", Region: "us-east-1", Principal: "AWS:me"}}
 }
 
 // TestReceiversGetAllInOrder sends the same events to each kind of target.

@@ -302,3 +302,9 @@ func TestErrorsAreShownWhileEventsWait(t *testing.T) {
 		}
 	}
 }
+
+// event returns the n-th event for a key.
+func event(key string, n int) *metapb.Event {
+	return &metapb.Event{Name: "ObjectCreated:Put", Rule: "r", TimeMs: 1_700_000_000_123, Sequence: uint64(n), Key: key, Size: 3, Etag: "e", ContentType: "text/plain",
+		Source: &metapb.EventSource{Bucket: "photos", Region: "us-east-1", Principal: "AWS:me"}}
+}

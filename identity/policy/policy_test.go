@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 func compile(t testing.TB, doc string, r Rules) *Policy {
@@ -63,8 +65,8 @@ func TestHostilePatternsAreMatchedInTime(t *testing.T) {
 				t.Fatalf("%.20s… matches", glob)
 			}
 		}
-		// A million steps each at the most; generous, for a busy machine.
-		if took := time.Since(began); took > 10*time.Second {
+		// Each match takes at most a million steps.
+		if took := time.Since(began); slowtest.EnforceLimits() && took > 10*time.Second {
 			t.Errorf("%.20s… took %s for 20 matches", glob, took)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"holdfast/identity/sigv4/sigv4test"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 )
 
 const crc = "x-amz-checksum-crc32"
@@ -374,6 +375,7 @@ func readAll2(v *Verifier, r *http.Request) (io.Reader, func() map[string]string
 
 // Memory for a body does not grow with it, nor with what a chunk's header claims.
 func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
+	slowtest.Integration(t)
 	for _, c := range []struct {
 		form  string
 		chunk int

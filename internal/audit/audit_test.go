@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 func open(t *testing.T, cfg Config) *Log {
@@ -353,6 +355,7 @@ func TestTwoProcessesDoNotShareADirectory(t *testing.T) {
 
 // TestARequiredLogRefusesWhatItCannotWrite, and takes changes again when it can.
 func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
+	slowtest.Integration(t)
 	l := open(t, Config{Required: true})
 	if err := l.Changed(put("before")); err != nil || l.Refuses() {
 		t.Fatal(err)
@@ -367,6 +370,7 @@ func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
 
 // TestAReceiverGetsEachLineInOrder, also if it fails now and then, the node restarts, and old lines are gone.
 func TestAReceiverGetsEachLineInOrder(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		l := open(t, Config{Dir: dir, fileBytes: 20_000, TotalBytes: 1 << 30})

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestReservedPortStaysFree: neither the system nor another test gets it, with and without a server there.
@@ -93,6 +95,7 @@ func systemPorts() (low, high int) {
 
 // TestReleasedPortIsReservedAgain: a long run of tests needs more ports than there are.
 func TestReleasedPortIsReservedAgain(t *testing.T) {
+	slowtest.Integration(t)
 	for range pairs + 1 {
 		_, release, err := Reserve("127.0.0.1")
 		if err != nil {

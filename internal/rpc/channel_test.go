@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 )
 
 const (
@@ -162,6 +163,7 @@ func TestChannelEndsWithItsContext(t *testing.T) {
 
 // TestChannelGivesUpAPeerThatTakesNothing after Config.Patience.
 func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("takes 3 s")
 	}

@@ -28,6 +28,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 )
 
 // stranger is a certificate that names a node, under no authority at all.
@@ -119,6 +120,7 @@ func TestAHungPeerHoldsNobody(t *testing.T) {
 
 // TestNobodyWaitsWithoutEnd: a call without a deadline has one all the same, against who accepts and is silent.
 func TestNobodyWaitsWithoutEnd(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	a := rpctest.New(t, nil)
 	_, err := rpc.Call[wrapperspb.StringValue](context.Background(), a.Pool.Conn(rpctest.Silent(t)), greet, wrapperspb.String("x"))
@@ -133,6 +135,7 @@ func TestNobodyWaitsWithoutEnd(t *testing.T) {
 
 // TestAHungHandlerHoldsNoCallWithoutDeadline takes CallTimeout.
 func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("takes 10 s")
 	}

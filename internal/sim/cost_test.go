@@ -1,3 +1,5 @@
+//go:build integration
+
 package sim
 
 import (
@@ -7,6 +9,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"runtime/debug"
@@ -18,6 +21,7 @@ import (
 	"time"
 
 	"holdfast/identity/sigv4"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 )
 
@@ -41,7 +45,7 @@ type cost struct {
 }
 
 // TestSmallRequestsStayCheap counts the work for requests that come one after the other. The clock is simulated, so only wake-ups
-// depend on the machine. The limits are about a fifth above them: go test ./internal/sim -v -run StayCheap shows the counts.
+// depend on the machine. The limits are about a fifth above them: go test -tags integration ./internal/sim -v -run StayCheap shows the counts.
 func TestSmallRequestsStayCheap(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("with the race detector, pools drop what they are given")
@@ -54,6 +58,9 @@ func TestSmallRequestsStayCheap(t *testing.T) {
 		{4, 2, cost{1650, 120, 1, 10, 5.2}, cost{600, 85, 1, 11.5, 0.2}, cost{570, 85, 1, 11.5, 0.2}},
 	} {
 		t.Run(fmt.Sprintf("%dx%d", c.nodes, c.drives), func(t *testing.T) {
+			if !slowtest.EnforceLimits() { // a busy machine adds wake-ups
+				c.put.wakeUps, c.get.wakeUps, c.head.wakeUps = math.Inf(1), math.Inf(1), math.Inf(1)
+			}
 			dir := vfstest.MemoryDir(t)
 			synctest.Test(t, func(t *testing.T) {
 				cl := newCluster(t, 1, dir, &history{})

@@ -1,3 +1,5 @@
+//go:build integration
+
 package sim
 
 import (
@@ -111,7 +113,7 @@ func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
 	if !t.Failed() && *seeds > 1 {
 		return
 	}
-	t.Logf("run it again by go test ./internal/sim -seeds 1 -seed0 %d\n%s", seed, h)
+	t.Logf("run it again by go test -tags integration ./internal/sim -seeds 1 -seed0 %d\n%s", seed, h)
 	if *logDir != "" {
 		path := filepath.Join(*logDir, fmt.Sprintf("seed-%d.log", seed))
 		if err := os.WriteFile(path, []byte(h.log.String()), 0o600); err != nil {

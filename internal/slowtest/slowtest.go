@@ -1,34 +1,42 @@
-// Package slowtest runs the tests of packages that take long.
+// Package slowtest assigns tests to tiers, so that the default run is quick and does not depend on
+// the speed of the machine.
+//
+//	go test ./...                                    unit tests and a few end-to-end tests
+//	go test -tags integration ./...                  also slow tests, browsers and simulation
+//	TEST_LIMITS=1 go test -tags integration ./...    also limits on latency, memory and wake-ups
+//
+// A file that holds only integration tests uses the build tag itself.
 package slowtest
 
 import (
-	"flag"
 	"os"
 	"runtime/debug"
 	"testing"
 )
 
-const (
-	// atOnce is how many parallel tests run at a time. Go runs one per core, and a test that waits for a server, a timeout or a drive
-	// leaves its core idle.
-	atOnce = "8"
-	// garbage is the percentage of the live heap that may become garbage before a collection. Tests keep little, so that with Go's
-	// 100 a fifth of their CPU time goes into collections.
-	garbage = 400
-)
+// gcPercent replaces Go's default of 100. Tests have a small live heap, so with the default they
+// spend a fifth of their CPU time on garbage collection.
+const gcPercent = 400
 
-// Main is the TestMain of such a package. The flag -parallel and the variable GOGC take precedence.
+// Main is the TestMain of a package whose tests allocate heavily. GOGC takes precedence.
 func Main(m *testing.M) {
-	flag.Parse()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		if err := flag.Set("test.parallel", atOnce); err != nil {
-			panic(err)
-		}
-	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(garbage)
+		debug.SetGCPercent(gcPercent)
 	}
 	os.Exit(m.Run())
 }
+
+// Integration skips the test unless it was built with -tags integration. Use it for a test that
+// takes more than about a second.
+func Integration(t testing.TB) {
+	t.Helper()
+	if !integration {
+		t.Skip("integration test: run with -tags integration")
+	}
+}
+
+// EnforceLimits reports whether a test should fail when a latency, a memory size or a count of
+// wake-ups exceeds its limit. Such figures are reliable only on an idle machine.
+//
+// Call it in the Test function itself: "make limits" finds the tests by searching for the call.
+func EnforceLimits() bool { return os.Getenv("TEST_LIMITS") == "1" }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 )
 
 // flat writes a document in one line: elements with their characters where they have no elements.
@@ -77,7 +78,7 @@ func TestAttack_A18_XMLCannotBeMadeToCostMuch(t *testing.T) {
 			t.Errorf("%s: %d elements", name, len(doc))
 		}
 	}
-	if took := time.Since(begun); took > time.Minute { // quadratic would be many minutes
+	if took := time.Since(begun); slowtest.EnforceLimits() && took > time.Minute { // quadratic would be many minutes
 		t.Errorf("took %v", took)
 	}
 }

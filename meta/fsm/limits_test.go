@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -53,6 +54,7 @@ func fatPart(upload byte, number uint32) *metapb.Part {
 // happen to them. A command whose effects do not fit into one transaction of the store would stop
 // every replica of its group.
 func TestNoCommandOutgrowsATransaction(t *testing.T) {
+	slowtest.Integration(t)
 	s := &meteredStore{MapStore: NewMapStore()}
 	index, worst := uint64(0), 0
 	key := strings.Repeat("\x00", maxKeyLen)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -526,6 +527,7 @@ func (x *machine) compareData(t *rapid.T, c *census) {
 }
 
 func TestApplyEqualsTheModel(t *testing.T) {
+	slowtest.Integration(t)
 	rapid.Check(t, func(t *rapid.T) {
 		x := &machine{m: newModel(), batch: rapid.SampledFrom([]int{1, 3, releaseBatch}).Draw(t, "batch")}
 		x.a, x.b = newGuard(t), newGuard(t)

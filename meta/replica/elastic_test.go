@@ -13,6 +13,7 @@ import (
 	"holdfast/cluster/upkeep"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/node/client"
 	"holdfast/node/nodetest"
@@ -127,6 +128,7 @@ func (e *elastic) shake(shaken map[uint32]bool) {
 // TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange: the next leader goes on with a move that is
 // half done; nobody waits until a learner of a leader that is gone is removed.
 func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
+	slowtest.Integration(t)
 	for seed := range few(3) {
 		synctest.Test(t, func(t *testing.T) {
 			e := newElastic(t, 60+uint64(seed), 5, 4, 3, 16)

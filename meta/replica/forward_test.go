@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 )
 
@@ -71,6 +72,7 @@ func TestALogStaysSmallAlthoughAGroupHasNoMajority(t *testing.T) {
 
 // TestAPowerCutWhileEntriesAreWrittenForwardLosesNone, between which records ever: a replica of many entries takes several.
 func TestAPowerCutWhileEntriesAreWrittenForwardLosesNone(t *testing.T) {
+	slowtest.Integration(t)
 	heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := strand(t, newSim(t, 1, 5, 3, 4), 5, 1_000_000)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -16,6 +17,7 @@ import (
 // TestAGroupGoesOnWithoutMostOfItsReplicas: three of five are lost for good. One of the two that are left speaks for them, until they are
 // replaced. Nothing that was acknowledged is missing, and lost replicas that come back after all change nothing.
 func TestAGroupGoesOnWithoutMostOfItsReplicas(t *testing.T) {
+	slowtest.Integration(t)
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { goOnWithout(t, seed) })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
@@ -77,6 +78,7 @@ func (s *healSim) heal(d *replicatest.Drive, how int, limit time.Duration) error
 
 // TestOneFaultAfterTheOtherIsHealed: damage of tables and raft logs strikes one drive, and the next as soon as all is said to be whole.
 func TestOneFaultAfterTheOtherIsHealed(t *testing.T) {
+	slowtest.Integration(t)
 	for n := range *seeds {
 		seed := *seed0 + uint64(n)
 		if err := healOnce(t, seed); err != nil {

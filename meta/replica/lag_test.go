@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -50,6 +51,7 @@ func (s *sim) led() []int {
 
 // TestASlowNodeLeadsNothing as long as it is slow, and its part of the groups afterwards.
 func TestASlowNodeLeadsNothing(t *testing.T) {
+	slowtest.Integration(t)
 	for _, hosts := range []int{3, 6} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, 1, hosts, min(hosts, 5), 7)
@@ -84,6 +86,7 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 
 // TestLeadersStayWhereNobodyWouldBeQuicker: all ways are slow, or only that between two nodes is.
 func TestLeadersStayWhereNobodyWouldBeQuicker(t *testing.T) {
+	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("minutes of many nodes, and the goroutines of the test above")
 	}

@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/meta/client"
 	"holdfast/meta/replica"
@@ -233,6 +234,7 @@ func holds(t testing.TB, c *client.Client, what string) error {
 // the log of the second is damaged. While the first, too, is away, the other two say nothing or have everything; once
 // it is back, everything is there.
 func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		logs, _ := sampleLogs(t)
 		if !two(t, "undamaged", newLoggedDrive(t, 2, logs[1]), newLoggedDrive(t, 3, logs[2])) {
@@ -258,6 +260,7 @@ func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 // TestDamagedLogThatIsNotReadLosesNoEntry: the same, but the second drive was closed cleanly, and its log is not replayed. It claims
 // to have what it cannot read.
 func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		logs, left := sampleLogs(t)
 		resumed := 0

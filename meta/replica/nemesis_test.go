@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 var (
@@ -131,6 +133,7 @@ func (s *sim) run(d time.Duration, workers int, fault func()) *history {
 // TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup runs clusters under power cuts, partitions, loss,
 // delay and duplication, with logs that are cut and followers that need snapshots.
 func TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup(t *testing.T) {
+	slowtest.Integration(t)
 	for n := range few(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -177,6 +180,7 @@ func (s *sim) move() {
 // TestMovesUnderFaultsKeepTheGroup moves replicas about among five drives, three at a time, while
 // everything else goes wrong too.
 func TestMovesUnderFaultsKeepTheGroup(t *testing.T) {
+	slowtest.Integration(t)
 	for n := range few(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
@@ -118,6 +119,7 @@ func shape(t testing.TB, dir string) string {
 }
 
 func TestRealDrivesComeBackFromCleanAndUncleanStops(t *testing.T) {
+	slowtest.Integration(t)
 	dir := vfstest.MemoryDir(t)
 	c := openReal(t, dir, 3, 3, realGroups)
 	const first, second = 300, 600
@@ -166,6 +168,7 @@ func (c *realCluster) waitEqual(t testing.TB) {
 }
 
 func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
+	slowtest.Integration(t)
 	heavy(t)
 	dir := vfstest.MemoryDir(t)
 	c := openRealWith(t, dir, 3, 3, realGroups, 4<<20, 1<<20)
@@ -202,6 +205,7 @@ func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
 }
 
 func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
+	slowtest.Integration(t)
 	dir := vfstest.MemoryDir(t)
 	c := openReal(t, dir, 3, 3, realGroups)
 	spread(100, 16, func(_, i int) { c.put(t, fmt.Sprint(i), bodyOf(i)) })
@@ -251,6 +255,7 @@ func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
 // TestNoFlippedByteInARaftLogLosesACommittedEntry flips bytes of one of three logs at sampled places. The
 // drive either finds it, or had nothing there; the group has everything either way.
 func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
+	slowtest.Integration(t)
 	base := vfstest.MemoryDir(t)
 	c := openReal(t, base, 3, 3, realGroups)
 	spread(60, 16, func(_, i int) { c.put(t, fmt.Sprint(i), bodyOf(i)) })

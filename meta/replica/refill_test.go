@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica/replicatest"
 )
 
@@ -109,6 +110,7 @@ func (s *sim) loseTables(bare *int) {
 
 // TestLostTablesAmongOtherFaultsLoseNothing: replicas lose their tables again and again, while power, disks and the network fail.
 func TestLostTablesAmongOtherFaultsLoseNothing(t *testing.T) {
+	slowtest.Integration(t)
 	for n := range few(*seeds) {
 		seed := *seed0 + uint64(n)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

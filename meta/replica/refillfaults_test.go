@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
 	"holdfast/node/drive/log"
@@ -54,6 +55,7 @@ func (s *sim) write(group uint32, every time.Duration) (stop func()) {
 // TestAPowerCutAfterARefillCostsNoReplica: the disk of the drive that has its state again is behind, and what its group has committed must
 // not be in its tables before it is in its log.
 func TestAPowerCutAfterARefillCostsNoReplica(t *testing.T) {
+	slowtest.Integration(t)
 	for offset := range 8 {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, uint64(offset), 3, 3, 1)
@@ -148,6 +150,7 @@ func TestALearnerWithoutStateDoesNotReplaceAMember(t *testing.T) {
 
 // TestAPowerCutAfterALearnersStateCostsNoReplica: its disk is behind, and the log must know of it before the tables do.
 func TestAPowerCutAfterALearnersStateCostsNoReplica(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 4, 3, 1)
 		s.put(1, 60)

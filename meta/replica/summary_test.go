@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 )
 
 // TestSummaryTellsWhatAReplayFinds: a start may take either, also after the log was cut and replicas were written forward.
 func TestSummaryTellsWhatAReplayFinds(t *testing.T) {
+	slowtest.Integration(t)
 	drives := testDrives(4)
 	for _, d := range drives {
 		d.Disk.SegmentBytes = 20 << 10

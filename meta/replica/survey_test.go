@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/meta"
 	"holdfast/meta/replica"
@@ -41,6 +42,7 @@ func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
 
 // TestDeletionsOfManyClientsAreLookedAt: each of them deletes a part of the keys. In the end all is one range without objects.
 func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
+	slowtest.Integration(t)
 	c := openReal(t, vfstest.MemoryDir(t), 1, 1, 1)
 	defer c.close(t)
 	const clients, each = 32, 256

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
 )
@@ -16,6 +17,7 @@ import (
 // leader says that all is whole (Troubles is empty, Spare lets it go), its own drive goes out. Two of three voters of the
 // configuration in force are well. They must elect a leader, or else the drive must be let go, so that it can come back.
 func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)
 		cfg := testConfig(t, 1, drives...)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 	"holdfast/meta/replica/replicatest"
 )
@@ -40,6 +41,7 @@ func TestAMemberThatWasAwayIsWellWhenItHasCaughtUp(t *testing.T) {
 
 // TestAMemberWithoutStateIsNotWell, from its first message on until it has it, however long that takes.
 func TestAMemberWithoutStateIsNotWell(t *testing.T) {
+	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.cutLogs(1)

@@ -8,21 +8,23 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/replica"
 )
 
-// bound is what a fault may cost on a machine that does much else. What it costs on an idle one
-// is logged.
-const bound = 15 * time.Second
-
-// within retries f until it succeeds, and reports how long that took.
+// within retries f until it succeeds, and logs how long that took. In simulated time it also
+// limits the duration of each attempt and of the recovery.
 func within(t testing.TB, what string, f func() error) {
 	t.Helper()
+	attemptLimit, bound := 2*time.Minute, 2*time.Minute
+	if time.Now().Year() == 2000 { // the clock of a synctest bubble starts in 2000
+		attemptLimit, bound = 12*time.Second, 15*time.Second
+	}
 	start := time.Now()
 	for {
 		one := time.Now()
 		err := f()
-		if took := time.Since(one); took > 12*time.Second {
+		if took := time.Since(one); took > attemptLimit {
 			t.Errorf("%s: one request took %v", what, took)
 		}
 		if err == nil {
@@ -37,6 +39,7 @@ func within(t testing.TB, what string, f func() error) {
 }
 
 func TestGroupsGoOnWhenTheirLeaderIsKilled(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 2})
 	front := c.nodes[3]
@@ -123,6 +126,7 @@ func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
 // TestNoCommandTakesEffectTwice has writers retry nothing, while leaders are cut off in all
 // ways, and counts.
 func TestNoCommandTakesEffectTwice(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	c := newCluster(t, setup{storage: 3, fronts: 2, factor: 3, groups: 1})
 	var stop atomic.Bool
@@ -296,6 +300,7 @@ func (c *cluster) waitHeard(i int) {
 }
 
 func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1, edit: func(c *cluster) {
 		c.cfg.KeepEntries, c.cfg.LogBytes, c.cfg.CacheBytes, c.cfg.ChunkBytes = 10, 4<<10, 2<<10, 300

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 )
@@ -26,6 +27,7 @@ var processErrors = []syscall.Errno{
 
 // TestDeviceErrorsTakeTheDriveOut reads through each error: a drive that stayed in service would get the same shards again.
 func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	read := func(e syscall.Errno) (*Drive, error) {
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)

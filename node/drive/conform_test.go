@@ -3,6 +3,7 @@ package drive
 import (
 	"testing"
 
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 	"holdfast/node/nodetest"
@@ -10,6 +11,7 @@ import (
 
 // TestADriveConforms runs the suite with shards of all lengths in the log, and with the larger ones in files.
 func TestADriveConforms(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for name, blobBytes := range map[string]int64{"Log": maxBlobBytes, "Files": 4096} {
 		t.Run(name, func(t *testing.T) {

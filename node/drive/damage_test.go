@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 	"holdfast/node/drive/blob"
@@ -55,6 +56,7 @@ func flip(t testing.TB, f *os.File, at int64) {
 }
 
 func TestEveryFlippedByteOfAShardIsFound(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
 	cfg.BlobBytes = 5000
@@ -224,6 +226,7 @@ func TestLargeShardsOutliveTheirLogAndIndex(t *testing.T) {
 }
 
 func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	damage := map[string]func(t *testing.T, mem string){
 		"garbage": func(t *testing.T, mem string) {
@@ -288,6 +291,7 @@ func writeNewer(t *testing.T, mem string) {
 }
 
 func TestADamagedDatabaseNeverGivesWrongShards(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	d := open(t, config(vfstest.MemoryDir(t)))
 	all := fill(t, d, 1, 4)

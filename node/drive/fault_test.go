@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
@@ -40,6 +41,7 @@ func scenario(d *Drive, stored, doubted, deleted func(node.Spec)) {
 }
 
 func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWrite, vfs.OpSyncDir} {
 		for n := 2; n < 40; n += 3 {
@@ -125,6 +127,7 @@ func TestAReadErrorTakesTheDriveOut(t *testing.T) {
 }
 
 func TestNothingAcknowledgedIsLostInACrashAtAnyStep(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	steps := []vfs.Op{vfs.OpSync, vfs.OpWrite, vfs.OpSyncDir, vfs.OpOpen, vfs.OpRemove}
 	for _, op := range steps {

@@ -14,6 +14,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
 	"holdfast/node/drive/log"
@@ -294,6 +295,7 @@ func copyStill(t *testing.T, from, to string) {
 // Badger has flushed some of it, and then loses the memtables: all up to Flushed must be there, of
 // both, each with the position of its own.
 func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	d := gcDrive(t)
 	value := make([]byte, 512<<10)

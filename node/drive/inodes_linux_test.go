@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 )
 
@@ -19,6 +20,7 @@ const inodesEnv = "HOLDFAST_TEST_INODES"
 
 // TestAFileSystemWithoutInodesIsFull: where large shards or others take the last one, deletions must go on, and Badger must not be the one to notice.
 func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	if os.Getenv(inodesEnv) == "" {
 		inNamespace(t)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
@@ -45,6 +46,7 @@ func (f *gatedFile) Sync() error {
 
 // TestAShardThatIsDeletedWhileItIsCommittedStaysAway: a write that failed withdraws its shards, whatever became of them.
 func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for _, c := range []struct {
 		length uint64

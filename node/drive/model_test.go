@@ -215,6 +215,7 @@ func (m *model) all() {
 }
 
 func TestADriveEqualsItsModel(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))

@@ -19,6 +19,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/drive/log"
 )
@@ -38,6 +39,7 @@ const (
 // process writes shards and, like a group replica, to the raft log and to Badger. It is not parallel: for a moment, a process that
 // starts holds the locks of all drives that are open.
 func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
+	slowtest.Integration(t)
 	cuts := 3
 	if s := os.Getenv(cutsEnv); s != "" {
 		var err error

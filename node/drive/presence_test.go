@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node/drive/log"
@@ -49,6 +50,7 @@ func check(t *testing.T, err error) {
 
 // TestDisplacedDriveGoesOut checks that nothing is written to files that no later start finds, and that the reason is told.
 func TestDisplacedDriveGoesOut(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name, says string
@@ -111,6 +113,7 @@ func closesSoon(t *testing.T, d *Drive) {
 
 // TestDeletedDriveIsNoticedUnasked: nothing uses the drive after its files are gone.
 func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	d := open(t, cfg)
@@ -125,6 +128,7 @@ func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
 
 // TestDeletedRaftLogIsDamage: it is open still, so that replicas would vote and acknowledge on it, and forget that at the next crash.
 func TestDeletedRaftLogIsDamage(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
 	told := make(chan error, 2)

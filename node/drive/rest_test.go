@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node/drive/log"
 )
@@ -39,6 +40,7 @@ func shown(d *Drive) (summary string) {
 
 // TestSummaryIsBelievedAfterACleanStopAlone, and only if this program was the last to use the drive.
 func TestSummaryIsBelievedAfterACleanStopAlone(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for name, row := range map[string]struct {
 		change func(t *testing.T, cfg Config, d *Drive)

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
 	"holdfast/node"
@@ -264,6 +265,7 @@ func TestAwaitRoomTakesAMoment(t *testing.T) {
 
 // TestADriveClosesAsSoonAsThereIsRoom: whatever it saw a moment ago, and however often it was asked in vain.
 func TestADriveClosesAsSoonAsThereIsRoom(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	for _, why := range []error{nil, kind.New(kind.Full, "no room"), kind.New(kind.Damaged, "corrupt")} {
 		for refusals := range 3 {

@@ -8,12 +8,14 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs/vfstest"
 )
 
 // TestTableOfMemtableTakesLittleMemory: the buffers in which Badger makes tables are most of a server's memory under small writes.
 // It counts what the process allocates, so it does not run in parallel.
 func TestTableOfMemtableTakesLittleMemory(t *testing.T) {
+	slowtest.Integration(t)
 	const manifest = 300 // bytes of a record beside its inlined data
 	for _, size := range []int{manifest, 4<<10 + manifest, 8<<10 + manifest} {
 		db, err := badger.Open(badgerOptions(vfstest.MemoryDir(t), id.Drive{}, defaultMemTable).WithLogger(nil))

@@ -8,17 +8,20 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/drive"
 	"holdfast/node/nodetest"
 )
 
 func TestADriveOfAnotherNodeConforms(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	nodetest.Conform(t, func() node.Drive { return newPair(t, nil).remote })
 }
 
 func TestADriveOnDiskOfAnotherNodeConforms(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	nodetest.Conform(t, func() node.Drive {
 		cfg := drive.Config{Path: t.TempDir(), Create: true, ReserveBytes: 1}

@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/nodetest"
 )
@@ -18,6 +19,7 @@ import (
 // TestShardsAreWholeAfterStreamsHaveEnded: kept streams end when a peer restarts or a connection is cut, and the first message on
 // such a stream is sent again. Each shard has bytes of its own.
 func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	d := nodetest.NewDrive(id.Drive{7})
 	lender := lend(t, nil, d)

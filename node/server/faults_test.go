@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/node/messages"
@@ -179,12 +180,14 @@ func hasty(c *client.Config) {
 // TestAHungPeerHoldsNoCaller: a node that was stopped, one that accepts and is silent, a drive that hangs
 // in each of its calls.
 func TestAHungPeerHoldsNoCaller(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	hung := func(name string, r node.Drive) {
 		for op, call := range ops() {
 			began := time.Now()
 			err := call(context.Background(), r)
-			if !kind.Is(err, kind.Timeout) && !kind.Is(err, kind.Unavailable) || time.Since(began) > 20*time.Second {
+			late := slowtest.EnforceLimits() && time.Since(began) > 20*time.Second
+			if !kind.Is(err, kind.Timeout) && !kind.Is(err, kind.Unavailable) || late {
 				t.Errorf("%s, %s: %v after %v", name, op, err, time.Since(began))
 			}
 		}
@@ -282,6 +285,7 @@ func TestCanceledReadsHoldNothing(t *testing.T) {
 
 // TestWritersThatFailGiveTheirTurnBack: blocks that never left do not count for ever.
 func TestWritersThatFailGiveTheirTurnBack(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	p := newPair(t, func(c *client.Config) {
 		c.MaxWrites, c.BlockTimeout, c.CallTimeout = 3, 500*time.Millisecond, 5*time.Second

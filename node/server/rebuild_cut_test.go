@@ -13,6 +13,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/rpc/rpctest"
+	"holdfast/internal/slowtest"
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/node/nodetest"
@@ -20,6 +21,7 @@ import (
 
 // TestRepairsAreWholeAfterStreamsHaveEnded: shards that were stored whole are rebuilt after connections were cut.
 func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	front := rpctest.New(t, nil)
 	var (

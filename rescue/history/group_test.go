@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/internal/slowtest"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -227,6 +228,7 @@ func (c *chance) bucket(cmd *metapb.Command) {
 // TestVersionsAreThoseOfAServer sends the same commands to the state machine that servers run: to a part of them it is given what that one
 // had stored, and to the others the commands.
 func TestVersionsAreThoseOfAServer(t *testing.T) {
+	slowtest.Integration(t)
 	versions := 0
 	for seed := range uint64(60) {
 		c := &chance{Rand: rand.New(rand.NewPCG(seed, 0)), now: 1e6}
@@ -293,6 +295,7 @@ func all(t *testing.T, g *Group) (list []string) {
 
 // TestWhatAServerRefusedIsNotThere, although the command is in the log.
 func TestWhatAServerRefusedIsNotThere(t *testing.T) {
+	slowtest.Integration(t)
 	for name, c := range map[string]struct {
 		parts, versions int // of the lender, and of the key
 		mode            metapb.Versioning

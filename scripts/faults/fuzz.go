@@ -34,7 +34,7 @@ func fuzzMain(args []string) error {
 		if *only != "" && !containsAny(t.name, strings.Split(*only, ",")) {
 			continue
 		}
-		out, err := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-fuzz", "^"+t.name+"$", "-fuzztime", each.String(), "./"+t.dir).CombinedOutput()
+		out, err := exec.CommandContext(ctx, "go", "test", "-tags=integration", "-run", "^$", "-fuzz", "^"+t.name+"$", "-fuzztime", each.String(), "./"+t.dir).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%s in %s: %w\n%s", t.name, t.dir, err, out)
 		}

@@ -40,8 +40,8 @@ func TestEveryListedCommandExists(t *testing.T) {
 				if !strings.Contains(string(makefile), "\n"+words[1]+":") {
 					t.Errorf("%s: the Makefile has no target %s", p.name, words[1])
 				}
-			case words[0] == "go" && words[1] == "test":
-				checkTests(t, p.name, words[2:], tests)
+			case strings.HasPrefix(strings.Join(words, " "), "go test -tags integration "):
+				checkTests(t, p.name, words[4:], tests)
 			case strings.HasPrefix(words[0], "scripts/"):
 				if _, err := os.Stat(words[0]); err != nil {
 					t.Error(err)

@@ -217,7 +217,7 @@ func (p *plant) caught(ctx context.Context, dir string) (string, error) {
 		return p.failed(ctx, dir, overlay)
 	}
 	test, flags, _ := strings.Cut(p.test, " ")
-	args := append([]string{"test", "-vet=off", "-count=1", "-timeout=5m", "-overlay=" + overlay, "-run", test, p.pkg}, strings.Fields(flags)...)
+	args := append([]string{"test", "-tags=integration", "-vet=off", "-count=1", "-timeout=5m", "-overlay=" + overlay, "-run", test, p.pkg}, strings.Fields(flags)...)
 	out, err := exec.CommandContext(ctx, "go", args...).CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if name, ok := strings.CutPrefix(line, "--- FAIL: "); ok {

@@ -81,8 +81,8 @@ func Statements(list ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
 }
 
-// Address reserves an address on loopback until the test ends: for nodes that must know each other's before they start, and for
-// servers that come back where they were.
+// Address reserves a loopback address for TCP and UDP until the test ends. Use it where an open
+// listener cannot be passed, as for gossip. Prefer Fixture.Listen.
 func Address(t *testing.T) string {
 	t.Helper()
 	address, release, err := ports.Reserve("127.0.0.1")

@@ -53,7 +53,7 @@ func New(t *testing.T, drives int, scheme erasure.Scheme) *Fixture {
 	}
 	f.Config = server.Config{
 		Address: "127.0.0.1:0", CertsDir: filepath.Join(f.Dir, "certs"), Secret: shared, Root: root, Scheme: scheme, Region: "us-east-1",
-		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second, ElectionPatience: 5 * time.Second,
+		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second,
 		Logger: slog.New(slog.NewTextHandler(f.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	for n := range drives {

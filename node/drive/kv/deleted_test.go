@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestDeletedKeysStayDeletedThroughCompactionsAndReopens: a deletion may go from a level only when nothing older of its
 // key is left below. Databases have dropped it too early, and what was deleted was there again after the next start.
 func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rng, m, dir := rand.New(rand.NewPCG(11, 12)), model{}, t.TempDir()
 	o := smallTables(dir).WithBaseTableSize(32 << 10).WithBaseLevelSize(64 << 10).WithLevelSizeMultiplier(2) // many levels
@@ -46,6 +49,7 @@ func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
 // TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt: a compaction may drop deletions that the tables of a set do not
 // have, and these have the keys still.
 func TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	d := opened(t, dir)

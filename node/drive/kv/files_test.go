@@ -4,11 +4,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestTheDatabaseOutlivesAMomentWithoutFileDescriptors: Badger ends the process if it cannot open the log of its next memtable, and
 // forgets a table that it cannot write.
 func TestTheDatabaseOutlivesAMomentWithoutFileDescriptors(t *testing.T) {
+	slowtest.Integration(t)
 	d := opened(t, t.TempDir())
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"holdfast/internal/slowtest"
 )
 
 // steps counts how many entries a walk has passed, by what moves its sources.
@@ -97,6 +99,7 @@ func TestDeletedKeysArePassedOnce(t *testing.T) {
 // TestGapsNeverHideAKey has readers walk while a writer fills and clears ranges: each sees exactly what was there at
 // its version.
 func TestGapsNeverHideAKey(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	d := opened(t, t.TempDir())
 	var mu sync.Mutex
@@ -170,6 +173,7 @@ func sorted(live map[string]bool) (keys []string) {
 
 // TestGapsAreRanges compares the ranges with a set of single keys.
 func TestGapsAreRanges(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range few(400) {

@@ -18,6 +18,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/slowtest"
 )
 
 type quiet struct{}
@@ -150,6 +151,7 @@ func (m model) walk(t *testing.T, d *DB, prefix, from string) error {
 }
 
 func TestReadsWhatWasWrittenWhileTablesComeAndGo(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rng, m := rand.New(rand.NewPCG(1, 2)), model{}
 	d := opened(t, t.TempDir())
@@ -252,6 +254,7 @@ func tablesIn(t *testing.T, dir string) []string {
 }
 
 func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	rng, noticed, flips := rand.New(rand.NewPCG(7, 8)), 0, few(60)
@@ -286,6 +289,7 @@ func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
 }
 
 func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, _ := filled(t)
 	d := opened(t, dir)
@@ -325,6 +329,7 @@ func settle(t *testing.T, d *DB) {
 
 // TestTablesAreTakenInAfterTheClockWasSetBack: what changes then seems to be older than the last look.
 func TestTablesAreTakenInAfterTheClockWasSetBack(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	d := opened(t, dir)

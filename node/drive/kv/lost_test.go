@@ -10,10 +10,13 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestATableThatACompactionCouldNotWriteIsNoticed: Badger goes on without it, and deletes the tables that were merged into it.
 func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	d := opened(t, dir)

@@ -9,10 +9,13 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestAWalkSeesWhatItsTransactionHasWritten: over what others have committed before and meanwhile, in tables and in memory.
 func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	rng, m := rand.New(rand.NewPCG(5, 6)), model{}
 	d := opened(t, t.TempDir())

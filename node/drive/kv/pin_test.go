@@ -5,11 +5,14 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"holdfast/internal/slowtest"
 )
 
 // TestPinKeepsLogsAndTables: memory is mapped over the log of a pinned memtable, and pinned tables are read. Should Badger unmap
 // them all the same, that would write to, or read, whatever has come in their place.
 func TestPinKeepsLogsAndTables(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	dir, _ := filled(t)
 	d := opened(t, dir)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 )
 
@@ -87,6 +88,7 @@ func flipped(files map[string][]byte, name string, i int) map[string][]byte {
 var sampleSizes = []int{50, 0, 110, 900, 1, 1700, 8, 9, 600, 2300, 40, 700, 1500, 300, 900}
 
 func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	want, files := sample(t, sampleSizes...)
 	if len(files) < 2 {
@@ -117,6 +119,7 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 }
 
 func TestSalvageGivesAllButTheDamagedRecords(t *testing.T) {
+	slowtest.Integration(t)
 	t.Parallel()
 	want, files := sample(t, sampleSizes...)
 	for name := range files {

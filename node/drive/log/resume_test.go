@@ -4,11 +4,13 @@ import (
 	"errors"
 	"testing"
 
+	"holdfast/internal/slowtest"
 	"holdfast/internal/vfs"
 )
 
 // TestResumeGoesOnAtTheEnd: it reads next to nothing, and what is appended then follows what was there.
 func TestResumeGoesOnAtTheEnd(t *testing.T) {
+	slowtest.Integration(t)
 	read := 0
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)
 	cfg := config(t.TempDir())

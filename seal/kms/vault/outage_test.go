@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 	"holdfast/seal/kms"
 )
 
@@ -59,6 +60,7 @@ func (m *mute) die() {
 type connKey struct{}
 
 func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
+	slowtest.Integration(t)
 	f := newFake(t)
 	var onDead atomic.Int32 // requests
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/internal/secret"
+	"holdfast/internal/slowtest"
 	"holdfast/seal"
 	"holdfast/seal/kms"
 	"holdfast/seal/kms/vault"
@@ -211,6 +212,7 @@ func TestTokenFileIsReadAgainWhenItsTokenIsRefused(t *testing.T) {
 }
 
 func TestFaultsAreTriedAgainAFewTimes(t *testing.T) {
+	slowtest.Integration(t)
 	f := newFake(t)
 	c := client(t, f.config(t, newClock()))
 	one, _ := contexts()
