@@ -25,7 +25,7 @@ import (
 )
 
 // Version is that of the release to come, or of this one where nothing follows the number.
-const Version = "0.3.0-dev"
+const Version = "0.4.0-dev"
 
 // revisionLen is how much of a commit's hash stands in a version.
 const revisionLen = 12

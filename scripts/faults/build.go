@@ -1,11 +1,16 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 // hostileFlag makes the buffer pool overwrite released memory, which exposes use after release.
@@ -27,6 +32,104 @@ func buildPackage(ctx context.Context, pkg, binary string, flags ...string) erro
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
 	return nil
+}
+
+// levelFile defines the protocol levels. buildWithExtraLevel replaces levelIs with levelNext in it.
+const (
+	levelFile = "internal/release/release.go"
+	levelIs   = "newest = "
+	levelNext = "newest = 1 + "
+)
+
+// buildWithExtraLevel is like build, but adds one protocol level, so that an upgrade raises the
+// level even if this version has added none. It uses dir for temporary files.
+func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
+	source, err := os.ReadFile(levelFile)
+	if err != nil {
+		return err
+	}
+	if bytes.Count(source, []byte(levelIs)) != 1 {
+		return fmt.Errorf("%s must contain %q exactly once", levelFile, levelIs)
+	}
+	path, err := filepath.Abs(levelFile)
+	if err != nil {
+		return err
+	}
+	changed, overlay := filepath.Join(dir, "release.go"), filepath.Join(dir, "overlay.json")
+	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: changed}})
+	if err != nil {
+		return err
+	}
+	source = bytes.Replace(source, []byte(levelIs), []byte(levelNext), 1)
+	if err := errors.Join(os.WriteFile(changed, source, 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
+		return err
+	}
+	return build(ctx, binary, "-overlay="+overlay)
+}
+
+var errNoCommit = errors.New("the commit is not in this clone: fetch it, or name another one")
+
+// buildCommit returns the path of the server binary of commit, using dir for temporary files. The
+// binary is cached by commit, Go version and platform, and callers must not modify it.
+func buildCommit(ctx context.Context, dir, commit string) (string, error) {
+	out, err := exec.CommandContext(ctx, "git", "rev-parse", "--verify", commit+"^{commit}").Output()
+	if err != nil {
+		return "", fmt.Errorf("build %s: %w", commit, errNoCommit)
+	}
+	hash := strings.TrimSpace(string(out))
+	toolchain, err := exec.CommandContext(ctx, "go", "env", "GOVERSION", "GOOS", "GOARCH").Output()
+	if err != nil {
+		return "", fmt.Errorf("build %s: go env: %w", commit, err)
+	}
+	name := "holdfast-" + hash + "-" + strings.Join(strings.Fields(string(toolchain)), "-")
+	return cachedFile(filepath.Join(cacheDir(), "releases", name), func(binary string) error {
+		const script = `mkdir "$1" && git archive "$2" | tar -x -C "$1" && cd "$1" &&
+			go build -buildvcs=false -ldflags "-X main.version=$3" -o "$4" ./cmd/holdfast`
+		source, version := filepath.Join(dir, "source"), "0.0.0+"+hash[:12]
+		if out, err := exec.CommandContext(ctx, "sh", "-c", script, "sh", source, hash, version, binary).CombinedOutput(); err != nil {
+			return fmt.Errorf("build %s: %w\n%s", commit, err, out)
+		}
+		return os.RemoveAll(source)
+	})
+}
+
+// cacheDir returns the same directory as CACHE in the Makefile.
+func cacheDir() string {
+	base := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
+	return cmp.Or(os.Getenv("HOLDFAST_CACHE"), filepath.Join(base, "holdfast"))
+}
+
+// cachedFile returns the absolute form of path, after calling create if the file does not exist.
+// create writes to a temporary path that is synced and then renamed, so neither a concurrent run
+// nor a later one sees a partial file.
+func cachedFile(path string, create func(temp string) error) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	var dir string
+	if err = os.MkdirAll(filepath.Dir(path), 0o750); err == nil {
+		dir, err = os.MkdirTemp(filepath.Dir(path), "tmp-")
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot write to the cache; set HOLDFAST_CACHE to a writable directory: %w", err)
+	}
+	defer os.RemoveAll(dir)
+	temp := filepath.Join(dir, filepath.Base(path))
+	if err := create(temp); err != nil {
+		return "", err
+	}
+	f, err := os.Open(temp)
+	if err != nil {
+		return "", err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return "", err
+	}
+	return path, os.Rename(temp, path)
 }
 
 // downloadModules adds the dependencies of commit to the module cache, using dir for temporary

@@ -212,10 +212,7 @@ func (p *pressure) compare(ctx context.Context) error {
 	p.page.Checked("%d objects read whole through another node than the one that stored them, %.1f MB", objects, float64(bytes)/1e6)
 	operations, err := p.burst.Operations()
 	p.say("operations: %s", operations)
-	errs := []error{p.burst.Judge(), err}
-	if p.o.old == "" { // the last release stored wrong bytes
-		errs = append(errs, p.fleet.accused())
-	}
+	errs := []error{p.burst.Judge(), err, p.fleet.accused()}
 	for _, m := range p.fleet.all() {
 		errs = append(errs, m.stop())
 	}

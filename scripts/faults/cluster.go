@@ -230,14 +230,11 @@ func (s *scene) count(ctx context.Context) error {
 	return err
 }
 
-// census counts what is on all drives of the stopped nodes. The error says what is missing or wrong, but for kinds of findings to ignore.
-func (s *scene) census(ctx context.Context, ignore ...string) (*census.Report, error) {
+// census counts what is on all drives of the stopped nodes. The error says what is missing or wrong.
+func (s *scene) census(ctx context.Context) (*census.Report, error) {
 	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drives()})
 	if err != nil {
 		return nil, err
-	}
-	for _, what := range ignore {
-		report.Ignore(what)
 	}
 	s.say("%s", report)
 	if report.Unsafe > 0 || report.Uneven > 0 {

@@ -18,6 +18,8 @@ type enclosure struct {
 	seed   uint64
 	keep   bool // the directory of a run that failed
 
+	extraLevel bool // build the binary with an extra protocol level
+
 	kind, summary string // of the page, if the machine cannot do it
 	needs         []need
 }
@@ -60,7 +62,12 @@ func enclosed(title string, e *enclosure, run func(ctx context.Context, dir stri
 	}()
 	if e.binary == "" {
 		e.binary = filepath.Join(dir, "holdfast")
-		if err = build(ctx, e.binary); err != nil {
+		if e.extraLevel {
+			err = buildWithExtraLevel(ctx, dir, e.binary)
+		} else {
+			err = build(ctx, e.binary)
+		}
+		if err != nil {
 			return err
 		}
 	} else if e.binary, err = filepath.Abs(e.binary); err != nil {

@@ -37,7 +37,7 @@ var proofs = []proof{
 		harness + "sites --cut-for 20s", harness + "sites --cut-for 30m"},
 	{"lost-site", "A site that was lost with its drives, its secret and its users comes back from the other one, and nothing that had arrived there is missing.",
 		harness + "lost --rounds 1 --writers 2", harness + "lost --rounds 20"},
-	{"site-upgrades", "Two clusters of the last release that replicate to each other are upgraded one after the other: both name the command that lets them go on, and everything arrives after it.",
+	{"site-upgrades", "Two clusters of the last release that replicate to each other are upgraded one after the other: replication continues, and both end up with the same versions.",
 		harness + "sites --upgrade --writers 2", harness + "sites --upgrade --writers 8"},
 	{"worst-days", "A cluster goes on after it has lost half of its nodes, its secret, or a node that comes back with an old copy; what is lost has a name, and all else the right bytes.",
 		harness + "worst --nodes 4 --changes 30", harness + "worst --changes 500"},

@@ -51,7 +51,7 @@ func sitesMain(args []string) error {
 	fs.IntVar(&o.writers, "writers", 4, "concurrent writers per site")
 	fs.DurationVar(&o.gap, "gap", 150*time.Millisecond, "mean pause of a writer between operations")
 	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
+	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it, with an extra protocol level for --upgrade")
 	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
 	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
 	if err := fs.Parse(args); err != nil {
@@ -61,7 +61,7 @@ func sitesMain(args []string) error {
 	if o.upgrade {
 		kind = "sites --upgrade"
 	}
-	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, needs: clusterNeeds(false)}
+	e := &enclosure{binary: o.binary, extraLevel: o.upgrade, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, needs: clusterNeeds(false)}
 	return enclosed(fmt.Sprintf("sites: two clusters of %d nodes with drives and one without", o.nodes), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		p := &pair{sitesOptions: o, page: report.New(kind, o.seed, 0)}
@@ -79,9 +79,9 @@ type pair struct {
 }
 
 func (p *pair) perform(ctx context.Context, dir string) (err error) {
-	connect, play, o := p.connect, p.play, p.clusterOptions
+	play, o := p.play, p.clusterOptions
 	if p.upgrade {
-		if connect, play = p.connectOld, p.playUpgrade; p.old == "" {
+		if play = p.playUpgrade; p.old == "" {
 			p.old, err = buildCommit(ctx, dir, previousRelease)
 			if errors.Is(err, errNoCommit) { // a shallow clone
 				p.page.Say("SKIPPED: the last release, %s, is not in this clone", previousRelease)
@@ -109,13 +109,13 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 		if err := f.form(ctx); err != nil {
 			return fmt.Errorf("form the cluster %s: %w", name, err)
 		}
-		p.fleets[i], p.sites[i] = f, &sites.Site{Name: name, Fronts: f.fronts, Bucket: siteBucket, Older: p.upgrade}
+		p.fleets[i], p.sites[i] = f, &sites.Site{Name: name, Fronts: f.fronts, Bucket: siteBucket}
 		if err := f.fronts.All()[0].Core().MakeBucket(ctx, siteBucket, minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
 			return err
 		}
 	}
 	for i := range p.fleets {
-		if err := connect(ctx, p.fleets[i], p.fleets[1-i]); err != nil {
+		if err := p.connect(ctx, p.fleets[i], p.fleets[1-i]); err != nil {
 			return err
 		}
 		if err := putSiteRules(ctx, p.fleets[i]); err != nil {
@@ -138,15 +138,10 @@ const siteRules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><
 
 // connect has one cluster replicate to the other, as their operators do it.
 func (p *pair) connect(ctx context.Context, from, to *fleet) error {
-	made, err := to.admin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
+	credentials, err := to.admin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
 	if err != nil {
 		return err
 	}
-	return target(ctx, from, to, made)
-}
-
-// target has a cluster send replicas with some credentials.
-func target(ctx context.Context, from, to *fleet, credentials []byte) error {
 	file := filepath.Join(from.dir, "other.env")
 	if err := os.WriteFile(file, credentials, 0o600); err != nil {
 		return err
@@ -154,7 +149,7 @@ func target(ctx context.Context, from, to *fleet, credentials []byte) error {
 	if _, err := from.admin(ctx, "replication", "target", "add", "other", "--url", "https://"+to.bystanders[0].address(), "--target-credentials", file, "--target-ca", to.ca()); err != nil {
 		return err
 	}
-	_, err := from.admin(ctx, "replication", "target", "test", "other")
+	_, err = from.admin(ctx, "replication", "target", "test", "other")
 	return err
 }
 

@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -20,8 +19,8 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// previousRelease is the commit of the last release, 0.2.0. Today's version is upgraded from it without a stop.
-const previousRelease = "6b0f95f"
+// previousRelease is the commit of the last release, 0.3.0, from which the upgrade scenarios start.
+const previousRelease = "4623a155"
 
 // upgradeOptions are the flags of an upgrade.
 type upgradeOptions struct {
@@ -56,7 +55,7 @@ func upgradeMain(args []string) error {
 			return err
 		}
 	}
-	e := &enclosure{binary: o.next, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(false)}
+	e := &enclosure{binary: o.next, extraLevel: true, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(false)}
 	return enclosed(fmt.Sprintf("upgrade: %d nodes with drives and one without, from %s", o.nodes, o.from), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		u := &upgrade{scene: &scene{clusterOptions: o.clusterOptions, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.kind(), o.seed, clusterLeast)}, old: o.old}
@@ -90,66 +89,9 @@ func (u *upgrade) buildOld(ctx context.Context, dir, commit string) (err error) 
 	return err
 }
 
-var errNoCommit = errors.New("the commit is not in this clone: fetch it, or name another one")
-
-// buildCommit makes the binary of a commit, and returns its path.
-func buildCommit(ctx context.Context, dir, commit string) (string, error) {
-	name, err := exec.CommandContext(ctx, "git", "rev-parse", "--short=12", commit+"^{commit}").Output()
-	if err != nil {
-		return "", fmt.Errorf("build %s: %w", commit, errNoCommit)
-	}
-	version := "0.0.0+" + string(bytes.TrimSpace(name))
-	source, binary := filepath.Join(dir, "source"), filepath.Join(dir, "holdfast-old")
-	script := `mkdir "$1" && git archive "$2" | tar -x -C "$1" && cd "$1" && go build -buildvcs=false -ldflags "-X main.version=$3" -o "$4" ./cmd/holdfast`
-	if out, err := exec.CommandContext(ctx, "sh", "-c", script, "sh", source, commit, version, binary).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build %s: %w\n%s", commit, err, out)
-	}
-	return binary, os.RemoveAll(source)
-}
-
-// levelFile has the protocol levels. In the version that is upgraded to there is one more, so that each run has something
-// to finish, and can see the old version refused afterwards.
-const (
-	levelFile = "internal/release/release.go"
-	levelIs   = "newest = "
-	levelNext = "newest = 1 + "
-)
-
-// buildNext makes the binary that is upgraded to.
-func (u *upgrade) buildNext(ctx context.Context, dir string) error {
-	source, err := os.ReadFile(levelFile)
-	if err != nil {
-		return err
-	}
-	if bytes.Count(source, []byte(levelIs)) != 1 {
-		return fmt.Errorf("%s has changed: the newest level is not found there", levelFile)
-	}
-	path, err := filepath.Abs(levelFile)
-	if err != nil {
-		return err
-	}
-	changed, overlay := filepath.Join(dir, "release.go"), filepath.Join(dir, "overlay.json")
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {path: changed}})
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(os.WriteFile(changed, bytes.Replace(source, []byte(levelIs), []byte(levelNext), 1), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
-		return err
-	}
-	if out, err := exec.CommandContext(ctx, "go", "build", "-overlay="+overlay, "-o", u.binary, "./cmd/holdfast").CombinedOutput(); err != nil {
-		return fmt.Errorf("build with one more level: %w\n%s", err, out)
-	}
-	return nil
-}
-
 func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (err error) {
 	if err := u.buildOld(ctx, dir, o.from); err != nil {
 		return err
-	}
-	if o.next == "" {
-		if err := u.buildNext(ctx, dir); err != nil {
-			return err
-		}
 	}
 	if u.fleet, err = newFleet(ctx, u.clusterOptions, dir); err != nil {
 		return err
@@ -161,18 +103,13 @@ func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (e
 	if err := u.fleet.form(ctx); err != nil {
 		return fmt.Errorf("form a cluster of the old version: %w", err)
 	}
-	u.load, err = load.New(ctx, load.Config{Fronts: u.fleet.fronts, Bucket: "ledger", Seed: u.seed, Writers: u.writers, Stubborn: true, Gap: u.gap, LargePercent: 4, Mangles: true})
+	u.load, err = load.New(ctx, load.Config{Fronts: u.fleet.fronts, Bucket: "ledger", Seed: u.seed, Writers: u.writers, Stubborn: true, Gap: u.gap, LargePercent: 4})
 	if err != nil {
 		return fmt.Errorf("make a bucket: %w", err)
 	}
-	if err := u.steps(ctx); err != nil {
+	if err := u.steps(ctx, o.next == ""); err != nil {
 		u.diagnose()
 		return err
-	}
-	if n := u.load.Mangled(); n > mostMangled {
-		return fmt.Errorf("%d answers had wrong bytes: more than the old version stores", n)
-	} else if n > 0 {
-		u.page.Say("%d answers had wrong bytes: the old version stores some", n)
 	}
 	if u.short { // faults cluster has the rest of that
 		return u.census(ctx)
@@ -180,21 +117,18 @@ func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (e
 	return u.finale(ctx)
 }
 
-// mostMangled is how many wrong answers the old version may cause: it caused one in a run of several thousand, now and then.
-const mostMangled = 20
-
 // census stops all nodes, and counts what is on their drives.
-func (u *upgrade) census(ctx context.Context, ignore ...string) error {
+func (u *upgrade) census(ctx context.Context) error {
 	var errs []error
 	for _, m := range u.fleet.all() {
 		errs = append(errs, m.stop())
 	}
-	_, err := u.scene.census(ctx, ignore...)
-	return errors.Join(append(errs, err)...)
+	return errors.Join(append(errs, u.count(ctx))...)
 }
 
-// steps is the way from one version to the next.
-func (u *upgrade) steps(ctx context.Context) error {
+// steps is the way from one version to the next. extraLevel reports whether the new binary was
+// built with an extra protocol level.
+func (u *upgrade) steps(ctx context.Context, extraLevel bool) error {
 	all := u.fleet.all()
 	half := all[:len(all)/2]
 	if err := u.replace(ctx, "first half forward", half, u.fleet.binary); err != nil {
@@ -209,7 +143,7 @@ func (u *upgrade) steps(ctx context.Context) error {
 	if err := u.replace(ctx, "all forward", all, u.fleet.binary); err != nil {
 		return err
 	}
-	return u.finish(ctx)
+	return u.finish(ctx, extraLevel)
 }
 
 // replace has nodes run another binary, one after the other, under clients that retry as SDKs do, and others whose
@@ -256,7 +190,7 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 
 // compare stops all nodes between two loads, and compares the replicas of each group while versions are mixed.
 func (u *upgrade) compare(ctx context.Context) error {
-	if err := u.census(ctx, "UNEQUAL"); err != nil { // 0.2.0 stores some shards wrong; see heal
+	if err := u.census(ctx); err != nil {
 		return fmt.Errorf("half-way: %w", err)
 	}
 	u.page.Checked("all replicas of each group are equal while versions are mixed")
@@ -268,8 +202,9 @@ func (u *upgrade) compare(ctx context.Context) error {
 	return u.fleet.each(func(m *member) error { return m.ready(ctx) })
 }
 
-// finish ends the upgrade. From then on the old version must be refused, and say why.
-func (u *upgrade) finish(ctx context.Context) error {
+// finish ends the upgrade. If that raises the protocol level, the old version must be rejected from
+// then on, with the reason. Only a binary from --holdfast may leave the level unchanged.
+func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	state, err := u.fleet.upgradeState(ctx)
 	if err != nil {
 		return err
@@ -278,7 +213,11 @@ func (u *upgrade) finish(ctx context.Context) error {
 		return err
 	}
 	if state.Common == state.Level {
-		return fmt.Errorf("both versions speak protocol level %d alone: there was nothing to finish", state.Level)
+		if extraLevel {
+			return fmt.Errorf("the new binary has an extra protocol level, but the highest common level is still %d", state.Level)
+		}
+		u.page.Say("both versions use protocol level %d, so rejection of the old version was not checked", state.Level)
+		return u.fleet.whole(ctx, wholeLimit)
 	}
 	m := u.fleet.members[0]
 	if err := m.stop(); err != nil {
@@ -302,17 +241,7 @@ func (u *upgrade) finish(ctx context.Context) error {
 	if err := m.start(ctx); err != nil {
 		return err
 	}
-	return u.heal(ctx)
-}
-
-// heal does what docs/upgrade.md says: 0.2.0 may have stored wrong bytes. Afterwards all shards fit together.
-func (u *upgrade) heal(ctx context.Context) (err error) {
-	for range 5 { // the last node may not have been back for all others
-		if _, err = u.fleet.admin(ctx, "scrub", "--deep", "--wait"); err == nil {
-			return u.fleet.whole(ctx, wholeLimit)
-		}
-	}
-	return fmt.Errorf("heal what the old version stored: %w", err)
+	return u.fleet.whole(ctx, wholeLimit)
 }
 
 // upgradeState is what operators are told of an upgrade.

@@ -52,9 +52,6 @@ func (r *Report) find(what, format string, args ...any) {
 	}
 }
 
-// Ignore forgets findings of a kind.
-func (r *Report) Ignore(what string) { delete(r.findings, what) }
-
 func (r *Report) add(shards int, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

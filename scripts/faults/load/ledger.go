@@ -60,10 +60,7 @@ type Ledger struct {
 	mu       sync.Mutex
 	accounts map[string]*account
 	wrong    []string
-	mangles  bool // see Config
 
-	// Mangled counts what Config.Mangles allows.
-	Mangled atomic.Int64
 	// Acked, Refused and Doubtful count writes by their answer, Reads what was read and compared.
 	Acked, Refused, Doubtful, Reads atomic.Int64
 }
@@ -138,10 +135,6 @@ func (l *Ledger) compare(when, key string, got state) {
 	defer l.mu.Unlock()
 	a := l.account(key)
 	a.seen = true
-	if _, written := a.sealed[got]; l.mangles && !written && got != absent {
-		l.Mangled.Add(1)
-		return
-	}
 	if want := a.acked; !a.right(got) {
 		l.wrong = append(l.wrong, fmt.Sprintf("LOST or WRONG %s: %s is %x (absent is zero), acknowledged is %x, in doubt %d others", when, key, got[:4], want[:4], len(a.doubts)))
 	}

@@ -40,20 +40,6 @@ func TestWhatWasAcknowledgedMustBeRead(t *testing.T) {
 	}
 }
 
-// TestWhatAnOldVersionMangledIsNotHeldAgainstTheNew: bytes that nobody wrote are counted; what is lost or stale is a fault all the more.
-func TestWhatAnOldVersionMangledIsNotHeldAgainstTheNew(t *testing.T) {
-	for name, got := range map[string]state{"lost": absent, "stale": one, "mangled": stateOf([]byte("x"))} {
-		l := ledger(t)
-		l.mangles = true
-		l.settle("k", one, false, written)
-		l.settle("k", two, false, written)
-		l.compare("", "k", got)
-		if mangled := name == "mangled"; mangled != (len(l.Violations()) == 0) || mangled != (l.Mangled.Load() == 1) {
-			t.Errorf("%s: %v, %d mangled", name, l.Violations(), l.Mangled.Load())
-		}
-	}
-}
-
 func TestAnUnansweredWriteMayHappenAndThenStays(t *testing.T) {
 	l := ledger(t)
 	l.settle("k", one, false, written)

@@ -27,8 +27,6 @@ type Config struct {
 	Gap time.Duration
 	// LargePercent of the bodies have 1 to 10 MiB, and half as many more come in parts.
 	LargePercent int
-	// Mangles: a version takes part that may store wrong bytes, as 0.2.0 does. What nobody ever wrote is counted then, and not held against the others.
-	Mangles bool
 	// OnSlow is told of a front that is well and has a request under way for three seconds. Optional.
 	OnSlow func(front string)
 }
@@ -57,7 +55,6 @@ func New(ctx context.Context, cfg Config) (*Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	ledger.mangles = cfg.Mangles
 	l := &Load{cfg: cfg, fronts: cfg.Fronts, ledger: ledger, stats: newStats()}
 	writers := cfg.Writers
 	if cfg.Stubborn {
@@ -195,9 +192,6 @@ func (l *Load) verify(ctx context.Context, when string, share int) error {
 	return l.Judge()
 }
 
-// Mangled is how many answers had bytes that nobody ever wrote, where a version takes part that does that.
-func (l *Load) Mangled() int64 { return l.ledger.Mangled.Load() }
-
 // Judge is an error if anything was found that must not be.
 func (l *Load) Judge() error {
 	wrong := l.ledger.Violations()
@@ -214,10 +208,6 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, when, key string) er
 		got, err = l.ledger.read(ctx, c, key)
 		return err
 	})
-	if out.verdict != done && l.cfg.Mangles && out.doubtful { // its checksum does not fit
-		l.ledger.Mangled.Add(1)
-		return nil
-	}
 	if out.verdict != done {
 		return fmt.Errorf("UNREADABLE %s: %s: %w", when, key, out.err)
 	}

@@ -92,9 +92,7 @@ func (s *SDKs) run(ctx context.Context, l *Load, r *rand.Rand, prefix string, pu
 		s.count("put", err)
 		if err == nil {
 			got, err := get(ctx, key)
-			if err == nil && !bytes.Equal(got, body) && l.cfg.Mangles {
-				l.ledger.Mangled.Add(1)
-			} else if err == nil && !bytes.Equal(got, body) {
+			if err == nil && !bytes.Equal(got, body) {
 				err = fmt.Errorf("WRONG: %s is not what was put before", key)
 			}
 			s.count("get", err)

@@ -135,9 +135,6 @@ func (s *Site) describe(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) 
 		}
 		var headers []string
 		for _, name := range slices.Sorted(maps.Keys(info.Metadata)) {
-			if s.Older && name == "X-Amz-Object-Lock-Legal-Hold" && info.Metadata.Get(name) == "OFF" {
-				continue
-			}
 			if name != "Date" && name != "X-Amz-Request-Id" && name != "X-Amz-Id-2" && name != "X-Amz-Replication-Status" {
 				headers = append(headers, name+"="+strings.Join(info.Metadata[name], ","))
 			}

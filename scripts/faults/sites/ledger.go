@@ -24,8 +24,6 @@ type Site struct {
 	Name   string
 	Fronts *load.Fronts
 	Bucket string
-	// Older: it was of release 0.2.0, which may show a legal hold as OFF where the other site never had any.
-	Older bool
 	// Waits: the other site is gone, or was, so versions may wait for it.
 	Waits  bool
 	Ledger Ledger
