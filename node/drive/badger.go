@@ -124,7 +124,10 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 		return nil, err
 	}
 	options := badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes)
-	if d.ballast, err = kv.NewBallast(dir, options.MemTableSize); err != nil {
+	d.ballast, err = kv.NewBallast(kv.BallastConfig{
+		Dir: dir, MemTableBytes: options.MemTableSize, Fits: d.ballastFits, Allocate: d.cfg.allocate,
+	})
+	if err != nil {
 		tables.Close()
 		return nil, err
 	}

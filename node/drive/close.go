@@ -44,6 +44,8 @@ func (d *Drive) closeInTime() error {
 	go d.checkPresence() // the next regular check may be seconds away
 	wentOut := d.wentOut
 	var late <-chan time.Time
+	poll := time.NewTicker(roomPoll)
+	defer poll.Stop()
 	for {
 		select {
 		case err := <-d.closeEnds:
@@ -53,6 +55,11 @@ func (d *Drive) closeInTime() error {
 			wentOut = nil
 			if err := d.Failed(); !kind.Is(err, kind.Damaged) && !outOfRoom(err) {
 				late = time.After(closeOutWait)
+			}
+		case <-poll.C:
+			// Badger waits for its compactions, which cannot be canceled.
+			if err := d.ballast.Blocked(); err != nil {
+				return errors.Join(ErrStillOpen, err)
 			}
 		case <-late:
 			return errors.Join(ErrStillOpen, d.Failed())

@@ -83,6 +83,8 @@ type Config struct {
 
 	hungAfter  time.Duration // how long a call to the disk may take until the drive counts as out
 	laterAfter time.Duration // how long after Open the work begins that it has left
+	// allocate, if set, replaces fallocate for the ballast in tests.
+	allocate func(f *os.File, offset, n int64) error
 }
 
 const (

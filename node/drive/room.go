@@ -56,6 +56,16 @@ func (d *Drive) roomToOpen() error {
 // compactionRoom returns an error if a compaction must wait before it writes a table of n bytes.
 func (d *Drive) compactionRoom(n int64) error { return d.free(d.space.reserve/compactionShare + n) }
 
+// ballastFits implements kv.BallastConfig.Fits. New ballast must leave the drive writable. Ballast
+// that was lent may return into the same part of the reserve that shards in progress can use.
+func (d *Drive) ballastFits(n int64, refill bool) bool {
+	free, _ := d.space.free(0) // after an error, the last known value
+	if refill {
+		return free-n >= d.space.reserve-d.space.reserve/blocksShare
+	}
+	return free-n >= d.space.eased()
+}
+
 // spare implements kv.Config.Spare.
 func (d *Drive) spare() (bytes int64, short bool) {
 	if d.Failed() != nil || d.space.now().Free >= tightReserves*d.space.reserve {

@@ -35,6 +35,17 @@ const (
 // errOnLoan means that the ballast cannot be refilled before Badger has written its tables.
 var errOnLoan = errors.New("kv: tables are being written")
 
+// BallastConfig configures a Ballast.
+type BallastConfig struct {
+	Dir           string // of the tables
+	MemTableBytes int64
+	// Fits reports whether statfs shows enough free space for n more bytes of ballast. refill is
+	// true if the ballast was complete before it lent that space.
+	Fits func(n int64, refill bool) bool
+	// Allocate, if set, replaces fallocate in tests.
+	Allocate func(f *os.File, offset, n int64) error
+}
+
 // Ballast is disk space that is allocated before Badger maps a new table.
 //
 // Badger creates each table exclusively, as a sparse file, so the table itself cannot be
@@ -43,30 +54,37 @@ var errOnLoan = errors.New("kv: tables are being written")
 // an error, instead of a page fault with SIGBUS.
 //
 // The ballast is refilled only while no table is being written, or it would take the space back
-// from that table. A nil Ballast does nothing.
+// from that table. While statfs shows that space is short, the ballast stays partial or empty, and
+// only the caller's checks of the free space protect the tables. A nil Ballast does nothing.
 type Ballast struct {
-	dir     string // of the tables
-	piece   int64  // in bytes
+	cfg     BallastConfig
+	piece   int64 // in bytes
 	err     atomic.Pointer[error]
-	covered atomic.Bool // enough is allocated for the next flush
+	blocked atomic.Pointer[error] // why a compaction is waiting
+	covered atomic.Bool           // commits need not wait for a refill
 
 	mu     sync.Mutex
 	file   *os.File
 	pieces int64     // allocated now
+	filled bool      // the last refill allocated all pieces
+	short  bool      // the last refill stopped at a piece that did not fit
 	loans  uint64    // tables announced since the last refill
 	lentAt time.Time // of the last loan
 	lastID uint64    // of the newest table at the last refill
 }
 
-// NewBallast returns the ballast for the database in dir, or nil if the file system cannot
-// preallocate. The error has kind.Full unless twice the ballast can be allocated, so that a drive
+// NewBallast returns the ballast for a database, or nil if the file system cannot preallocate.
+// The error has kind.Full if a hidden limit leaves less than twice the ballast, so that a drive
 // is not opened only to go offline again. The space is left free for the files that Badger maps
 // while it opens; New allocates it.
-func NewBallast(dir string, memTableBytes int64) (*Ballast, error) {
+func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	const blockBytes = 64 << 10 // a multiple of the block size of every file system
-	b := &Ballast{dir: dir, piece: (memTableBytes*5/16/blockBytes + 1) * blockBytes}
+	if cfg.Allocate == nil {
+		cfg.Allocate = allocate
+	}
+	b := &Ballast{cfg: cfg, piece: (cfg.MemTableBytes*5/16/blockBytes + 1) * blockBytes}
 	var err error
-	if b.file, err = createUnnamed(filepath.Dir(dir)); err == nil {
+	if b.file, err = createUnnamed(filepath.Dir(cfg.Dir)); err == nil {
 		err = errors.Join(b.grow(2*ballastPieces), b.shrink(0))
 	}
 	if err == nil {
@@ -81,17 +99,18 @@ func NewBallast(dir string, memTableBytes int64) (*Ballast, error) {
 }
 
 func (b *Ballast) wrap(err error, pieces int64) error {
-	what := fmt.Sprintf("kv: cannot allocate %s for tables in %s", quantity.Text(pieces*b.piece), b.dir)
+	what := fmt.Sprintf("kv: cannot allocate %s for tables in %s", quantity.Text(pieces*b.piece), b.cfg.Dir)
 	if vfs.IsFull(err) {
 		return kind.Wrap(kind.Full, err, "%s; free space or raise the quota", what)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// Close frees the space.
+// Close frees the space. It also resets Err, which no later refill would do.
 func (b *Ballast) Close() {
 	if b != nil && b.file != nil {
 		_ = b.file.Close() // it holds no data
+		b.err.Store(nil)
 	}
 }
 
@@ -106,8 +125,19 @@ func (b *Ballast) Err() error {
 	return nil
 }
 
-// coverFlush returns when the space for the next flush is allocated, or Err reports why it is not.
-// It waits for at most loanTimeout after the last loan.
+// Blocked returns an error while a compaction waits because its space cannot be allocated.
+func (b *Ballast) Blocked() error {
+	if b == nil {
+		return nil
+	}
+	if err := b.blocked.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// coverFlush returns when the space for the next flush is allocated or does not fit, or Err reports
+// a failure. It waits for at most loanTimeout after the last loan.
 func (b *Ballast) coverFlush() {
 	for b != nil && !b.covered.Load() && b.Err() == nil {
 		if b.refill(); !b.covered.Load() {
@@ -134,6 +164,16 @@ func (b *Ballast) lendToCompaction(n int64) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	err := b.lendToTable(n)
+	if err == nil {
+		b.blocked.Store(nil)
+	} else if !errors.Is(err, errOnLoan) {
+		b.blocked.Store(&err)
+	}
+	return err
+}
+
+func (b *Ballast) lendToTable(n int64) error {
 	pieces := n/b.piece + 1
 	if b.pieces < b.withSlack(pieces)+flushPieces {
 		if err := b.refillLocked(); err != nil {
@@ -186,14 +226,17 @@ func (b *Ballast) refillLocked() error {
 		b.err.Store(&err)
 		return err
 	}
+	b.filled, b.short = b.pieces >= ballastPieces, b.pieces < ballastPieces
 	b.err.Store(nil)
 	b.covered.Store(true)
 	return nil
 }
 
+// grow allocates up to that many pieces. It checks the free space before each, because other drives
+// on the file system may be allocating too.
 func (b *Ballast) grow(pieces int64) error {
-	for ; b.pieces < pieces; b.pieces++ {
-		if err := allocate(b.file, b.pieces*b.piece, b.piece); err != nil {
+	for ; b.pieces < pieces && b.cfg.Fits(b.piece, b.filled); b.pieces++ {
+		if err := b.cfg.Allocate(b.file, b.pieces*b.piece, b.piece); err != nil {
 			return err
 		}
 	}
@@ -202,13 +245,13 @@ func (b *Ballast) grow(pieces int64) error {
 
 func (b *Ballast) shrink(pieces int64) error {
 	b.pieces = pieces
-	b.covered.Store(pieces >= flushPieces)
+	b.covered.Store(pieces >= flushPieces || b.short)
 	return b.file.Truncate(pieces * b.piece)
 }
 
 // newTables returns the highest table ID, and whether all tables after lastID are fully written.
 func (b *Ballast) newTables() (newest uint64, complete bool) {
-	files, err := os.ReadDir(b.dir)
+	files, err := os.ReadDir(b.cfg.Dir)
 	if err != nil {
 		return b.lastID, false
 	}
@@ -216,7 +259,7 @@ func (b *Ballast) newTables() (newest uint64, complete bool) {
 	for _, f := range files {
 		if id, ok := table.ParseFileID(f.Name()); ok {
 			newest = max(newest, id)
-			complete = complete && (id <= b.lastID || isWritten(filepath.Join(b.dir, f.Name())))
+			complete = complete && (id <= b.lastID || isWritten(filepath.Join(b.cfg.Dir, f.Name())))
 		}
 	}
 	return newest, complete

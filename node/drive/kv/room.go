@@ -15,7 +15,7 @@ import (
 //
 //   - Nothing is committed any more once Config.Room says that there is too little room for the tables of the memtables.
 //   - Compactions make tables whether anything is committed or not. They wait for room before each (Compactions).
-//   - The space of each table is allocated before Badger maps it (Ballast).
+//   - The space of each table is allocated before Badger maps it, unless space is short (Ballast).
 //   - The logs of memtables go to the disk for a moment only (divert).
 
 // logSuffix ends the names of the memtables' logs.

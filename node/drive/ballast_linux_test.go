@@ -1,0 +1,147 @@
+//go:build integration
+
+package drive
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
+	"holdfast/node"
+)
+
+func openWithBallast(t *testing.T, cfg Config) *Drive {
+	t.Helper()
+	d := open(t, cfg)
+	if d.ballast == nil {
+		closeDrive(t, d)
+		t.Skip("the temporary directory cannot hold ballast")
+	}
+	return d
+}
+
+// sharedSpace is the free space of a file system, which only the ballast of its drives reduces.
+type sharedSpace struct {
+	size  atomic.Int64
+	files sync.Map // the keys are *os.File
+}
+
+func (s *sharedSpace) ballast() (n int64) {
+	for f := range s.files.Range {
+		if info, err := f.(*os.File).Stat(); err == nil {
+			n += info.Size()
+		}
+	}
+	return n
+}
+
+func (s *sharedSpace) allocate(f *os.File, offset, n int64) error {
+	if s.ballast()+n > s.size.Load() {
+		return syscall.ENOSPC
+	}
+	s.files.Store(f, nil)
+	return f.Truncate(offset + n)
+}
+
+func (s *sharedSpace) statfs(call vfs.Call) vfs.Fault {
+	if call.Op != vfs.OpSpace {
+		return vfs.Fault{}
+	}
+	return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: s.size.Load() - s.ballast()}}
+}
+
+// Releases up to 0.3.0 had no ballast, and served reads and deletions down to half the reserve.
+func TestFullDrivesWorkWithoutBallast(t *testing.T) {
+	t.Parallel()
+	for _, free := range []int64{minReserve, minReserve/tablesShare + 1<<20} {
+		t.Run(fmt.Sprint(free>>20, "MiB"), func(t *testing.T) {
+			t.Parallel()
+			var space sharedSpace
+			space.size.Store(1 << 30)
+			fs := vfs.NewFaulty(vfs.OS{}, nil)
+			fs.Decide(space.statfs)
+			shard := spec(1, 65536, 5000)
+			var configs []Config
+			for range 3 {
+				cfg := config(t.TempDir())
+				cfg.FS, cfg.ReserveBytes, cfg.allocate = fs, minReserve, space.allocate
+				d := openWithBallast(t, cfg)
+				put(t, d, shard, content(shard, 1))
+				closeDrive(t, d)
+				configs = append(configs, cfg)
+			}
+
+			space.size.Store(free)
+			var drives []*Drive
+			for _, cfg := range configs {
+				d := open(t, cfg)
+				t.Cleanup(func() { check(t, d.Close()) })
+				drives = append(drives, d)
+			}
+			for _, d := range drives {
+				_, err := tryRead(d, shard)
+				check(t, errors.Join(err, d.Delete(t.Context(), []node.Shard{shard.Shard})))
+				check(t, errors.Join(d.index.Flush(), d.Failed()))
+			}
+			check(t, errors.Join(drives[0].db.FillMemtable(), drives[0].db.Room()))
+			if n := space.ballast(); n > 0 {
+				t.Errorf("the ballast takes %d bytes of the reserve", n)
+			}
+
+			space.size.Store(1 << 30)
+			pollUntil(t, "the ballast is allocated", func() bool { return space.ballast() >= 3*60<<20 })
+		})
+	}
+}
+
+func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
+	t.Parallel()
+	const lastPiece = 11
+	var exhausted, rejected atomic.Bool
+	var refills atomic.Int64
+	cfg := config(t.TempDir())
+	c := crowd(t, &cfg)
+	cfg.MemTableBytes, cfg.ReserveBytes = minMemTable, 1<<20
+	cfg.allocate = func(_ *os.File, offset, n int64) error {
+		if exhausted.Load() {
+			rejected.Store(true)
+			return syscall.EDQUOT
+		}
+		if offset == lastPiece*n {
+			refills.Add(1)
+		}
+		return nil
+	}
+	d := openWithBallast(t, cfg)
+	c.free.Store(2 << 20) // enough for commits and refills, but not for a compaction
+	d.space.forget()
+	for range d.db.Badger().Opts().NumLevelZeroTables {
+		before := refills.Load()
+		check(t, d.db.FillMemtable())
+		pollUntil(t, "the ballast is refilled", func() bool { return refills.Load() > before })
+	}
+	pollUntil(t, "a compaction waits", d.compactions.Active)
+
+	exhausted.Store(true)
+	closed := make(chan error, 1)
+	go func() { closed <- d.Close() }()
+	pollUntil(t, "Close returns", func() bool { return len(closed) > 0 })
+	err := <-closed
+	if err == nil && !rejected.Load() {
+		t.Skip("the compaction received its space before the last flush did")
+	}
+	if !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {
+		t.Errorf("Close = %v, want ErrStillOpen and kind.Full", err)
+	}
+
+	exhausted.Store(false)
+	check(t, d.AwaitRoom(t.Context()))
+	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
+	closeDrive(t, open(t, cfg))
+}
