@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -25,7 +26,11 @@ import (
 type logGap struct {
 	floor    entryID            // the newest such entry
 	reported map[uint64]entryID // the last entries of other members, by raft ID
+	ledSince uint64             // the tick since which the group has a leader; 0 if it has none
 }
+
+// gapFillTicks is how long a leader has to fill a gap that pins an oversized log.
+const gapFillTicks = 300
 
 var errGapUnfilled = errors.New("replica: no leader filled a gap in the raft log before the log reached its size limit")
 
@@ -107,13 +112,20 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 }
 
 // gapPinsLog reports whether the log must not be cut, because the next replay has to find a gap
-// again. If the log is too large to wait, replicas with a gap are marked as lost instead.
+// again. If the log is too large to wait, a replica whose leader does not fill its gap is marked as
+// lost. Without a leader it may be the last usable replica, so it stays and the log grows.
 func (l *loop) gapPinsLog() (pins bool) {
 	for _, r := range l.replicas {
 		if r.reviewGap(); r.gap == nil {
 			continue
 		}
-		if pins = true; l.trim.over {
+		pins = true
+		switch {
+		case r.lead == raft.None:
+			r.gap.ledSince = 0
+		case r.gap.ledSince == 0:
+			r.gap.ledSince = l.tick
+		case l.trim.over && l.tick-r.gap.ledSince >= gapFillTicks:
 			l.silence(r)
 			l.giveUp(r.group, r.id, errGapUnfilled)
 		}

@@ -25,7 +25,7 @@ import (
 const termsAhead = 1 << 20
 
 // GoOn has the replica of a group on a drive here speak for its members on the lost drives. It must be asked of one replica alone: two would
-// lead. It returns when the decision is durable.
+// lead. It returns when the decision is durable. A repeated call flushes the decision again.
 func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {
@@ -66,6 +66,9 @@ func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
 	switch {
 	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
 		return kind.New(kind.Conflict, "replica: drive %s has no whole replica of group %d", l.drive.ID, group)
+	case r.leads() && len(r.givenUp) > 0: // the flush of an earlier call may have failed
+		l.saveForced(r, flushed)
+		return nil
 	case r.lead != raft.None:
 		return kind.New(kind.Conflict, "replica: group %d has a leader", group)
 	}

@@ -91,7 +91,23 @@ type ReplicaStatus struct {
 	Stateless   bool       // it has its log alone
 	Voters      []id.Drive // those that it knows of
 	VotesFor    []id.Drive // drives of the abandoned members that it votes for
+	Gap         bool       // its log lacks entries, which restricts its votes; see gap.go
 	Failed      string     // why it stopped
+}
+
+// CanElect reports whether the voters that are present are certain to elect a leader. A replica
+// with a gap may deny its vote until all voters have reported their logs.
+func (g *GroupStatus) CanElect(voters, present []id.Drive) bool {
+	absent := func(d id.Drive) bool { return !slices.Contains(present, d) }
+	if len(voters) > 0 && !slices.ContainsFunc(voters, absent) {
+		return true
+	}
+	return majority(voters, func(d id.Drive) bool { return !absent(d) && !g.HasGap(d) })
+}
+
+// HasGap reports whether the log of the replica on a drive has a gap.
+func (g *GroupStatus) HasGap(d id.Drive) bool {
+	return slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Drive == d && r.Gap })
 }
 
 // Able reports whether a replica has its group's state.
@@ -205,11 +221,13 @@ func (l *loop) report() (all []GroupStatus) {
 		if v := l.look(r); v != nil {
 			g = v.GroupStatus
 		}
+		r.reviewGap()
 		lastTerm, _ := r.st.Term(r.st.last()) // is always there
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.drives(r.config.voters()),
 			VotesFor: r.config.drives(slices.DeleteFunc(r.config.voters(), func(v uint64) bool { return !r.speaksFor(v) })),
+			Gap:      r.gap != nil,
 		}}
 		all = append(all, g)
 	}
