@@ -55,11 +55,12 @@ func (p *picture) groupsWithoutQuorum() (n int) {
 	for _, d := range p.those(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
 		online = append(online, d.ID)
 	}
-	hasQuorum := func(r replica.ReplicaStatus) bool {
-		return len(r.Voters) == 0 || replica.HasMajority(r.Voters, slices.Concat(online, r.VotesFor))
-	}
 	for i := range p.groups {
-		if g := &p.groups[i]; g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
+		g := &p.groups[i]
+		hasQuorum := func(r replica.ReplicaStatus) bool {
+			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
+		}
+		if g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
 			n++
 		}
 	}

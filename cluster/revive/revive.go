@@ -64,6 +64,10 @@ type Losses struct {
 	Missing []Drive `json:"missing_drives"`
 	// Code confirms exactly these losses; "" if there are none.
 	Code string `json:"code,omitempty"`
+
+	// forced lists the replicas that already vote for lost members. Their status does not show
+	// whether that decision is durable. forcedLeaders lists those of them that lead their group.
+	forced, forcedLeaders []Group
 }
 
 // Group is one that has lost most of its replicas.
@@ -135,6 +139,15 @@ func (r *Reviver) look(ctx context.Context) *Losses {
 		if st.Groups[i].Leader.IsZero() {
 			l.Leaderless++
 		}
+		for _, one := range st.Groups[i].Replicas {
+			if len(one.VotesFor) == 0 {
+				continue
+			}
+			g := Group{Number: st.Groups[i].Group, From: one.Drive, Gone: one.VotesFor}
+			if l.forced = append(l.forced, g); one.Drive == st.Groups[i].Leader {
+				l.forcedLeaders = append(l.forcedLeaders, g)
+			}
+		}
 		g, lost := lossOf(&st.Groups[i])
 		if !lost {
 			continue
@@ -176,10 +189,16 @@ func lossOf(g *replica.GroupStatus) (Group, bool) {
 			best = one
 		}
 	}
-	if replica.HasMajority(best.Voters, vote) {
+	if g.CanElect(best.Voters, vote) {
 		return Group{}, false
 	}
 	gone := slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return slices.Contains(vote, d) })
+	// Other replicas with a gap may deny their votes. If the election needs those, the replicas
+	// are abandoned too, and rebuilt from best.
+	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
+	if !replica.HasMajority(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
+		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
+	}
 	return Group{Number: g.Group, Replicas: len(best.Voters), Left: left, From: best.Drive, Gone: gone}, true
 }
 
@@ -226,6 +245,9 @@ func (r *Reviver) named(d id.Drive) Drive {
 func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	lost := r.look(ctx)
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
+		if _, err := r.order(ctx, lost.forcedLeaders, lost, map[uint32]bool{}); err != nil {
+			return lost, err
+		}
 		return lost, r.cfg.Forgive(ctx)
 	}
 	if code == "" || code != lost.Code {
@@ -238,6 +260,7 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	if err != nil {
 		return nil, err
 	}
+	stored := map[uint32]bool{}
 	for end, forgave := time.Now().Add(reviveTime), false; ; {
 		now := r.look(ctx)
 		system := slices.ContainsFunc(now.Lost, func(g Group) bool { return g.Number == meta.SystemGroup })
@@ -246,13 +269,13 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 			unforgiven = r.cfg.Forgive(ctx)
 			forgave = unforgiven == nil
 		}
-		able, err := r.order(ctx, confirmed, now.Lost)
+		able, err := r.order(ctx, confirmed, now, stored)
 		over, done := time.Now().After(end), !able && (forgave || system)
 		if done && (over || now.Leaderless == len(now.Lost)) {
 			return now, err
 		}
 		if over {
-			return now, kind.New(kind.Timeout, "some groups have no leader yet; try again: %v", cmp.Or(err, unforgiven, errNoElection))
+			return now, kind.New(kind.Timeout, "some groups have not recovered yet; try again: %v", cmp.Or(err, unforgiven, errNoElection))
 		}
 		if err := beat.Pause(ctx, pollTime); err != nil {
 			return now, err
@@ -276,13 +299,18 @@ func confirm(shown, now []Group) ([]Group, error) {
 }
 
 // order has the best replica of each group that is still lost speak for those that the operator gave up. able is false if there is none.
-func (r *Reviver) order(ctx context.Context, confirmed, now []Group) (able bool, failed error) {
+// It also repeats a call that took effect but failed, because the decision may not be durable.
+// stored holds the groups whose last call succeeded.
+func (r *Reviver) order(ctx context.Context, confirmed []Group, now *Losses, stored map[uint32]bool) (able bool, failed error) {
 	for _, g := range confirmed {
-		if g.From.IsZero() || !slices.ContainsFunc(now, func(n Group) bool { return n.Number == g.Number }) {
+		lost := slices.ContainsFunc(now.Lost, func(n Group) bool { return n.Number == g.Number })
+		forced := slices.ContainsFunc(now.forced, func(n Group) bool { return n.Number == g.Number && n.From == g.From })
+		if g.From.IsZero() || !lost && (!forced || stored[g.Number]) {
 			continue
 		}
 		able = true
-		if err := r.cfg.Groups.GoOn(ctx, g.Number, g.From, g.Gone); err != nil && !kind.Is(err, kind.Conflict) {
+		err := r.cfg.Groups.GoOn(ctx, g.Number, g.From, g.Gone)
+		if stored[g.Number] = err == nil || kind.Is(err, kind.Conflict); !stored[g.Number] {
 			failed = fmt.Errorf("group %d: %w", g.Number, err)
 			r.cfg.Logger.Warn("a metadata group does not go on yet", "group", g.Number, "drive", g.From, "error", err)
 		}
