@@ -49,7 +49,7 @@ func tableFileBytes(d *Drive) (n int64) {
 
 func pollUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("timeout: " + what)
 		}
@@ -58,9 +58,14 @@ func pollUntil(t *testing.T, what string, done func() bool) {
 
 func TestDeletedRecordsAreCompactedWhenSpaceIsShort(t *testing.T) {
 	t.Parallel()
-	for name, records := range map[string]int{"only level 0": 800, "several levels": 4000} {
+	for name, tt := range map[string]struct {
+		records int
+		// pinned compacts the deletions while a transaction keeps the deleted values.
+		pinned bool
+	}{"only level 0": {800, false}, "several levels": {4000, false}, "garbage in the last level": {4000, true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			records := tt.records
 			cfg := config(vfstest.MemoryDir(t))
 			cfg.MemTableBytes = minMemTable
 			c := crowd(t, &cfg)
@@ -68,11 +73,18 @@ func TestDeletedRecordsAreCompactedWhenSpaceIsShort(t *testing.T) {
 			for n := range records {
 				check(t, setRecord(d, n, make([]byte, recordBytes)))
 			}
+			reader := d.KV().Begin(false)
 			for n := range records {
 				if n%4 != 0 {
 					check(t, setRecord(d, n, nil))
 				}
 			}
+			if tt.pinned {
+				for range 20 { // more tables than level 0 can hold
+					check(t, d.KV().FillMemtable())
+				}
+			}
+			reader.Discard()
 			c.free.Store(cfg.ReserveBytes - 1)
 			live := int64(records / 4 * recordBytes)
 			pollUntil(t, "the tables did not shrink", func() bool { return tableFileBytes(d) < 2*live })

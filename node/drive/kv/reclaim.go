@@ -26,6 +26,8 @@ const (
 	mergeMargin = 10
 	// fillerKey is the key of the values that only fill memtables.
 	fillerKey = "sz"
+	// lowestKey and highestKey enclose all keys in use, which start with a letter. They are never set.
+	lowestKey, highestKey = "\x00", "\xff"
 	// flushPoll is the interval of checking whether a memtable has been written.
 	flushPoll = 20 * time.Millisecond
 )
@@ -85,6 +87,34 @@ func (d *DB) reclaim() error {
 		if err := d.flush(); err != nil {
 			return err
 		}
+	}
+	if err := d.flatten(); err != nil {
+		return err
+	}
+	if err := d.refresh(); err != nil {
+		return err
+	}
+	if _, flushed, _, err = d.garbage(); err != nil || flushed < least {
+		return err
+	}
+	return d.rewriteLastLevel()
+}
+
+// rewriteLastLevel drops values that reached the last level together with their deletions, because
+// a hold or a reader still needed them. Badger rewrites a table there only when a newer table
+// overlaps it, so this creates one that overlaps them all, by deleting two unused keys.
+func (d *DB) rewriteLastLevel() error {
+	if err := d.Room(); err != nil {
+		return err
+	}
+	err := d.cfg.Badger.Update(func(txn *badger.Txn) error {
+		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
+	})
+	if err != nil {
+		return fmt.Errorf("kv: overlap the last level: %w", err)
+	}
+	if err := d.flush(); err != nil {
+		return err
 	}
 	return d.flatten()
 }
