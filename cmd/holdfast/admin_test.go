@@ -209,6 +209,10 @@ type fakeCluster struct {
 	allThere bool
 }
 
+func (f *fakeCluster) Place(context.Context, string, string) (operate.Place, error) {
+	return operate.Place{}, nil
+}
+
 func (f *fakeCluster) Status(context.Context) operate.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()

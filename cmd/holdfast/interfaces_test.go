@@ -324,7 +324,6 @@ func TestReleasedAnswersStay(t *testing.T) {
 	f.Config.Network = server.Network{Expect: 1, Peer: f.Listen(t), Gossip: servertest.Address(t), Advertise: "127.0.0.1", Name: "here", Zone: "z", ReadCache: 64 << 20}
 	f.Config.Audit.Dir = t.TempDir()
 	r := f.Start(t)
-	operateWith(t, r)
 	for _, put := range [][2]string{
 		{"/bucket", ""}, {"/history", ""},
 		{"/history?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"},
@@ -334,6 +333,15 @@ func TestReleasedAnswersStay(t *testing.T) {
 			t.Fatalf("PUT %s: %d %s", put[0], code, text)
 		}
 	}
+	// Bucket metrics are computed shortly after a start, and then only every ten minutes.
+	if err := r.End(); err != nil {
+		t.Fatal(err)
+	}
+	r = f.Start(t)
+	servertest.Eventually(t, "bucket metrics", func() bool {
+		return slices.Contains(listMetrics(t, r), "holdfast_bucket_objects gauge")
+	})
+	operateWith(t, r)
 	given := surroundings(t, r)
 	given["added"] = filepath.Join(f.Dir, "added")
 	var status operate.Status
