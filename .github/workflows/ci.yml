@@ -19,18 +19,14 @@ jobs:
     container:
       # .ci/run installs Debian packages. Ubuntu has no firefox-esr, and its chromium is a snap.
       image: buildpack-deps:bookworm
-      # The fault tests need network namespaces, loop devices and a Docker daemon. --init reaps the
-      # processes that they kill.
+      # The fault tests need network namespaces and loop devices. --init reaps the processes that
+      # they kill.
       options: --privileged --init
       volumes:
-        # Docker cannot keep its data on the overlay file system of a container.
+        # The tests' drives need a real file system, not the container's overlay.
         - /tmp
         # New loop devices appear only in the host's /dev.
         - /dev:/dev
-    env:
-      # The runner mounts its own Docker socket, but ports published there are not reachable from
-      # this container. Without a daemon at this address, scripts/compose/run starts a private one.
-      DOCKER_HOST: unix:///run/no-docker.sock
     steps:
       - uses: actions/checkout@v5
         with:
