@@ -103,11 +103,22 @@ func (d *DB) reclaim() error {
 // rewriteLastLevel drops values that reached the last level together with their deletions, because
 // a hold or a reader still needed them. Badger rewrites a table there only when a newer table
 // overlaps it, so this creates one that overlaps them all, by deleting two unused keys.
+//
+// That table can only be merged with the whole level, so it is created only if the result fits.
 func (d *DB) rewriteLastLevel() error {
+	s := d.acquire()
+	n, err := s.mergedBytes()
+	d.release(s)
+	if err != nil {
+		return err
+	}
+	if err := d.checkSpare(n + n/mergeMargin + d.tableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
+		return err
+	}
 	if err := d.Room(); err != nil {
 		return err
 	}
-	err := d.cfg.Badger.Update(func(txn *badger.Txn) error {
+	err = d.cfg.Badger.Update(func(txn *badger.Txn) error {
 		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
 	})
 	if err != nil {
