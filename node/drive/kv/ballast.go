@@ -148,6 +148,9 @@ func (b *Ballast) coverFlush() {
 
 // lendToFlush releases space for the table of a memtable. It cannot fail or wait, because Badger
 // is already building that table; compactions and commits leave this much for it.
+//
+// Badger reports a flush only after it has started it. If the table is written before this call
+// has released the space, an exhausted quota still raises SIGBUS.
 func (b *Ballast) lendToFlush() {
 	if b == nil {
 		return
