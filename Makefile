@@ -32,7 +32,7 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race seeds clients faults receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits cluster-all power refill seeds-long plants helm dist-check compose
+check-long: PARTS := limits faults sites rolling cluster-all power refill seeds-long plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
 check check-long:

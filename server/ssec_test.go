@@ -99,6 +99,7 @@ func TestSSECOnOneServer(t *testing.T) {
 	}
 }
 
+// The node shuts down in order. internal/sim and scripts/faults cover crashes.
 func TestSSECOnClusterThatLosesNode(t *testing.T) {
 	t.Parallel()
 	const size = 4
