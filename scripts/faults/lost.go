@@ -239,13 +239,21 @@ func (l *lostSite) bring(ctx context.Context) error {
 	return nil
 }
 
-// admin runs a command about the import at the new site.
+// admin runs an import command at the new site. It repeats verify while data is still being copied
+// in the background, for at most equalLimit.
 func (l *lostSite) admin(ctx context.Context, args ...string) error {
-	out, err := l.servers[0].admin(ctx, append([]string{"import"}, args...)...)
-	if err == nil && args[0] == "verify" && strings.Contains(string(out), "Not everything") {
-		return fmt.Errorf("the comparison says:\n%s", out)
+	for deadline := time.Now().Add(equalLimit); ; {
+		out, err := l.servers[0].admin(ctx, append([]string{"import"}, args...)...)
+		if err != nil || args[0] != "verify" || !strings.Contains(string(out), "Not everything") {
+			return err
+		}
+		if !strings.Contains(string(out), "still being copied") || time.Now().After(deadline) {
+			return fmt.Errorf("import verify reports:\n%s", out)
+		}
+		if err := pauseFor(ctx, time.Second); err != nil {
+			return err
+		}
 	}
-	return err
 }
 
 // finish lets clients write to the new site, and looks whether it is the same as the second.
