@@ -57,6 +57,21 @@ func waitSame(t testing.TB, h *replica.Host, groups uint32, replicas int, drives
 	}
 }
 
+// waitHealthy waits until no group of h reports a problem. A move returns once the new membership
+// is committed, which is before every member has applied it.
+func waitHealthy(t testing.TB, h *replica.Host) {
+	t.Helper()
+	for deadline := time.Now().Add(15 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		troubles := h.Troubles(t.Context())
+		if len(troubles) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("unhealthy groups: %+v", troubles)
+		}
+	}
+}
+
 func moveAll(t testing.TB, h *replica.Host, missing []replica.MissingReplica, to func(replica.MissingReplica) id.Drive) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -257,9 +257,7 @@ func TestAddedEmptyDriveTakesReplicas(t *testing.T) {
 		}
 		mustRemove(t, h, drives[1]) // nobody needs it any more
 		time.Sleep(3 * time.Second)
-		if troubles := h.Troubles(t.Context()); len(troubles) > 0 {
-			t.Errorf("troubles: %+v", troubles)
-		}
+		waitHealthy(t, h)
 		stop()
 		waitSame(t, h, 2, 3, []*replicatest.Drive{drives[0], drives[2], fresh})
 		mustClose(t, h)
@@ -360,9 +358,7 @@ func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 		if err := h.MoveReplica(again, 1, old, fresh.ID); err != nil {
 			t.Error(err)
 		}
-		if troubles := h.Troubles(t.Context()); len(troubles) > 0 {
-			t.Errorf("troubles: %+v", troubles)
-		}
+		waitHealthy(t, h)
 		mustClose(t, h)
 	})
 }

@@ -184,9 +184,7 @@ func TestReplicasMoveBetweenHosts(t *testing.T) {
 			s.put(1, 3)
 			s.waitEqual(1)
 			for i := range s.hosts {
-				if troubles := s.host(i).Troubles(t.Context()); len(troubles) > 0 {
-					t.Errorf("after a move: %+v", troubles)
-				}
+				waitHealthy(t, s.host(i))
 			}
 		}
 		s.close()
