@@ -90,6 +90,9 @@ func auditFiles(args []string) (files []string, err error) {
 func printReports(w io.Writer, reports []*audit.Report) error {
 	for _, r := range reports {
 		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", printable(r.Node), plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
+		if r.First > 1 {
+			fmt.Fprintf(w, "  The log does not start at line 1: the %s before number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
+		}
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", f.File, f.Line, f.What)
 		}
@@ -103,6 +106,8 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 		case len(r.Faults) > 0:
 		case r.Lost > 0 || len(r.Crashes) > 0:
 			fmt.Fprintln(w, "  All other lines are there, and none is altered.")
+		case r.First > 1:
+			fmt.Fprintf(w, "  From number %d on, no line is missing or altered.\n", r.First)
 		default:
 			fmt.Fprintln(w, "  No line is missing or altered.")
 		}

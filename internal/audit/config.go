@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"time"
+
+	"holdfast/internal/vfs"
 )
 
 const (
@@ -40,6 +42,7 @@ type Config struct {
 
 	fileBytes int64 // default fileBytes; tests have less
 	maxQueue  int
+	stateFS   vfs.FS // holds the small JSON files; the default is vfs.OS
 }
 
 func (c *Config) validate() error {
@@ -48,6 +51,9 @@ func (c *Config) validate() error {
 	}
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.stateFS == nil {
+		c.stateFS = vfs.OS{}
 	}
 	c.fileBytes, c.maxQueue = cmp.Or(c.fileBytes, fileBytes), cmp.Or(c.maxQueue, maxQueue)
 	c.TotalBytes = max(cmp.Or(c.TotalBytes, 1<<30), 2*c.fileBytes)

@@ -7,20 +7,26 @@
 //
 // # Files
 //
-// The files of a node are audit-NUMBER.log, NUMBER being that of their first line. Each line ends with its number and its chain:
+// The files of a node are audit-NUMBER.log, NUMBER being that of their first line. Each line ends with the ID of the log, its number and its chain:
 //
-//	…,"seq":17,"chain":"3f0c…"}
+//	…,"logid":"K7Q2…","seq":17,"chain":"3f0c…"}
 //
 // chain is the SHA-256, in hexadecimal digits, of the chain of the line before and this line up to the comma before "chain". The first
 // line of each file has the event "file" and repeats the chain before it as "after_chain", so that a file can be verified by itself. A line with the event
 // "start" says whether the node had stopped in order, one with "stop" that it did, and one with "gap" how many lines could not be written.
 //
 // NUMBER has 12 decimal digits. The chain before line 1 is the empty string. The directory holds
-// two more kinds of file:
+// more kinds of file:
 //
+//	checkpoint.json   {"event","logid","seq","chain"}: the end of the chain at the last start or
+//	                  stop. A start continues from it if the files end before it
 //	unwritten         20 decimal digits: the number of lines that wait in memory because the log
 //	                  cannot be written. The next start reports them in a "gap" line
 //	sent-TARGET.json  {"seq":N}: the number of the last line that the target has received
+//
+// The log ID is 16 random base32 digits, generated once for a directory. It is kept when the node
+// is renamed. Lines of release 0.3.0 have none. If another program empties the current file, the
+// node continues it with a "file" line, so NUMBER can be lower than the number of its first line.
 //
 // Anyone who can write to the files can also compute a new chain. So send the lines to a receiver on another machine: there they keep their numbers and chains.
 //

@@ -31,6 +31,7 @@ type Entry struct {
 	Deployment string    `json:"deploymentid,omitempty"` // the cluster's ID
 	Time       time.Time `json:"time"`                   // of the end
 	Node       string    `json:"node"`
+	LogID      string    `json:"logid,omitempty"` // identifies the node's log, whatever the node's name
 	Event      string    `json:"event,omitempty"`
 	Trigger    string    `json:"trigger"`
 	Changes    bool      `json:"changes,omitempty"` // the request was to change something

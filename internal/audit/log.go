@@ -248,7 +248,7 @@ func (l *Log) write(b *batch, last bool) {
 		err := l.writer.write(b.lines)
 		if err == nil && b.sync {
 			if err = l.writer.file.Sync(); err != nil {
-				l.writer.takeBack()
+				err = errors.Join(err, l.writer.takeBack())
 			}
 		}
 		if err == nil {

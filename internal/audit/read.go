@@ -20,6 +20,9 @@ func lines(path string, f func(line []byte) bool) error {
 	var long []byte
 	for {
 		part, err := r.ReadSlice('\n')
+		if len(long) == 0 { // skip the hole that release 0.3.0 left in a truncated file
+			part = bytes.TrimLeft(part, "\x00")
+		}
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull) && len(long)+len(part) <= maxWritten:
 			long = append(long, part...)

@@ -4,10 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -31,12 +27,10 @@ type sent struct {
 // Ship sends all lines to a receiver, in order, until ctx ends. The files are the queue: nobody waits for the receiver, and a node that
 // restarts goes on where it was. send returns how many of the first lines have arrived; after a failure some may come twice.
 func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Context, lines [][]byte) (int, error)) {
-	note := filepath.Join(l.cfg.Dir, "sent-"+name+".json")
+	note := "sent-" + name + ".json"
 	var at sent
-	if text, err := os.ReadFile(note); err == nil && json.Unmarshal(text, &at) != nil {
-		l.cfg.Logger.Error("it is not known how far a receiver has the audit log: all lines are sent again", "target", name, "file", note)
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.cfg.Logger.Error("it is not known how far a receiver has the audit log: all lines are sent again", "target", name, "error", err)
+	if err := l.cfg.loadState(note, &at); err != nil {
+		l.cfg.Logger.Error("it is not known how far a receiver has the audit log: all lines are sent again", "target", name, "file", note, "error", err)
 	}
 	pause, failing, known := shipPoll, false, l.shipsAgain(name)
 	for {
@@ -64,7 +58,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		}
 		if done > 0 {
 			at.Seq += uint64(done) //nolint:gosec // at most shipLines
-			if err := replaceFile(note, at); err != nil {
+			if err := l.cfg.saveState(note, at); err != nil {
 				l.cfg.Logger.Error("cannot note how far a receiver has the audit log: lines come twice after a restart", "target", name, "error", err)
 			}
 		}
@@ -100,17 +94,6 @@ func (l *Log) shipsAgain(name string) bool {
 	}
 	l.shipped[name] = true
 	return before
-}
-
-func replaceFile(path string, v any) error {
-	text, err := json.Marshal(v)
-	if err == nil {
-		err = os.WriteFile(path+".new", text, 0o640)
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
-	}
-	return err
 }
 
 // after returns the next lines behind a number, and how many before them are not there any more.

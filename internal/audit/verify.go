@@ -5,13 +5,16 @@ import (
 	"cmp"
 	"fmt"
 	"hash/maphash"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 )
 
 // Report is what Verify finds in the lines of one node.
 type Report struct {
-	Node  string    `json:"node"`
+	Node  string    `json:"node"` // the name in the last line
+	LogID string    `json:"logid,omitempty"`
 	First uint64    `json:"first"` // numbers of lines
 	Last  uint64    `json:"last"`
 	Lines uint64    `json:"lines"`
@@ -42,20 +45,15 @@ func Verify(paths []string) ([]*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []*Report
-	nodes := map[string]*verifier{}
+	var c chains
 	for _, p := range parts {
-		number, last := 0, p.node
+		var v *verifier // a damaged line counts for the chain of the previous line
+		number := 0
 		if err := lines(p.path, func(line []byte) bool {
 			number++
 			w, err := parse(line)
-			if err == nil && w.Seq > 0 {
-				last = w.Node
-			}
-			v := nodes[last] // a damaged line counts for the node of the one before
-			if v == nil {
-				v = &verifier{Report: &Report{Node: last, Faults: []Fault{}, Crashes: []time.Time{}}, recent: map[uint64]uint64{}, seed: maphash.MakeSeed()}
-				nodes[last], all = v, append(all, v.Report)
+			if v == nil || err == nil && w.Seq > 0 && !p.single {
+				v = c.find(line, &w)
 			}
 			v.file, v.line = p.path, number
 			v.next(line, &w, err)
@@ -63,19 +61,69 @@ func Verify(paths []string) ([]*Report, error) {
 		}); err != nil {
 			return nil, err
 		}
-		if number == 0 {
-			all = append(all, &Report{Node: p.path, Faults: []Fault{{p.path, 0, "the file is empty"}}, Crashes: []time.Time{}})
+		if number == 0 && !rotated(p.path, paths) {
+			c.reports = append(c.reports, &Report{Node: p.path, Faults: []Fault{{p.path, 0, "the file is empty"}}, Crashes: []time.Time{}})
 		}
 	}
-	return all, nil
+	return c.reports, nil
 }
 
-// part is a file, with the node and the number of its first line.
+// rotated reports whether paths includes another generation of the file at path, such as
+// audit-N.log.1 for audit-N.log. It is then no fault that the file is empty.
+func rotated(path string, paths []string) bool {
+	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
+	return ok && slices.ContainsFunc(paths, func(other string) bool {
+		name := filepath.Base(other)
+		return name != filepath.Base(path) && strings.HasPrefix(name, stem+suffix)
+	})
+}
+
+// chains assigns lines to the logs that they belong to.
+type chains struct {
+	verifiers []*verifier
+	reports   []*Report
+}
+
+// find returns the verifier for a line, and creates it if the line starts another log.
+//
+// Lines of release 0.3.0 have no log ID. If the line or the chain has none, the line belongs to
+// the chain that its hash continues, or else to the chain with the same node name.
+func (c *chains) find(line []byte, w *written) *verifier {
+	var named *verifier
+	cut := bytes.LastIndex(line, []byte(chainKey))
+	for _, v := range c.verifiers {
+		if w.LogID != "" && v.LogID == w.LogID {
+			return v
+		}
+	}
+	for _, v := range c.verifiers {
+		switch {
+		case w.LogID != "" && v.LogID != "":
+		case cut >= 0 && w.Seq == v.Last+1 && link(v.chain, line[:cut]) == w.ChainSum:
+			return v
+		case named == nil && (v.Node == w.Node || v.names[w.Node]):
+			named = v
+		}
+	}
+	if named != nil {
+		return named
+	}
+	v := &verifier{
+		Report: &Report{Node: w.Node, Faults: []Fault{}, Crashes: []time.Time{}},
+		names:  map[string]bool{}, recent: map[uint64]uint64{}, seed: maphash.MakeSeed(),
+	}
+	c.verifiers, c.reports = append(c.verifiers, v), append(c.reports, v.Report)
+	return v
+}
+
+// part is a file, with the node, log ID, number and time of its first line.
 type part struct {
-	path  string
-	node  string
-	first uint64
-	at    time.Time
+	path     string
+	node, id string
+	first    uint64
+	at       time.Time
+	// single is set for a file that a node has written itself, which holds exactly one chain.
+	single bool
 }
 
 // inOrder sorts files by their time, and those of a node by their numbers: its clock may have jumped.
@@ -85,7 +133,8 @@ func inOrder(paths []string) ([]part, error) {
 		p := part{path: path}
 		if err := lines(path, func(line []byte) bool {
 			w, _ := parse(line) // what is wrong with it shows later
-			p.node, p.first, p.at = w.Node, w.Seq, w.Time
+			p.node, p.id, p.first, p.at = w.Node, w.LogID, w.Seq, w.Time
+			p.single = w.Event == EventFile && filepath.Base(path) == fileName(w.Seq)
 			return false
 		}); err != nil {
 			return nil, err
@@ -93,10 +142,18 @@ func inOrder(paths []string) ([]part, error) {
 		parts = append(parts, p)
 	}
 	slices.SortStableFunc(parts, func(a, b part) int { return a.at.Compare(b.at) })
+	sortGroups(parts, func(p part) string { return p.node })
+	sortGroups(parts, func(p part) string { return p.id })
+	return parts, nil
+}
+
+// sortGroups sorts the parts that have the same non-empty key by number, within their positions.
+func sortGroups(parts []part, key func(part) string) {
 	places := map[string][]int{}
 	for i, p := range parts {
-		places[p.node] = append(places[p.node], i)
+		places[key(p)] = append(places[key(p)], i)
 	}
+	delete(places, "")
 	for _, at := range places {
 		var own []part
 		for _, i := range at {
@@ -107,7 +164,6 @@ func inOrder(paths []string) ([]part, error) {
 			parts[i] = own[n]
 		}
 	}
-	return parts, nil
 }
 
 // remembered is how many lines a verifier knows again: a receiver gets some twice after a failure, up to a message of them.
@@ -118,6 +174,7 @@ type verifier struct {
 	file  string
 	line  int
 	chain string
+	names map[string]bool // all names that the node has had
 	// recent are the last lines, hashed with seed, by their numbers.
 	recent map[uint64]uint64
 	seed   maphash.Seed
@@ -160,6 +217,7 @@ func (v *verifier) next(line []byte, w *written, err error) {
 		v.fault("number %d was altered, or is not what was written after number %d", w.Seq, w.Seq-1)
 	}
 	v.Last, v.To, v.chain = w.Seq, w.Time, w.ChainSum
+	v.Node, v.LogID, v.names[w.Node] = w.Node, cmp.Or(w.LogID, v.LogID), true
 	v.recent[w.Seq] = text
 	delete(v.recent, w.Seq-remembered)
 	switch {

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -21,6 +23,8 @@ import (
 const (
 	prefix, suffix = "audit-", ".log"
 	chainKey       = `,"chain":"`
+	// idLength is the length of a log ID. 16 base32 digits hold 80 random bits.
+	idLength = 16
 	// maxLine bounds a line in bytes: receivers take messages of a megabyte.
 	maxLine = 900 << 10
 	// maxWritten is the same with the line's number and chain.
@@ -34,6 +38,7 @@ type writer struct {
 	locked *os.File // the directory
 	// waiting notes the lines that wait for a disk which takes none; nil until the files were opened.
 	waiting *unwritten
+	id      string // the log ID, which append adds to each line
 	size    int64  // of the file, up to the last line that is whole
 	seq     uint64 // of the last line
 	chain   string // likewise
@@ -84,12 +89,15 @@ func (w *writer) open() error {
 			return err
 		}
 	}
-	clean, err := w.find()
+	clean, err := w.find(w.loadCheckpoint())
 	if err == nil {
 		err = w.own(&Entry{Event: EventStart, Clean: &clean})
 	}
 	if err == nil {
 		err = w.settle()
+	}
+	if err == nil {
+		w.saveCheckpoint(EventStart)
 	}
 	if err != nil && w.file != nil {
 		err = errors.Join(err, w.file.Close())
@@ -119,45 +127,67 @@ func (w *writer) own(e *Entry) error {
 	return w.append(line.Bytes())
 }
 
-// find finds the last line. clean reports whether it says that the node stopped, or that there was no log yet.
-func (w *writer) find() (clean bool, err error) {
+// find opens the newest file and continues the chain after its last line, or after the checkpoint
+// saved if that is further ahead. clean reports whether the node had stopped in order, or the log
+// is new.
+func (w *writer) find(saved tail) (clean bool, err error) {
 	all, err := files(w.cfg.Dir)
 	if err != nil {
 		return false, fmt.Errorf("audit: read the directory: %w", err)
 	}
 	if len(all) == 0 {
-		w.found.CompareAndSwap(0, 1)
-		return true, w.begin()
+		w.resume(saved)
+		return saved.Seq == 0 || saved.Event == EventStop, w.begin()
 	}
 	newest := all[len(all)-1]
-	f, err := os.OpenFile(newest, os.O_RDWR, 0)
+	f, err := os.OpenFile(newest, os.O_RDWR|os.O_APPEND, 0)
 	if err != nil {
 		return false, fmt.Errorf("audit: %w", err)
 	}
+	info, err := f.Stat()
+	if err != nil {
+		return false, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
+	}
+	first, _ := firstOf(newest)
 	last, end, err := lastLine(f)
-	if err == nil && last.Seq > 0 && len(last.ChainSum) == 2*sha256.Size {
+	intact := err == nil && last.Seq > 0 && len(last.ChainSum) == 2*sha256.Size
+	switch {
+	case intact && last.Seq >= saved.Seq:
 		if err := f.Truncate(end); err != nil { // behind it is a line that the process could not finish
 			return false, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
 		}
-		w.file, w.size, w.seq, w.chain = f, end, last.Seq, last.ChainSum
-		w.found.CompareAndSwap(0, last.Seq+1)
+		last.LogID = cmp.Or(last.LogID, saved.LogID)
+		w.file, w.size = f, end
+		w.resume(last)
 		return last.Event == EventStop, nil
+	case info.Size() == 0 && saved.Seq >= first: // truncated while the node was stopped
+		w.file, w.size = f, 0
+		w.resume(saved)
+		return saved.Event == EventStop, w.header()
+	case intact:
+		w.cfg.Logger.Warn("the last lines of the audit log were removed or moved while the node was stopped",
+			"file", newest, "ends_at", last.Seq, "expected", saved.Seq)
+		w.resume(saved)
+	default: // The end of the chain is unknown. Skip all numbers that the file can have used.
+		w.cfg.Logger.Error("the last file of the audit log is damaged; a new one begins", "file", newest)
+		w.resume(tail{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
 	}
-	// Nobody can tell where the chain was. The numbers go on behind all that the file can have.
-	first, _ := firstOf(newest)
-	info, statErr := f.Stat()
-	if err := errors.Join(statErr, f.Close()); err != nil {
+	if err := f.Close(); err != nil {
 		return false, fmt.Errorf("audit: %w", err)
 	}
-	w.cfg.Logger.Error("the last file of the audit log is damaged; a new one begins", "file", newest)
-	w.seq = first + uint64(info.Size()) //nolint:gosec // a size
-	w.found.CompareAndSwap(0, w.seq+1)
-	return false, w.begin()
+	return intact && saved.Event == EventStop, w.begin()
+}
+
+// resume makes the next line follow last. It generates a log ID if there is none yet.
+func (w *writer) resume(last tail) {
+	w.id, w.seq, w.chain = cmp.Or(last.LogID, w.id, rand.Text()[:idLength]), last.Seq, last.ChainSum
+	w.found.CompareAndSwap(0, last.Seq+1)
 }
 
 // tail is what a line says about the chain.
 type tail struct {
 	Event    string `json:"event"`
+	LogID    string `json:"logid"`
 	Seq      uint64 `json:"seq"`
 	ChainSum string `json:"chain"`
 }
@@ -183,13 +213,13 @@ func lastLine(f *os.File) (t tail, end int64, err error) {
 
 // begin starts a new file, whose first line repeats the chain.
 func (w *writer) begin() error {
-	f, err := os.OpenFile(filepath.Join(w.cfg.Dir, fileName(w.seq+1)), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o640)
+	f, err := os.OpenFile(filepath.Join(w.cfg.Dir, fileName(w.seq+1)), os.O_CREATE|os.O_RDWR|os.O_APPEND|os.O_TRUNC, 0o640)
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
 	old, size := w.file, w.size
 	w.file, w.size = f, 0
-	if err := w.own(&Entry{Event: EventFile, Chain: w.chain}); err != nil {
+	if err := w.header(); err != nil {
 		w.file, w.size = old, size
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
@@ -202,12 +232,36 @@ func (w *writer) begin() error {
 	return nil
 }
 
+// header writes the line that repeats the chain, so that the lines after it can be verified alone.
+func (w *writer) header() error { return w.own(&Entry{Event: EventFile, Chain: w.chain}) }
+
+// checkSize handles a file whose size another program has changed. An emptied file, as logrotate's
+// copytruncate leaves it, is continued with a new header. Any other is left as it is.
+//
+// A truncation right after the check does no harm: the file is opened with O_APPEND, so the lines
+// land at its start, and the next check starts a new file.
+func (w *writer) checkSize() error {
+	info, err := w.file.Stat()
+	switch {
+	case err != nil || info.Size() == w.size:
+		return err
+	case info.Size() == 0:
+		w.size = 0
+		return w.header()
+	}
+	w.cfg.Logger.Warn("another program has changed the current file of the audit log; starting a new file", "file", w.file.Name())
+	return w.begin()
+}
+
 // write appends lines, to a new file when this one is full.
 func (w *writer) write(lines []byte) error {
 	if w.file == nil {
 		if err := w.open(); err != nil {
 			return err
 		}
+	}
+	if err := w.checkSize(); err != nil {
+		return err
 	}
 	if w.size >= w.cfg.fileBytes {
 		if err := w.begin(); err != nil {
@@ -225,15 +279,16 @@ func (w *writer) append(lines []byte) error {
 		seq++
 		begin := len(out)
 		out = append(out, line[:len(line)-len("}\n")]...)
-		out = append(out, `,"seq":`...)
+		out = append(append(out, `,"logid":"`...), w.id...)
+		out = append(out, `","seq":`...)
 		out = strconv.AppendUint(out, seq, 10)
 		chain = link(chain, out[begin:])
 		out = append(out, chainKey...)
 		out = append(append(out, chain...), "\"}\n"...)
 	}
 	w.out = out
-	if _, err := w.file.WriteAt(out, w.size); err != nil {
-		return errors.Join(err, w.file.Truncate(w.size))
+	if _, err := w.file.Write(out); err != nil {
+		return errors.Join(err, w.cutExcess())
 	}
 	w.before.size, w.before.seq, w.before.chain = w.size, w.seq, w.chain
 	w.size += int64(len(out))
@@ -241,8 +296,21 @@ func (w *writer) append(lines []byte) error {
 	return nil
 }
 
-// takeBack has the next append write to where the last one did.
-func (w *writer) takeBack() { w.size, w.seq, w.chain = w.before.size, w.before.seq, w.before.chain }
+// takeBack undoes the last append.
+func (w *writer) takeBack() error {
+	w.size, w.seq, w.chain = w.before.size, w.before.seq, w.before.chain
+	return w.cutExcess()
+}
+
+// cutExcess removes the bytes after the last complete line. It does not extend a file that another
+// program has truncated.
+func (w *writer) cutExcess() error {
+	info, err := w.file.Stat()
+	if err != nil || info.Size() <= w.size {
+		return err
+	}
+	return w.file.Truncate(w.size)
+}
 
 // lock keeps a second process out, whose lines would be written over these. A file system that knows no locks is trusted.
 func (w *writer) lock() error {
@@ -305,7 +373,10 @@ func (w *writer) sync() error {
 
 func (w *writer) close() (err error) {
 	if w.file != nil {
-		err = errors.Join(w.file.Sync(), w.file.Close())
+		if err = w.file.Sync(); err == nil {
+			w.saveCheckpoint(EventStop)
+		}
+		err = errors.Join(err, w.file.Close())
 	}
 	if w.waiting != nil {
 		err = errors.Join(err, w.waiting.file.Close())

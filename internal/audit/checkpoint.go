@@ -1,0 +1,59 @@
+package audit
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"holdfast/internal/vfs"
+)
+
+const (
+	checkpointFile = "checkpoint.json"
+	// maxStateBytes limits the size of a checkpoint or of a target's position when it is read.
+	maxStateBytes = 4 << 10
+)
+
+// loadState decodes a small JSON file of the log's directory into v. A missing file is not an error.
+func (c *Config) loadState(name string, v any) error {
+	text, err := vfs.ReadFile(c.stateFS, filepath.Join(c.Dir, name), maxStateBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
+}
+
+// saveState replaces a small JSON file of the log's directory, atomically and durably.
+func (c *Config) saveState(name string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return vfs.ReplaceFile(c.stateFS, c.Dir, name, text)
+}
+
+// loadCheckpoint returns the end of the chain as of the last start or stop, or the zero tail.
+func (w *writer) loadCheckpoint() tail {
+	var saved tail
+	if err := w.cfg.loadState(checkpointFile, &saved); err != nil {
+		w.cfg.Logger.Warn("ignoring the unreadable checkpoint of the audit log", "directory", w.cfg.Dir, "error", err)
+		return tail{}
+	}
+	return saved
+}
+
+// saveCheckpoint records the end of the chain, so that the next start can continue it even if the
+// newest file has been truncated or moved. A failure is only logged: the files take precedence.
+func (w *writer) saveCheckpoint(event string) {
+	err := w.file.Sync() // the checkpoint must never be ahead of the durable lines
+	if err == nil {
+		err = w.cfg.saveState(checkpointFile, tail{Event: event, LogID: w.id, Seq: w.seq, ChainSum: w.chain})
+	}
+	if err != nil {
+		w.cfg.Logger.Warn("cannot save the checkpoint of the audit log", "directory", w.cfg.Dir, "error", err)
+	}
+}
