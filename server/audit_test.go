@@ -86,7 +86,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 		}
 		seen = append(seen, text)
 	}
-	want := "HeadObject a<b/1 SignatureDoesNotMatch stranger|DeleteObjects   tester, a<b/1, never there|HeadObject a<b/1  tester|PutObject a<b/1  tester|PutBucketVersioning   tester|CreateBucket   tester"
+	want := "HeadObject a<b/1 SignatureDoesNotMatch |DeleteObjects   tester, a<b/1, never there|HeadObject a<b/1  tester|PutObject a<b/1  tester|PutBucketVersioning   tester|CreateBucket   tester"
 	if got := strings.Join(seen, "|"); got != want {
 		t.Errorf("the log has\n%s\nwant\n%s", got, want)
 	}

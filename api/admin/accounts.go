@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"time"
 
+	"holdfast/api/audited"
 	"holdfast/cluster/operate"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
@@ -64,6 +65,7 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 		}},
 		"POST accounts/create": secretly(change([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
 			a, key, err := all.CreateAccount(ctx, access.NewAccount{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
+			audited.Of(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{told(a), key.AccessKey, key.SecretKey}, err
 		})),
 		// What another cluster imports. It has the secret keys that users have now. Root can make keys for everybody anyway, but
@@ -83,6 +85,7 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 				return nil, err
 			}
 			_, key, err := all.CreateKey(ctx, a.ID, "", nil, time.Time{})
+			audited.Of(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{told(a), key.AccessKey, key.SecretKey}, err
 		})),
 		"POST accounts/set": change([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {

@@ -14,7 +14,6 @@ import (
 	"holdfast/api/audited"
 	"holdfast/api/intake"
 	"holdfast/api/rights"
-	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
@@ -176,8 +175,11 @@ func New(cfg Config) (*Server, error) {
 
 // ServeHTTP authenticates before it looks at anything else.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	read := s.calls[r.Method+" "+strings.TrimPrefix(r.URL.Path, Prefix)].body
+	what := strings.TrimPrefix(r.URL.Path, Prefix)
+	read := s.calls[r.Method+" "+what].body
 	identity, payload, err := s.verifier.Verify(r)
+	operator := err == nil && !identity.Anonymous && (s.cfg.Operates == nil || s.cfg.Operates(identity.AccessKey))
+	audited.SetAdminCall(r, audited.CallName("admin", what), identity, operator, s.cfg.Credentials)
 	var refused *sigv4.Error
 	switch {
 	case errors.As(err, &refused):
@@ -191,9 +193,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case identity.Anonymous:
 		refuse(w, http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials (SigV4, service s3).")
 		return
-	case s.cfg.Operates != nil && !s.cfg.Operates(identity.AccessKey):
-		e := audited.Of(r.Context())
-		e.AccessKey, e.User, e.API.Name, e.Error = identity.AccessKey, access.From(identity).Caller(), "admin:"+strings.TrimPrefix(r.URL.Path, Prefix), "AccessDenied"
+	case !operator:
 		refuse(w, http.StatusForbidden, "AccessDenied", rights.OnlyOperator)
 		return
 	case read != nil:
@@ -213,6 +213,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func refuse(w http.ResponseWriter, status int, code, message string) {
+	audited.SetError(w, code)
 	reply(w, status, map[string]string{"code": code, "message": message})
 }
 

@@ -6,12 +6,21 @@ import (
 	"time"
 
 	"holdfast/cluster/operate"
+	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
 
 // Audit searches the audit logs of all nodes; *operate.Operator does.
 type Audit interface {
 	Audit(ctx context.Context, f audit.Filter) (operate.AuditPage, error)
+}
+
+// createdKey returns the ID of the key that a call created, or "" if it failed or created no key.
+func createdKey(key sigv4.Credentials, err error) string {
+	if err != nil || key.SecretKey == "" {
+		return ""
+	}
+	return key.AccessKey
 }
 
 func auditCalls(a Audit) map[string]call {

@@ -156,7 +156,6 @@ func boolean(q url.Values, name string) (bool, error) {
 // serve finds the call and carries it out for a user.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	what := strings.TrimPrefix(r.URL.Path, Prefix)
-	audited.Of(r.Context()).Operator(user, "admin:"+what)
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
@@ -192,7 +191,6 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	}
 	if err != nil {
 		status, code, message := fault(err)
-		e.Error = code
 		refuse(w, status, code, message)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 
+	"holdfast/api/audited"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
@@ -51,6 +52,7 @@ func sourceCalls(all Sources, head func(ctx context.Context, bucket string) (obj
 			return nil, kind.New(kind.InvalidArgument, "A source needs the buckets that it may replicate to.")
 		}
 		one, key, err := all.AddSource(ctx, q.Get("source"), owners, lift)
+		audited.Of(ctx).NewAccessKey = createdKey(key, err)
 		return AddedSource{one, key.SecretKey}, err
 	})
 	add.secret = true

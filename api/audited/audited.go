@@ -22,6 +22,7 @@ func Of(ctx context.Context) *audit.Entry {
 // answered notes what an API answers.
 type answered struct {
 	http.ResponseWriter
+	entry  *audit.Entry
 	status int
 	sent   int64
 }
@@ -50,7 +51,7 @@ func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, from string, h 
 		return
 	}
 	e := &audit.Entry{Trigger: audit.Incoming, RemoteHost: from, UserAgent: Agent(r), API: &audit.API{Name: r.Method, Received: max(0, r.ContentLength)}}
-	out, began := &answered{ResponseWriter: w}, time.Now()
+	out, began := &answered{ResponseWriter: w, entry: e}, time.Now()
 	h.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), contextKey{}, e)))
 	took := time.Since(began)
 	e.API.Status, e.API.StatusCode, e.API.Sent, e.API.Took, e.API.TookNS = http.StatusText(out.status), out.status, out.sent, audit.Took(took), audit.NS(took)

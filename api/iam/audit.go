@@ -55,6 +55,9 @@ var arguments = []string{
 	"RoleArn", "RoleSessionName", "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
+// parameterKey names an access key. In a call that fails, it may hold a secret key by mistake.
+const parameterKey = "AccessKeyId"
+
 // maxArgument bounds each of them in the line, in bytes: one that is too long must not cost the line.
 const maxArgument = 1024
 
@@ -64,12 +67,14 @@ func (c *call) note(err error) {
 		return
 	}
 	e := audited.Of(c.ctx)
-	e.RequestID, e.AccessKey = c.out.request, c.key
+	e.RequestID = c.out.request
 	if c.action != "" {
-		e.API.Name = c.service + ":" + kind.Clip(c.action, maxArgument)
+		e.API.Name = audited.CallName(c.service, c.action)
 	}
-	if c.who != nil {
-		e.User, e.Account = c.who.Caller(), c.who.Account.ID
+	if c.key != "" {
+		audited.SetCaller(e, c.key, c.who)
+	} else {
+		audited.SetClaim(e, c.r, c.s.cfg.Store.Lookup)
 	}
 	for _, name := range arguments {
 		if v := c.form.Get(name); v != "" {
@@ -79,10 +84,16 @@ func (c *call) note(err error) {
 			e.Request[name] = kind.Clip(v, maxArgument)
 		}
 	}
-	if err != nil {
-		e.Error = codeServiceFailure
-		if known, ok := access.AsError(err); ok {
-			e.Error = known.Code
-		}
+	if given := c.form.Get(parameterKey); err != nil && given != "" {
+		e.Request[parameterKey], _ = audited.KeyArgument(c.ctx, c.s.cfg.Store.Lookup, given, err)
 	}
 }
+
+// noteBearer records the verified token of an identity provider with which the caller signs in.
+func (c *call) noteBearer(b *access.Bearer) {
+	e, from := audited.Of(c.ctx), b.Lineage()
+	e.Issuer, e.Subject = from.Issuer, from.Subject
+}
+
+// noteNewKey records the ID of the access key or session that the call created.
+func (c *call) noteNewKey(accessKey string) { audited.Of(c.ctx).NewAccessKey = accessKey }

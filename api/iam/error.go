@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"holdfast/api/audited"
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
 	"holdfast/identity/sigv4"
@@ -54,6 +55,7 @@ func (s *Server) refuse(w http.ResponseWriter, c *call, err error) {
 		s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "an IAM request failed: the metadata could not be read or changed; see the groups in holdfast admin status",
 			slog.String("action", c.action), slog.String("request", c.out.request), slog.Any("error", err))
 	}
+	audited.Of(c.ctx).Error = code
 	status := statuses[code]
 	status = cmp.Or(status, http.StatusBadRequest)
 	c.out.refuse(w, c.service, status, code, message)

@@ -45,6 +45,7 @@ func (c *call) createAccessKey() error {
 	if err != nil {
 		return err
 	}
+	c.noteNewKey(k.AccessKey)
 	c.out.in("AccessKey", func() {
 		c.out.Elem("UserName", user)
 		c.out.Elem("AccessKeyId", k.AccessKey)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/audited"
 	"holdfast/api/intake"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -170,6 +171,9 @@ func (c *call) serve(w http.ResponseWriter) error {
 		return fail(codeRequestTooLarge, "The request is longer than %d bytes, or did not arrive.", maxBody)
 	}
 	if err := c.authenticate(body); err != nil {
+		if c.parse(body) == nil { // the audit log gets the operation, but no unverified arguments
+			c.form = formValues{}
+		}
 		return err
 	}
 	if err := c.parse(body); err != nil {
@@ -298,8 +302,12 @@ func (c *call) denied(action, arn string, d policy.Decision) error {
 // log says who changed what, without any document or secret.
 func (c *call) log(err error) {
 	attrs := []slog.Attr{slog.String("action", c.action), slog.String("principal", c.who.ARN), slog.String("peer", c.r.RemoteAddr)}
-	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", "AccessKeyId", "Status", parameterProvider, "Url", "ClientID"} {
-		if v := c.form.Get(name); v != "" && len(v) <= 256 {
+	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterKey, "Status", parameterProvider, "Url", "ClientID"} {
+		v := c.form.Get(name)
+		if name == parameterKey && v != "" && err != nil {
+			v, err = audited.KeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
+		}
+		if v != "" && len(v) <= 256 {
 			attrs = append(attrs, slog.String(name, v))
 		}
 	}

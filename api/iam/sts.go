@@ -80,6 +80,7 @@ func (c *call) duration(usual, longest time.Duration) (time.Duration, error) {
 }
 
 func (c *call) writeCredentials(s *access.Session) {
+	c.noteNewKey(s.AccessKey)
 	c.out.in("Credentials", func() {
 		c.out.Elem("AccessKeyId", s.AccessKey)
 		c.out.Elem("SecretAccessKey", s.SecretKey)
@@ -143,6 +144,7 @@ func (c *call) assumeRole() error {
 		return err
 	}
 	terms.Ends = c.who.Ends
+	terms.Lineage = c.who.Lineage.Extend(c.key)
 	s, err := c.s.cfg.Store.SessionFor(c.ctx, role, terms)
 	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput { // which is what IAM calls a wrong tag
 		return fail(codeInvalidParameter, "%s", e.Message)

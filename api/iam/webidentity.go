@@ -64,6 +64,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	if terms.Bearer, err = c.s.cfg.Store.Bearer(c.ctx, account, raw); err != nil {
 		return err
 	}
+	c.noteBearer(terms.Bearer)
 	role, err := c.s.cfg.Store.Get(c.ctx, account, access.Role, name)
 	if err != nil && !access.IsAbsent(err) {
 		return err
@@ -110,6 +111,7 @@ func (c *call) sessionByClaim(raw string) (err error) {
 	if err != nil {
 		return err
 	}
+	c.noteBearer(b)
 	c.writeBearer(b, &s, s.ARN, s.ID)
 	return nil
 }

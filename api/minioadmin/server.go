@@ -230,24 +230,26 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) (answer []byte, status int, err error) {
+	what, bucket := r.URL.Path[strings.LastIndex(r.URL.Path, "/v3/")+1:], r.PathValue(PathBucket)
+	if bucket != "" {
+		what = "?" + r.PathValue(PathCall)
+	}
 	who, payload, err := s.verifier.Verify(r)
+	operator := err == nil && !who.Anonymous && (s.cfg.Operates == nil || s.cfg.Operates(who.AccessKey))
+	audited.SetAdminCall(r, audited.CallName("minio", strings.TrimPrefix(what, "v3/")), who, operator, s.cfg.Credentials)
 	if err != nil {
 		return nil, 0, err
 	}
 	if who.Anonymous {
 		return nil, 0, refuse(http.StatusForbidden, "AccessDenied", "Sign the request with the root credentials.")
 	}
-	if s.cfg.Operates != nil && !s.cfg.Operates(who.AccessKey) {
+	if !operator {
 		return nil, 0, refuse(http.StatusForbidden, "AccessDenied", rights.OnlyOperator)
 	}
-	what := r.URL.Path[strings.LastIndex(r.URL.Path, "/v3/")+1:]
 	q := &request{Values: r.URL.Query(), root: who.AccessKey, host: r.Host}
-	if bucket := r.PathValue(PathBucket); bucket != "" {
-		what = "?" + r.PathValue(PathCall)
+	if bucket != "" {
 		q.Set("bucket", bucket)
 	}
-	e := audited.Of(ctx)
-	e.Operator(who.AccessKey, "minio:"+strings.TrimPrefix(what, "v3/"))
 	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(what, "v3/")]
 	if !ok {
 		return nil, 0, refuse(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast. It does not have the call %s %s of MinIO's admin API; see \"holdfast admin --help\".", r.Method, r.URL.Path)
@@ -285,10 +287,15 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if c.changes && s.cfg.Audit.Refuses() {
 		return nil, 0, refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "The audit log cannot be written, so nothing can be changed now. Make room for it.")
 	}
+	e := audited.Of(ctx)
 	e.Changes, e.Request = c.changes, q.about()
 	result, err := c.do(ctx, q)
+	logged := err
+	if given := e.Request["accessKey"]; err != nil && given != "" {
+		e.Request["accessKey"], logged = audited.KeyArgument(ctx, s.cfg.Credentials, given, err)
+	}
 	if c.changes {
-		s.cfg.Logger.Info("an operator's call by MinIO's API", "call", what, "user", who.AccessKey, "peer", r.RemoteAddr, "error", err)
+		s.cfg.Logger.Info("an operator's call by MinIO's API", "call", what, "user", who.AccessKey, "peer", r.RemoteAddr, "error", logged)
 	}
 	if status = http.StatusOK; c.empty {
 		status = http.StatusNoContent

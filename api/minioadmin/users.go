@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/audited"
 	"holdfast/identity/access"
 )
 
@@ -110,6 +111,9 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	err = s.cfg.Users.PutKey(ctx, s.account(), name, access.GivenKey{AccessKey: name, SecretKey: body.SecretKey, Off: body.Status == disabled})
 	if err != nil && made { // it would be a user without a key
 		_ = s.cfg.Users.Delete(ctx, s.account(), access.User, name, true)
+	}
+	if err == nil {
+		audited.Of(ctx).NewAccessKey = name
 	}
 	return nil, err
 }
@@ -242,6 +246,7 @@ func (s *Server) addService(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	audited.Of(ctx).NewAccessKey = c.AccessKey
 	return map[string]any{"credentials": map[string]any{"accessKey": c.AccessKey, "secretKey": c.SecretKey, "expiration": expires}}, nil
 }
 

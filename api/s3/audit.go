@@ -7,8 +7,6 @@ import (
 
 	"holdfast/api/audited"
 	"holdfast/identity/access"
-	"holdfast/identity/policy"
-	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -76,26 +74,24 @@ func (c *call) entry() *audit.Entry {
 	if api.VersionID == "" {
 		api.VersionID = kind.Clip(c.query.get("versionId"), maxVersionID)
 	}
-	if from := c.header(headerCopySource); from != "" {
-		if src, err := parseCopySource(from); err == nil {
+	if c.copies() && c.who != nil { // otherwise the server never acted on the header
+		if src, err := parseCopySource(c.header(headerCopySource)); err == nil {
 			api.Source = &audit.Source{Bucket: src.Bucket, Object: src.Key, VersionID: src.VersionID}
 		}
 	}
 	e := &audit.Entry{
-		Trigger: audit.Incoming, Changes: c.changing(), API: api, RemoteHost: c.s.sourceIP(c.r), RequestID: c.id, UserAgent: audited.Agent(c.r), AccessKey: c.identity.AccessKey,
-	}
-	if e.AccessKey == "" {
-		e.AccessKey = sigv4.ClaimedKey(c.r)
+		Trigger: audit.Incoming, Changes: c.changing(), API: api, RemoteHost: c.s.sourceIP(c.r), RequestID: c.id, UserAgent: audited.Agent(c.r),
 	}
 	if c.err != nil {
 		e.Error = answer(c.err).code
 	}
-	switch who := access.From(c.identity); {
+	switch {
 	case c.cluster != nil:
-		e.User = "replication-source/" + c.cluster.Name
-	case who.Type == policy.Anonymous:
-	default:
-		e.User, e.Account = who.Caller(), who.Account.ID
+		e.AccessKey, e.User = c.identity.AccessKey, "replication-source/"+c.cluster.Name
+	case c.identity.AccessKey != "":
+		audited.SetCaller(e, c.identity.AccessKey, access.From(c.identity))
+	case c.s.cfg.Audit.On():
+		audited.SetClaim(e, c.r, c.s.cfg.Credentials)
 	}
 	return e
 }

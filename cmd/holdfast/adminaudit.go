@@ -57,7 +57,7 @@ TIME is a date, a date with a time of day, or a duration: 2d is two days ago.`,
 	flags := cmd.Flags()
 	flags.StringVar(&q.bucket, "bucket", "", "requests for this `bucket`")
 	flags.StringVar(&q.key, "key", "", "requests for objects whose key begins with this `text`")
-	flags.StringVar(&q.user, "user", "", "requests of a user: `name`, ARN or access key")
+	flags.StringVar(&q.user, "user", "", "requests of a user: `name`, ARN, OIDC subject, or access key with its sessions")
 	flags.StringVar(&q.operation, "operation", "", "`name` of the operation, such as DeleteObject")
 	flags.StringVar(&q.since, "since", "", "earliest `time`")
 	flags.StringVar(&q.until, "until", "", "latest `time`")
@@ -139,15 +139,6 @@ func auditLine(line json.RawMessage) *audit.Entry {
 	return e
 }
 
-// whoText is a user as operators know him: ann, etl/job7 for a session of the role etl, root.
-func whoText(e *audit.Entry) string {
-	_, name, arn := strings.Cut(e.User, "assumed-role/")
-	if !arn {
-		name = e.User[strings.LastIndexAny(e.User, "/:")+1:]
-	}
-	return cmp.Or(name, e.AccessKey, "anonymous")
-}
-
 // printAudit shows of a request for several objects those whose keys begin with key.
 func (s *session) printAudit(found *operate.AuditPage, key string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
@@ -180,7 +171,7 @@ func (s *session) printAudit(found *operate.AuditPage, key string) error {
 			case o.Removed:
 				version += " (removed)"
 			}
-			t.add(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), whoText(e), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
+			t.add(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, printable(name), version, strings.TrimSpace(status+" "+o.Error), e.RemoteHost, e.Node)
 		}
 	}
 	if len(found.Lines) > 0 {

@@ -40,7 +40,7 @@ func (s *Store) SessionByClaim(ctx context.Context, raw string, t Terms) (*Beare
 	for _, m := range policies {
 		t.web.Policies = append(t.web.Policies, Attachment{m.ARN(), m.ID})
 	}
-	t.Name = federatedName(b.Subject)
+	t.Name, t.Lineage = federatedName(b.Subject), b.Lineage()
 	session, err := s.sessionFor(ctx, claims{Account: s.First().ID}, t)
 	who := federatedPrincipal(&s.root.Account, t.Name)
 	session.ARN, session.ID = who.ARN, who.ID

@@ -48,6 +48,8 @@ type Identity struct {
 	Ends time.Time
 	// Temporary: the credentials are a session's, a role's or one that a user or root made for itself.
 	Temporary bool
+	// Lineage is where a session comes from. It is zero for an access key.
+	Lineage Lineage
 
 	brought map[string][]string // those of Tags that a session alone has
 

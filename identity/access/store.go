@@ -356,12 +356,12 @@ func (s *Store) Lookup(ctx context.Context, accessKey string) (sigv4.Credentials
 		return sigv4.Credentials{}, false, err
 	}
 	k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key)
-	if !ok || !k.works(s.cfg.Now()) {
+	if !ok {
 		return sigv4.Credentials{}, false, nil
 	}
 	who := n.identity(k)
-	if who == nil {
-		return sigv4.Credentials{}, false, nil
+	if who == nil || !k.works(s.cfg.Now()) {
+		return sigv4.Credentials{AccessKey: accessKey}, false, nil
 	}
 	return sigv4.Credentials{AccessKey: accessKey, SecretKey: k.secret, Who: who}, true, nil
 }

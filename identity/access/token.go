@@ -42,7 +42,8 @@ type claims struct {
 	Expires int64        `json:"expires"`
 	Ends    int64        `json:"ends,omitempty"` // as Identity.Ends, of a role's session
 	Padding string       `json:"padding,omitempty"`
-	Web     *web         `json:"web,omitempty"` // of a session made with the token of an identity provider
+	Web     *web         `json:"web,omitempty"`    // of a session made with the token of an identity provider
+	Lineage Lineage      `json:"lineage,omitzero"` // releases up to 0.3.0 ignore it
 }
 
 // bound is what the claims are sealed for. A version that does not know Web cannot open the token: it would pass over denials that go by it, and
@@ -76,6 +77,8 @@ type Terms struct {
 	MinToken   int       // bytes of the session token; it is padded to that
 	// Bearer of a provider's token who assumes the role; nil: somebody with credentials.
 	Bearer *Bearer
+	// Lineage is where the session comes from. It is taken from Bearer if that is set.
+	Lineage Lineage
 
 	web *web
 }
@@ -111,6 +114,7 @@ func (s *Store) within(d time.Duration, ends time.Time) time.Duration {
 // SessionFor makes a session of a role; that the caller may assume it is decided already.
 func (s *Store) SessionFor(ctx context.Context, role *Entity, t Terms) (Session, error) {
 	if t.Bearer != nil {
+		t.Lineage = t.Bearer.Lineage()
 		var err error
 		if t.web, err = t.Bearer.kept(keptClaims); err != nil {
 			return Session{}, err
@@ -121,7 +125,7 @@ func (s *Store) SessionFor(ctx context.Context, role *Entity, t Terms) (Session,
 
 // sessionFor makes a session of the account, and the role if there is one, that c has.
 func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, error) {
-	c.Name, c.Tags, c.Web = t.Name, t.Tags, t.web
+	c.Name, c.Tags, c.Web, c.Lineage = t.Name, t.Tags, t.web, t.Lineage
 	if err := checkTags(t.Tags); err != nil {
 		return Session{}, err
 	}
@@ -296,6 +300,7 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		who.Session, who.Ends = append(who.Session, k.limits...), k.Expires
 	}
 	who.Temporary, who.Expires = true, time.Unix(c.Expires, 0).UTC()
+	who.Lineage = c.lineage()
 	if who.Tags == nil {
 		who.Tags = map[string][]string{}
 	}

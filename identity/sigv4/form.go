@@ -48,8 +48,19 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 // signature, and one of another service refuses the request.
 func ClaimedService(r *http.Request) string { return claimed(r).service }
 
-// ClaimedKey is the access key that a request names in its Authorization header, "" for none. Nothing is verified.
-func ClaimedKey(r *http.Request) string { return claimed(r).accessKey }
+// ClaimedKey returns the access key that a request names in its Authorization header or presigned
+// URL, or "". Nothing is verified, and it may be the secret key of a client that swapped its keys.
+func ClaimedKey(r *http.Request) string {
+	a := claimed(r)
+	if a.accessKey != "" || r.URL.RawQuery == "" {
+		return a.accessKey
+	}
+	query := r.URL.Query()
+	if a.parseCredential(query.Get(argCredential)) {
+		return a.accessKey
+	}
+	return query.Get(argV2AccessKey)
+}
 
 func claimed(r *http.Request) (a auth) {
 	header := r.Header["Authorization"]

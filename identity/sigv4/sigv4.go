@@ -59,7 +59,8 @@ func (c Credentials) MarshalJSON() ([]byte, error) { return []byte(`"REDACTED"`)
 func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
 // Lookup finds the credentials of an access key. An unknown key is (Credentials{}, false, nil); an
-// error means that it could not be told, and is passed on as it is.
+// error means that it could not be told, and is passed on as it is. A key that exists but must
+// not be used is also reported as false; only the AccessKey of its Credentials may be set.
 type Lookup func(ctx context.Context, accessKey string) (Credentials, bool, error)
 
 // Config of a Verifier.

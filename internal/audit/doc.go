@@ -28,6 +28,9 @@
 // is renamed. Lines of release 0.3.0 have none. If another program empties the current file, the
 // node continues it with a "file" line, so NUMBER can be lower than the number of its first line.
 //
+// The fields accessKey, user and account identify an authenticated caller. A key that was named but not verified is in
+// claimedAccessKey. Release 0.3.0 wrote it as accessKey, in a line without user.
+//
 // Anyone who can write to the files can also compute a new chain. So send the lines to a receiver on another machine: there they keep their numbers and chains.
 //
 // No line has a header, a query, a signature, a token or a key of SSE-C.

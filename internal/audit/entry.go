@@ -43,6 +43,19 @@ type Entry struct {
 	User       string    `json:"user,omitempty"`    // ARN of a user, a role's session, or an account's root
 	Account    string    `json:"account,omitempty"` // its ID
 	Error      string    `json:"error,omitempty"`   // code of a request that was refused or failed
+
+	// ClaimedAccessKey is the key that a request names whose signature was not verified. AccessKey,
+	// User and Account are empty then.
+	ClaimedAccessKey string `json:"claimedAccessKey,omitempty"`
+	// ParentKeys are the access keys and sessions that led to the caller's session, oldest first.
+	ParentKeys []string `json:"parentKeys,omitempty"`
+	// Issuer and Subject come from the verified OpenID Connect token that the caller presented, or
+	// that led to the caller's session.
+	Issuer  string `json:"issuer,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	// NewAccessKey is the ID of the access key or session that the request created.
+	NewAccessKey string `json:"newAccessKey,omitempty"`
+
 	// Request has arguments of an operator's or an administrator's call, none of them secret.
 	Request map[string]string `json:"request,omitempty"`
 	// Before and After are the user, group, role or policy that such a call has changed.
@@ -116,10 +129,8 @@ func (n *NS) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Operator says who called what of the operators' APIs.
-func (e *Entry) Operator(accessKey, call string) {
-	e.AccessKey, e.User, e.API.Name = accessKey, "root", call
-}
+// Operator records that the caller of an admin API is the cluster's root user.
+func (e *Entry) Operator(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
 
 // encode appends the line without number and chain. It ends with a newline, and has no other.
 func (e *Entry) encode(to *bytes.Buffer) error {

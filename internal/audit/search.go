@@ -23,7 +23,8 @@ type Filter struct {
 	// Key is how the key begins, or all of it with Whole.
 	Key   string `json:"key,omitempty"`
 	Whole bool   `json:"whole,omitempty"`
-	// User is an access key, a user's name, or an ARN.
+	// User is an ARN, a name as Entry.Caller returns it, role/NAME, an OpenID Connect subject, or an
+	// access key. A key also matches its creation, its sessions, and failed attempts to use it.
 	User string `json:"user,omitempty"`
 	// Operation in any letter case.
 	Operation string    `json:"operation,omitempty"`
@@ -132,19 +133,27 @@ func (f *Filter) match(e *Entry) bool {
 	if e.API == nil || !f.Since.IsZero() && e.Time.Before(f.Since) || !f.Until.IsZero() && e.Time.After(f.Until) {
 		return false
 	}
-	if f.Bucket != "" && e.API.Bucket != f.Bucket && (e.API.Source == nil || e.API.Source.Bucket != f.Bucket) || f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
+	if f.Operation != "" && !strings.EqualFold(e.API.Name, f.Operation) || f.Changes && !e.Changes {
 		return false
 	}
-	if f.User != "" && f.User != e.AccessKey && f.User != e.User && !strings.HasSuffix(e.User, "/"+f.User) && !strings.HasSuffix(e.User, ":"+f.User) && !ofRole(e.User, f.User) {
-		return false
-	}
-	return f.Key == "" || f.matchKey(e.API.Object) || e.API.Source != nil && f.matchKey(e.API.Source.Object) || slices.ContainsFunc(e.API.Objects, func(o Object) bool { return f.matchKey(o.Name) })
+	return (f.User == "" || e.involves(f.User)) && (f.matchTarget(e.API) || f.matchSource(e.API))
 }
 
-// ofRole reports whether a user is a session of a role, which is called role/NAME.
-func ofRole(user, name string) bool {
-	role, ok := strings.CutPrefix(name, "role/")
-	return ok && strings.Contains(user, ":assumed-role/"+role+"/")
+// matchTarget reports whether the request was addressed to the filter's bucket and key.
+func (f *Filter) matchTarget(api *API) bool {
+	if f.Bucket != "" && api.Bucket != f.Bucket {
+		return false
+	}
+	return f.Key == "" || f.matchKey(api.Object) || slices.ContainsFunc(api.Objects, func(o Object) bool { return f.matchKey(o.Name) })
+}
+
+// matchSource reports whether the request was a copy from the filter's bucket and key. It checks
+// the operation because release 0.3.0 recorded a source for any request that named one.
+func (f *Filter) matchSource(api *API) bool {
+	if api.Source == nil || api.Name != "CopyObject" && api.Name != "UploadPartCopy" {
+		return false
+	}
+	return (f.Bucket == "" || api.Source.Bucket == f.Bucket) && (f.Key == "" || f.matchKey(api.Source.Object))
 }
 
 func (f *Filter) matchKey(key string) bool {

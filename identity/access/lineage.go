@@ -1,0 +1,47 @@
+package access
+
+import (
+	"slices"
+
+	"holdfast/internal/kind"
+)
+
+const (
+	// maxLineageKeys limits Lineage.Keys, because roles can be chained without end.
+	maxLineageKeys = 8
+	// maxSubject is the longest subject that OpenID Connect allows, in bytes.
+	maxSubject = 255
+)
+
+// Lineage records where a session comes from. It is stored in the session token, so every node can
+// log it with every request. It has no effect on permissions.
+type Lineage struct {
+	// Keys are the IDs of the access keys and sessions that led to the session, oldest first. A chain
+	// longer than maxLineageKeys retains its first key and its newest keys.
+	Keys []string `json:"keys,omitempty"`
+	// Issuer and Subject identify the user of an identity provider who started the chain.
+	Issuer  string `json:"issuer,omitempty"`
+	Subject string `json:"subject,omitempty"`
+}
+
+// Extend returns the lineage of a session that is created with accessKey, whose lineage is l.
+func (l Lineage) Extend(accessKey string) Lineage {
+	l.Keys = append(slices.Clone(l.Keys), accessKey)
+	if extra := len(l.Keys) - maxLineageKeys; extra > 0 {
+		l.Keys = slices.Delete(l.Keys, 1, 1+extra)
+	}
+	return l
+}
+
+// Lineage returns the lineage of a session that is created with the bearer's token.
+func (b *Bearer) Lineage() Lineage {
+	return Lineage{Issuer: b.Issuer, Subject: kind.Clip(b.Subject, maxSubject)}
+}
+
+// lineage returns the session's lineage. For the session of a user or root, Of is all there is.
+func (c *claims) lineage() Lineage {
+	if len(c.Lineage.Keys) == 0 && c.Of != "" {
+		return c.Lineage.Extend(c.Of)
+	}
+	return c.Lineage
+}

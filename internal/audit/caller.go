@@ -1,0 +1,79 @@
+package audit
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Caller returns a short name for the caller, in which different kinds of caller cannot be confused:
+//
+//	root, lifecycle          an account's root; a lifecycle rule
+//	ann                      an IAM user, or user/root if the name is reserved
+//	role/etl/job7            a session of the role etl
+//	federated-user/ann       a session without a role, from an identity provider
+//	oidc/ann                 the bearer of a verified token who requests a session
+//	replication-source/site  another cluster
+//	(unverified:KEY)         a request that names an access key but was not authenticated
+//	anonymous                a request without credentials
+//
+// The console has the same rules in audittext.js.
+func (e *Entry) Caller() string {
+	resource := e.resource()
+	switch kind, path, _ := strings.Cut(resource, "/"); {
+	case kind == "assumed-role":
+		return "role/" + path
+	case kind == "user" && isReserved(lastElement(path)):
+		return "user/" + lastElement(path)
+	case kind == "user":
+		return lastElement(path)
+	case resource != "":
+		return resource
+	case e.Subject != "":
+		return "oidc/" + e.Subject
+	}
+	// Release 0.3.0 wrote an unverified key as AccessKey, without a User.
+	if key := cmp.Or(e.ClaimedAccessKey, e.AccessKey); key != "" {
+		return "(unverified:" + key + ")"
+	}
+	return "anonymous"
+}
+
+// resource returns the resource part of User if that is an ARN, and otherwise User.
+func (e *Entry) resource() string {
+	if parts := strings.SplitN(e.User, ":", 6); len(parts) == 6 && parts[0] == "arn" {
+		return parts[5]
+	}
+	return e.User
+}
+
+// isReserved reports whether name is one that Caller uses for a caller that is not a user.
+func isReserved(name string) bool {
+	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
+}
+
+func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
+
+// involves reports whether the entry matches Filter.User, which must not be empty.
+func (e *Entry) involves(name string) bool {
+	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
+		return true
+	}
+	resource := e.resource()
+	if name == e.User || name == resource || e.User != "" && name == e.Caller() {
+		return true
+	}
+	if isReserved(name) {
+		return false
+	}
+	if e.Subject != "" && (name == e.Subject || name == "oidc/"+e.Subject) {
+		return true
+	}
+	kind, path, _ := strings.Cut(resource, "/")
+	if kind != "assumed-role" {
+		return strings.HasSuffix(resource, "/"+name) || name == kind+"/"+lastElement(path)
+	}
+	// The caller chooses the name of a role session, so that name alone matches nothing.
+	role, _, _ := strings.Cut(path, "/")
+	return name == "role/"+role || name == path && role != "user" && role != "role"
+}
