@@ -3,7 +3,7 @@
 import { t } from '../language.js';
 
 /** @typedef {{objectName: string, versionId?: string, deleteMarker?: boolean, removed?: boolean, error?: string}} Named */
-/** @typedef {{name: string, bucket?: string, object?: string, versionId?: string, deleteMarker?: boolean, removed?: boolean, objects?: Named[], status?: string, statusCode?: number, rx: number, tx: number, timeToResponseInNS: string | number}} Api */
+/** @typedef {{name: string, bucket?: string, object?: string, versionId?: string, deleteMarker?: boolean, removed?: boolean, objects?: Named[], source?: {bucket: string, object: string}, status?: string, statusCode?: number, rx: number, tx: number, timeToResponseInNS: string | number}} Api */
 
 /**
  * A line as the server has it. The times in it are those of the nodes.
@@ -19,6 +19,11 @@ import { t } from '../language.js';
  * @property {string} [requestID]
  * @property {string} [userAgent]
  * @property {string} [accessKey]
+ * @property {string} [claimedAccessKey]
+ * @property {string[]} [parentKeys]
+ * @property {string} [newAccessKey]
+ * @property {string} [issuer]
+ * @property {string} [subject]
  * @property {string} [user]
  * @property {string} [error]
  * @property {Record<string, string>} [request]
@@ -39,11 +44,28 @@ export function what(l, object) {
   if (done?.removed) { // a deletion of versions, which for a delete marker is the opposite
     return done.deleteMarker ? t`Restored` : t`Deleted a version for good`;
   }
+  if (object && l.api?.source?.object === object && l.api.object !== object) {
+    return t`Copied from here`;
+  }
   return words[l.api?.name ?? ''] ?? l.api?.name ?? l.event ?? '';
 }
 
-/** @param {Line} l */
-export const who = (l) => (l.user ?? '').split(/[/:]/).pop() || l.accessKey || (l.trigger === 'incoming' ? t`Anonymous` : 'Holdfast');
+/** Names the caller by the rules of Entry.Caller in internal/audit. @param {Line} l @returns {string} */
+export function who(l) {
+  const resource = (l.user ?? '').replace(/^arn:(?:[^:]*:){4}/, '');
+  if (resource.startsWith('user/')) {
+    const name = resource.slice(resource.lastIndexOf('/') + 1);
+    return /^(root|lifecycle|anonymous|anonym|holdfast)$/i.test(name) ? `user/${name}` : name;
+  }
+  if (resource || l.subject) {
+    return resource.replace(/^assumed-role\//, 'role/') || `oidc/${l.subject}`;
+  }
+  const claimed = l.claimedAccessKey || l.accessKey; // release 0.3.0 wrote unverified keys as accessKey
+  if (claimed) {
+    return t`Unverified: ${claimed}`;
+  }
+  return l.trigger === 'incoming' ? t`Anonymous` : 'Holdfast';
+}
 
 /** Names what a line is about. @param {Line} l @param {string} object whose history it is, or "" */
 export function about({ api, request }, object) {
