@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 
 	"holdfast/api/accesslog"
@@ -37,7 +38,25 @@ func (s *server) openAudit() (err error) {
 			return err
 		}
 	}
-	return nil
+	return s.exportAuditRetention()
+}
+
+// exportAuditRetention registers the metrics that show how far back the audit log reaches.
+func (s *server) exportAuditRetention() error {
+	return errors.Join(
+		s.metrics.Counter("holdfast_audit_dropped_total",
+			"Lines of reads and of failed or anonymous requests that were deleted from the audit log to free space.",
+			func() float64 { return float64(s.audit.Dropped()) }),
+		s.metrics.Gauge("holdfast_audit_coverage_seconds",
+			"How far back the audit log of this node has all lines; +Inf if none was deleted.",
+			func() float64 { all, _ := s.audit.Coverage(); return all }),
+		s.metrics.Gauge("holdfast_audit_changes_coverage_seconds",
+			"How far back the audit log of this node has all changes; +Inf if none was deleted.",
+			func() float64 { _, changes := s.audit.Coverage(); return changes }),
+		s.metrics.Gauge("holdfast_audit_min_coverage_seconds",
+			"The time that the audit log should cover (--audit-log-min-coverage).",
+			s.cfg.Audit.MinCoverage.Seconds),
+	)
 }
 
 // shipAudit sends the audit log of this node to the targets that are to have it.

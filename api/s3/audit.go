@@ -34,6 +34,7 @@ func (c *call) changing() bool {
 // the operator wants it.
 func (s *Server) audit(c *call, e *audit.Entry) error {
 	l, objects := s.cfg.Audit, c.doomed
+	e.NoEffect = e.Changes && !c.authorized && c.w.status >= statusGone
 	for {
 		n, size := 0, 0
 		for n < len(objects) && size < maxNames {

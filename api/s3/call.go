@@ -44,6 +44,8 @@ type call struct {
 	err      error // what was answered, for the log
 	doomed   []doomed
 	other    bool // another API of ours has answered, which writes its own line for the audit log
+	// authorized is set once the request has passed authorization, and may have changed something.
+	authorized bool
 
 	secure         bool
 	sse            seal.SSE           // of the object or the destination, by keys of the server

@@ -196,6 +196,7 @@ func (c *call) untagResource() error {
 
 // changeTags replaces the tags of the bucket by what change makes of them. Two changes at a time both count.
 func (c *call) changeTags(change func(tagging.Set) tagging.Set) error {
+	c.authorized = true
 	for attempt := 1; ; attempt++ {
 		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
 		if err != nil {

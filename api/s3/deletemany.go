@@ -39,7 +39,7 @@ func (c *call) deleteObjects() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err
 	}
-	c.doomed = list
+	c.doomed, c.authorized = list, true
 	c.permitDoomed(list)
 	c.deleteAll(list)
 	for i := range list {

@@ -64,6 +64,7 @@ func (c *call) postObject() error {
 	if err := c.authorise(); err != nil {
 		return err
 	}
+	c.authorized = true
 	return c.storeForm(f, p)
 }
 

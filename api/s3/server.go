@@ -164,6 +164,7 @@ func (c *call) serve() error {
 	if err := c.auditable(); err != nil {
 		return err
 	}
+	c.authorized = c.route.op != "DeleteObjects" // which is authorized for each object
 	return c.conceal(c.run())
 }
 

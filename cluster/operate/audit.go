@@ -25,6 +25,8 @@ type AuditPage struct {
 	More bool `json:"more"`
 	// Complete is the time since which all logs that were asked have all lines.
 	Complete time.Time `json:"complete_since"`
+	// ChangesComplete is the time since which they have all changes.
+	ChangesComplete time.Time `json:"changes_since,omitzero"`
 	// Missing are the names of nodes that did not answer, or have no audit log.
 	Missing []string `json:"missing,omitempty"`
 }
@@ -96,6 +98,9 @@ func mergeAudit(all []audit.Found, limit int) AuditPage {
 	for _, found := range all {
 		if found.Begins.After(page.Complete) {
 			page.Complete = found.Begins
+		}
+		if since := cmp.Or(found.ChangesBegin, found.Begins); since.After(page.ChangesComplete) {
+			page.ChangesComplete = since
 		}
 		var last time.Time
 		for _, text := range found.Lines {

@@ -99,6 +99,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 			return nil, err
 		}
 		all.More, all.Complete, all.Missing = page.More, page.Complete, page.Missing
+		all.ChangesComplete = page.ChangesComplete
 		before, last := len(all.Lines), time.Time{}
 		for _, line := range page.Lines {
 			if seen[string(line)] {
@@ -188,6 +189,9 @@ func (s *session) printAudit(found *operate.AuditPage, key string) error {
 	}
 	if !found.Complete.IsZero() {
 		notes = append(notes, "The logs go back to "+found.Complete.Local().Format(time.DateTime)+".")
+	}
+	if since := found.ChangesComplete; !since.IsZero() && since.Before(found.Complete) {
+		notes = append(notes, "Changes go back to "+since.Local().Format(time.DateTime)+".")
 	}
 	if len(found.Missing) > 0 {
 		notes = append(notes, "Not searched, because they do not respond or have no audit log (--audit-log): "+strings.Join(found.Missing, ", "))

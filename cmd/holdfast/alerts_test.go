@@ -26,6 +26,8 @@ func healthy() map[string]string {
 			"holdfast_scrub_damaged_objects": "0x%d", "holdfast_last_scrub_timestamp_seconds": "1+3600x%d", "holdfast_certificate_expiry_timestamp_seconds": "9999999x%d",
 			"holdfast_s3_requests_total{code=200}": "0+60x%d", "holdfast_s3_requests_total{code=500}": "0x%d", "holdfast_events_backlog_seconds{target=t}": "0x%d",
 			"holdfast_events_dropped_total{target=t}": "0x%d",
+
+			"holdfast_audit_coverage_seconds": "700000x%d", "holdfast_audit_changes_coverage_seconds": "9000000x%d", "holdfast_audit_min_coverage_seconds": "604800x%d",
 		} {
 			all[seriesOf(series, node)] = values
 		}
@@ -70,6 +72,8 @@ func TestAlertsFire(t *testing.T) {
 		"ScrubOverdue":       {"holdfast_last_scrub_timestamp_seconds": "1x%d"},
 		"CertificateExpires": {"holdfast_certificate_expiry_timestamp_seconds": "600000x%d"},
 		"ServerErrors":       {"holdfast_s3_requests_total{code=500}": "0+6x%d"},
+		"AuditLogShort":      {"holdfast_audit_coverage_seconds": "3600x%d"},
+		"AuditChangesShort":  {"holdfast_audit_changes_coverage_seconds": "3600x%d"},
 		"EventsBehind":       {"holdfast_events_backlog_seconds{target=t}": "1000x%d"},
 		"EventsDropped":      {"holdfast_events_dropped_total{target=t}": "0+1x%d"},
 	}

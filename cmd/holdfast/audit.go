@@ -32,7 +32,7 @@ func newAuditVerify() *cobra.Command {
 
 The chain shows changes by people who do not recompute it. If others can write to the files, have the lines sent to another machine, too.
 Files that a receiver has written can be verified as well, with the lines of several nodes in one file. Lines that are missing behind the last
-one leave no trace: compare its number with that of the node.
+one leave no trace: compare its number with that of the node. A log that does not start at line 1 is reported, but is not an error.
 
 Exit status: 0 if all lines are there as they were written; 1 if not, or if the node could not write some.`,
 		Example: `  holdfast audit verify /var/log/holdfast
@@ -79,7 +79,11 @@ func auditFiles(args []string) (files []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(some) == 0 {
+		archived, err := filepath.Glob(filepath.Join(path, audit.ArchiveDir, "audit-*.log"))
+		if err != nil {
+			return nil, err
+		}
+		if some = append(some, archived...); len(some) == 0 {
 			return nil, fmt.Errorf("%s has no files of an audit log", path)
 		}
 		files = append(files, some...)
@@ -89,10 +93,12 @@ func auditFiles(args []string) (files []string, err error) {
 
 func printReports(w io.Writer, reports []*audit.Report) error {
 	for _, r := range reports {
-		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", printable(r.Node), plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
-		if r.First > 1 {
-			fmt.Fprintf(w, "  The log does not start at line 1: the %s before number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
+		name := printable(r.Node)
+		if r.Archive {
+			name += ", archive of changes"
 		}
+		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
+		printStart(w, r)
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", f.File, f.Line, f.What)
 		}
@@ -113,4 +119,19 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 		}
 	}
 	return nil
+}
+
+// printStart reports a log that does not start at line 1, and whether the node accounts for that.
+func printStart(w io.Writer, r *audit.Report) {
+	if r.First <= 1 {
+		return
+	}
+	fmt.Fprintf(w, "  The log does not start at line 1: the %s before number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
+	switch {
+	case r.Archive:
+	case r.TrimmedThrough >= r.First-1:
+		fmt.Fprintln(w, "  The node deleted them to free space.")
+	default:
+		fmt.Fprintf(w, "  These files have no record that the node deleted the numbers %d to %d.\n", r.TrimmedThrough+1, r.First-1)
+	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -14,18 +15,20 @@ import (
 type auditFlags struct {
 	dir      string
 	size     string
+	coverage time.Duration
 	required bool
 	targets  []string
 }
 
 func (a *auditFlags) bind(f *pflag.FlagSet) {
 	pathVar(f, &a.dir, "audit-log", "", "`directory` for the audit log, a JSON line per request and change (default: no audit log)")
-	f.StringVar(&a.size, "audit-log-size", "1GiB", "maximum `size` of the audit log of this node, at least 128MiB; the oldest files are deleted")
+	f.StringVar(&a.size, "audit-log-size", "1GiB", "maximum `size` of the audit log of this node, at least 128MiB; the oldest lines are deleted, reads before changes")
+	durationVar(f, &a.coverage, "audit-log-min-coverage", 7*24*time.Hour, "time that the audit log should cover; the Prometheus rules alert if it covers less; 0 disables the alerts")
 	f.StringArrayVar(&a.targets, "audit-target", nil, "`name` of a target (holdfast admin target add) that gets each line of the audit log as well; repeatable")
 	boolVar(f, &a.required, "audit-log-required", false, "refuse changes while the audit log cannot be written")
 }
 
-// leastAudit is the lowest --audit-log-size in bytes: two files.
+// leastAudit is the lowest --audit-log-size in bytes.
 const leastAudit = 128 << 20
 
 func (a *auditFlags) config() (audit.Config, error) {
@@ -38,8 +41,10 @@ func (a *auditFlags) config() (audit.Config, error) {
 		return audit.Config{}, fmt.Errorf("--audit-log-size: %w", err)
 	case a.size != "" && size < leastAudit:
 		return audit.Config{}, fmt.Errorf("--audit-log-size %s is too low: use at least %dMiB", a.size, leastAudit>>20)
+	case a.coverage < 0:
+		return audit.Config{}, fmt.Errorf("--audit-log-min-coverage must not be negative, got %s", a.coverage)
 	case a.dir == "" && (a.required || len(a.targets) > 0):
 		return audit.Config{}, errors.New("--audit-log-required and --audit-target need --audit-log DIRECTORY")
 	}
-	return audit.Config{Dir: a.dir, TotalBytes: size, Required: a.required, Targets: listOf(a.targets...)}, nil
+	return audit.Config{Dir: a.dir, TotalBytes: size, MinCoverage: a.coverage, Required: a.required, Targets: listOf(a.targets...)}, nil
 }

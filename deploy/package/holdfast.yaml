@@ -72,6 +72,7 @@ certs-dir: /var/lib/holdfast/certs
 # Who did what: a JSON line for each request and each change.
 #audit-log: /var/log/holdfast
 #audit-log-size: 1GiB
+#audit-log-min-coverage: 7d
 
 #log-level: info
 #log-format: text

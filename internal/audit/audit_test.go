@@ -250,26 +250,19 @@ func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
 
 // TestOldFilesAreDeleted, so that the log keeps within its room.
 func TestOldFilesAreDeleted(t *testing.T) {
-	l := open(t, Config{fileBytes: 10_000, TotalBytes: 50_000})
-	for n := range 1000 {
-		if err := l.Changed(put(fmt.Sprint(n))); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, Config{fileBytes: 10_000, TotalBytes: 50_000})
+		for n := range 300 {
+			must(t, l.Changed(put(fmt.Sprint(n))))
 		}
-	}
-	total := int64(0)
-	for _, p := range all(t, l) {
-		info, err := os.Stat(p)
-		if err != nil {
-			t.Fatal(err)
+		synctest.Wait() // files are deleted in the background
+		if total := diskUsage(t, l.cfg.Dir); total > 50_000 || total < 20_000 {
+			t.Errorf("the files have %d bytes", total)
 		}
-		total += info.Size()
-	}
-	if total > 60_000 || total < 20_000 {
-		t.Errorf("the files have %d bytes", total)
-	}
-	if r := verified(t, all(t, l)); len(r.Faults) > 0 || r.First == 1 {
-		t.Errorf("%+v", r)
-	}
+		if r := verified(t, all(t, l)); len(r.Faults) > 0 || r.First == 1 {
+			t.Errorf("%+v", r)
+		}
+	})
 }
 
 func TestSearchFindsTheNewestFirst(t *testing.T) {

@@ -10,9 +10,11 @@ import (
 )
 
 const (
-	// fileBytes is the size at which a new file begins.
+	// fileBytes is the size at which a new file begins, unless the log is too small for minFiles of them.
 	fileBytes = 64 << 20
-	// maxQueue bounds the lines in memory, in bytes, which wait for a slow disk.
+	// minFiles is the least number of files that a log is divided into, since space is freed by file.
+	minFiles = 16
+	// maxQueue bounds the lines in memory, in bytes, which wait for a slow disk. Unprotected lines get half.
 	maxQueue = 16 << 20
 	// flushAfter is how long lines may be in memory for which nobody waits.
 	flushAfter = 100 * time.Millisecond
@@ -30,8 +32,10 @@ type Config struct {
 	Dir string
 	// Node and Deployment are in each line. Node is required.
 	Node, Deployment string
-	// TotalBytes is the room of all files, after which the oldest are deleted. Default 1 GiB, at least 2 files.
+	// TotalBytes limits the size of all files, including the archive. The default is 1 GiB.
 	TotalBytes int64
+	// MinCoverage is the time that the log should cover. The server exports it for alerts.
+	MinCoverage time.Duration
 	// Required: changes are refused while the log cannot be written, and their lines are durable before they are answered.
 	Required bool
 	// Targets are receivers of events that get all lines, too; the server sends them by Ship.
@@ -55,8 +59,8 @@ func (c *Config) validate() error {
 	if c.stateFS == nil {
 		c.stateFS = vfs.OS{}
 	}
-	c.fileBytes, c.maxQueue = cmp.Or(c.fileBytes, fileBytes), cmp.Or(c.maxQueue, maxQueue)
-	c.TotalBytes = max(cmp.Or(c.TotalBytes, 1<<30), 2*c.fileBytes)
+	c.TotalBytes, c.maxQueue = cmp.Or(c.TotalBytes, 1<<30), cmp.Or(c.maxQueue, maxQueue)
+	c.fileBytes = cmp.Or(c.fileBytes, min(fileBytes, c.TotalBytes/minFiles))
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }

@@ -31,6 +31,20 @@
 // The fields accessKey, user and account identify an authenticated caller. A key that was named but not verified is in
 // claimedAccessKey. Release 0.3.0 wrote it as accessKey, in a line without user.
 //
+// Before the oldest file is deleted, its protected lines are appended to the archive: changes by
+// authenticated callers or by the server that took effect or may have, starts after a crash, and
+// gaps that may include such lines. A line with the event "trim" then records the deletion in
+// "trimmed": {"first","last","kept","dropped"}.
+//
+// The archive is a second log of the same format in the subdirectory changes. Its ID is the log's
+// ID followed by "-changes", and it has its own numbers and chain. Each line keeps its former end:
+//
+//	…,"original":{"logid":"K7Q2…","seq":17,"chain":"3f0c…"},"logid":"K7Q2…-changes","seq":2,"chain":"9a41…"}
+//
+// The time of a "file" line in the archive is the time since which the archive has all protected
+// lines. Its line 1 has "complete":true if it starts with line 1 of the log. A line with the event
+// "damage" records that a file did not verify when it was archived.
+//
 // Anyone who can write to the files can also compute a new chain. So send the lines to a receiver on another machine: there they keep their numbers and chains.
 //
 // No line has a header, a query, a signature, a token or a key of SSE-C.

@@ -23,6 +23,10 @@ const (
 	EventStart = "start"
 	EventStop  = "stop"
 	EventGap   = "gap"
+	// EventTrim records that the oldest file was deleted.
+	EventTrim = "trim"
+	// EventDamage records in the archive that a file did not verify when it was deleted.
+	EventDamage = "damage"
 )
 
 // Entry is what a line says. Version, deployment, node and time are the Log's to fill in, unless they are there.
@@ -65,6 +69,27 @@ type Entry struct {
 	Clean *bool  `json:"clean,omitempty"`       // of EventStart: the node had stopped in order
 	Lost  uint64 `json:"lost,omitempty"`        // of EventGap: lines
 	Chain string `json:"after_chain,omitempty"` // of EventFile: that of the line before
+
+	// LostUnprotected is the part of Lost that is known not to be protected lines.
+	LostUnprotected uint64 `json:"lost_unprotected,omitempty"`
+	// Complete marks the first line of an archive that has all changes since line 1 of the log.
+	Complete bool `json:"complete,omitempty"`
+	// Trimmed describes the file of an EventTrim or EventDamage.
+	Trimmed *Trimmed `json:"trimmed,omitempty"`
+	// NoEffect marks a change that failed with status 499 or 5xx before it was authorized. Without
+	// it, a request with such a status may have taken effect.
+	NoEffect bool `json:"noEffect,omitempty"`
+	// Truncated is set if values were shortened to fit the size limit of a line.
+	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Trimmed describes a deleted file: the numbers of its first and last line, and how many of its
+// lines were kept in the archive or dropped.
+type Trimmed struct {
+	First   uint64 `json:"first"`
+	Last    uint64 `json:"last"`
+	Kept    uint64 `json:"kept"`
+	Dropped uint64 `json:"dropped"`
 }
 
 // API is the operation.

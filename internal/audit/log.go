@@ -19,11 +19,13 @@ var errSlow = errors.New("the disk does not answer")
 type Log struct {
 	cfg    Config
 	writer writer // of run alone
+	// trimmed is closed when the last trim has finished. Only run uses it.
+	trimmed chan struct{}
 
 	mu      sync.Mutex
 	next    *batch
 	line    bytes.Buffer // of add
-	lost    uint64       // lines for which there was no room since the last that was written
+	lost    losses       // lines for which there was no room since the last that was written
 	timer   *time.Timer
 	shipped map[string]bool // names of receivers
 
@@ -32,8 +34,11 @@ type Log struct {
 	quit   chan struct{}
 	ended  chan struct{}
 	stuck  atomic.Bool // the last write failed
-	counts struct{ written, lost, unsent atomic.Uint64 }
+	counts struct{ written, lost, unsent, dropped atomic.Uint64 }
 }
+
+// losses counts lines that could not be written, and the unprotected lines among them.
+type losses struct{ all, unprotected uint64 }
 
 // batch is lines that are written together.
 type batch struct {
@@ -52,7 +57,7 @@ func Open(cfg Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{cfg: cfg, next: newBatch(nil), wake: make(chan struct{}, 1), quit: make(chan struct{}), ended: make(chan struct{})}
-	l.writer.cfg = &l.cfg
+	l.writer.cfg, l.writer.rotated = &l.cfg, l.startTrim
 	if err := l.writer.open(); err != nil {
 		if cfg.Required {
 			return nil, err
@@ -139,14 +144,18 @@ func (l *Log) flush() {
 // add puts a line into the next batch, or returns nil if there is no room.
 func (l *Log) add(e *Entry, wait bool) *batch {
 	e.Version, e.Deployment, e.Node = Version, l.cfg.Deployment, l.cfg.Node
+	protected, lineLimit, queueLimit := e.protected(), maxLine, l.cfg.maxQueue
+	if !protected && e.Trigger != Own {
+		lineLimit, queueLimit = maxUnprotectedLine, queueLimit/2
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.Time = l.cfg.Now().UTC() // lines are in this order
-	l.line.Reset()
-	err := e.encode(&l.line)
+	err := l.encodeWithin(e, lineLimit)
 	line, b := &l.line, l.next
-	if err != nil || line.Len() > maxLine || len(b.lines)+line.Len() > l.cfg.maxQueue {
-		l.lost++
+	if err != nil || line.Len() > lineLimit || len(b.lines)+line.Len() > queueLimit {
+		if l.lost.all++; !protected {
+			l.lost.unprotected++
+		}
 		l.counts.lost.Add(1)
 		return nil
 	}
@@ -163,22 +172,44 @@ func (l *Log) add(e *Entry, wait bool) *batch {
 	return b
 }
 
+// encodeWithin stamps an entry with the time and encodes it into l.line, shortened if it exceeds
+// limit. The caller must hold l.mu. It is released during the shortening, which is slow.
+func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
+	for {
+		e.Time = l.cfg.Now().UTC() // lines are in this order
+		l.line.Reset()
+		if err := e.encode(&l.line); err != nil || l.line.Len() <= limit || e.Truncated {
+			return err
+		}
+		long := bytes.Clone(l.line.Bytes())
+		func() {
+			l.mu.Unlock()
+			defer l.mu.Lock()
+			e, err = shorten(long, limit)
+		}()
+		if err != nil {
+			return err
+		}
+	}
+}
+
 func (l *Log) signal() {
 	beat.Poke(l.wake)
 }
 
 // take is the next batch, with a line about what was lost before it.
-func (l *Log) take(room []byte) (b *batch, lost uint64) {
+func (l *Log) take(room []byte) (b *batch, lost losses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b, lost = l.next, l.lost
-	l.next, l.lost = newBatch(room), 0
+	l.next, l.lost = newBatch(room), losses{}
 	return b, lost
 }
 
 // run writes one batch after the other.
 func (l *Log) run() {
 	defer close(l.ended)
+	defer l.waitForTrim()
 	var room []byte
 	dirty := time.NewTimer(time.Hour)
 	dirty.Stop()
@@ -194,10 +225,11 @@ func (l *Log) run() {
 			continue
 		case <-l.quit:
 			last = true
+			l.waitForTrim()
 			l.add(&Entry{Event: EventStop, Trigger: Own}, false)
 		}
 		b, lost := l.take(room)
-		if lost > 0 {
+		if lost.all > 0 {
 			l.gap(b, lost)
 		}
 		if len(b.lines) > 0 {
@@ -213,8 +245,9 @@ func (l *Log) run() {
 }
 
 // gap puts a line before those of a batch.
-func (l *Log) gap(b *batch, lost uint64) {
-	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Own, Lost: lost}
+func (l *Log) gap(b *batch, lost losses) {
+	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Own, Lost: lost.all}
+	e.LostUnprotected = lost.unprotected
 	var line bytes.Buffer
 	if e.encode(&line) == nil {
 		b.lines = append(line.Bytes(), b.lines...)
@@ -234,7 +267,7 @@ func (l *Log) trouble(err error) {
 func (l *Log) noteWaiting(lines uint64) {
 	if lines > 0 {
 		l.mu.Lock()
-		lines += l.next.count + l.lost
+		lines += l.next.count + l.lost.all
 		l.mu.Unlock()
 	}
 	if err := l.writer.waiting.say(lines); err != nil {
@@ -272,7 +305,7 @@ func (l *Log) write(b *batch, last bool) {
 		b.failed = true
 		l.counts.lost.Add(b.count)
 		l.mu.Lock()
-		l.lost += b.count // a line says so if there is room for it
+		l.lost.all += b.count // a line says so if there is room for it
 		l.mu.Unlock()
 		return
 	}

@@ -48,9 +48,20 @@ type written struct {
 	Entry
 	Seq      uint64 `json:"seq"`
 	ChainSum string `json:"chain"`
+	Original *tail  `json:"original"` // in the archive: the end that the line had in the log
 }
 
 func parse(line []byte) (w written, err error) {
 	err = json.Unmarshal(line, &w)
 	return w, err
+}
+
+// firstLine returns the first line of a file. The result is zero if the file is missing or empty,
+// or if the line is damaged.
+func firstLine(path string) (w written) {
+	_ = lines(path, func(line []byte) bool {
+		w, _ = parse(line)
+		return false
+	})
+	return w
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"holdfast/internal/vfs"
 )
@@ -37,29 +38,31 @@ func copyTruncate(t *testing.T, path string) string {
 func TestChainContinuesAfterCopyTruncate(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		t.Run(fmt.Sprint("stopped=", stopped), func(t *testing.T) {
-			l := open(t, Config{})
-			must(t, l.Changed(put("before")))
-			if stopped {
-				must(t, l.Close())
-			}
-			rotated := copyTruncate(t, all(t, l)[0])
-			if stopped {
-				l = open(t, Config{Dir: l.cfg.Dir})
-			}
-			must(t, l.Changed(put("after")))
-			if found, err := l.Search(Filter{Key: "after"}); err != nil || len(found.Lines) != 1 {
-				t.Errorf("search found %d lines, want 1; error: %v", len(found.Lines), err)
-			}
-			must(t, l.Close())
-			for _, path := range all(t, l) {
-				if bytes.Contains(readFile(t, path), []byte{0}) {
-					t.Errorf("%s contains zero bytes", path)
+			synctest.Test(t, func(t *testing.T) {
+				l := open(t, Config{})
+				must(t, l.Changed(put("before")))
+				if stopped {
+					must(t, l.Close())
 				}
-			}
-			r := verified(t, append(all(t, l), rotated))
-			if len(r.Faults) > 0 || len(r.Crashes) > 0 || r.First != 1 || r.Lines != r.Last {
-				t.Errorf("want one complete chain, got %+v", r)
-			}
+				rotated := copyTruncate(t, all(t, l)[0])
+				if stopped {
+					l = open(t, Config{Dir: l.cfg.Dir})
+				}
+				must(t, l.Changed(put("after")))
+				if found, err := l.Search(Filter{Key: "after"}); err != nil || len(found.Lines) != 1 {
+					t.Errorf("search found %d lines, want 1; error: %v", len(found.Lines), err)
+				}
+				must(t, l.Close())
+				for _, path := range all(t, l) {
+					if bytes.Contains(readFile(t, path), []byte{0}) {
+						t.Errorf("%s contains zero bytes", path)
+					}
+				}
+				r := verified(t, append(all(t, l), rotated))
+				if len(r.Faults) > 0 || len(r.Crashes) > 0 || r.First != 1 || r.Lines != r.Last {
+					t.Errorf("want one complete chain, got %+v", r)
+				}
+			})
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -42,75 +43,105 @@ type Found struct {
 	Lines []json.RawMessage `json:"lines"`
 	// More: there are older lines that match.
 	More bool `json:"more"`
-	// Begins is the time of the oldest line that there is.
+	// Begins is the time since which the log has all lines.
 	Begins time.Time `json:"begins"`
+	// ChangesBegin is the time since which it has all changes. Release 0.3.0 does not set it.
+	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
-// Search reads the files of this node, from the newest back.
+// Search reads the files of this node, from the newest back, and then the archive.
 func (l *Log) Search(f Filter) (Found, error) {
-	found := Found{Lines: []json.RawMessage{}}
+	s := searcher{filter: f, hints: f.hints(), room: maxFoundBytes, found: Found{Lines: []json.RawMessage{}}}
 	if l == nil {
-		return found, nil
+		return s.found, nil
 	}
 	l.flush()
 	if f.Limit <= 0 || f.Limit > MaxFound {
-		f.Limit = MaxFound
+		s.filter.Limit = MaxFound
 	}
-	all, err := files(l.cfg.Dir)
+	done, err := s.searchDir(l.cfg.Dir)
+	if err == nil && !done {
+		// The archive is listed only now, so it has the changes of any file that was just deleted.
+		if _, err = s.searchDir(filepath.Join(l.cfg.Dir, ArchiveDir)); errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+	}
+	recent, archived := l.oldest()
+	s.found.Begins, s.found.ChangesBegin = recent.Time, archived.Time
+	return s.found, err
+}
+
+// searcher holds the state of one search.
+type searcher struct {
+	filter Filter
+	hints  [][]byte
+	room   int // bytes left in the result
+	found  Found
+	// oldest is the first line of the oldest file that was searched outside the archive.
+	oldest written
+}
+
+// searchDir searches the files in a directory, and reports whether older lines are not needed.
+func (s *searcher) searchDir(dir string) (done bool, err error) {
+	all, err := files(dir)
 	if err != nil {
-		return found, err
+		return false, err
 	}
-	hints, room := f.hints(), maxFoundBytes
-	for i, file := range slices.Backward(all) {
-		var here []json.RawMessage
-		first := true
-		err := lines(file, func(line []byte) bool {
-			if first {
-				w, _ := parse(line) // a damaged line matches nothing
-				found.Begins, first = w.Time, false
-			}
-			for _, h := range hints {
-				if !bytes.Contains(line, h) {
-					return true
-				}
-			}
-			if w, err := parse(line); err == nil && f.match(&w.Entry) {
-				if here = append(here, slices.Clone(line)); len(here) > 2*f.Limit+1 { // the newest come last
-					here = slices.Delete(here, 0, len(here)-f.Limit-1)
-				}
-			}
-			return true
-		})
+	for _, file := range slices.Backward(all) {
+		first, here, err := s.searchFile(file)
 		if errors.Is(err, fs.ErrNotExist) { // it was the oldest, and is deleted now
 			break
 		}
 		if err != nil {
-			return found, err
+			return false, err
 		}
 		for _, line := range slices.Backward(here) {
-			if room -= len(line); len(found.Lines) == f.Limit || room < 0 && len(found.Lines) > 0 {
-				found.More = true
-				break
+			if s.room -= len(line); len(s.found.Lines) == s.filter.Limit || s.room < 0 && len(s.found.Lines) > 0 {
+				s.found.More = true
+				return true, nil
 			}
-			found.Lines = append(found.Lines, line)
+			s.found.Lines = append(s.found.Lines, line)
 		}
-		if found.More || !f.Since.IsZero() && found.Begins.Before(f.Since) {
-			if i > 0 {
-				found.Begins = begins(all[0])
-			}
-			break
+		if first.Seq == 0 { // empty or damaged
+			continue
+		}
+		if first.Time.Before(s.filter.Since) {
+			return true, nil
+		}
+		if !inArchive(&first) {
+			s.oldest = first
 		}
 	}
-	return found, nil
+	return false, nil
 }
 
-func begins(file string) (t time.Time) {
-	_ = lines(file, func(line []byte) bool { // it may have been deleted meanwhile
-		w, _ := parse(line)
-		t = w.Time
-		return false
+// searchFile returns the first line of a file, and its newest matching lines in the file's order.
+func (s *searcher) searchFile(file string) (first written, here []json.RawMessage, err error) {
+	limit, started := s.filter.Limit, false
+	err = lines(file, func(line []byte) bool {
+		if !started {
+			first, _ = parse(line) // a damaged line matches nothing
+			started = true
+		}
+		for _, h := range s.hints {
+			if !bytes.Contains(line, h) {
+				return true
+			}
+		}
+		w, err := parse(line)
+		switch {
+		case err != nil || !s.filter.match(&w.Entry):
+		case w.Original == nil:
+			here = append(here, slices.Clone(line))
+		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time): // else it was found in the log
+			here = append(here, fromArchived(line))
+		}
+		if len(here) > 2*limit+1 {
+			here = slices.Delete(here, 0, len(here)-limit-1)
+		}
+		return true
 	})
-	return t
+	return first, here, err
 }
 
 // hints are pieces of text that each line that matches has. They spare the parsing of all others.

@@ -1,9 +1,7 @@
 package audit
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -112,10 +110,9 @@ func (l *Log) after(seq uint64) (next [][]byte, missing uint64, err error) {
 	size := 0
 	for _, path := range all[i:] {
 		err := lines(path, func(line []byte) bool {
-			cut := bytes.LastIndex(line, []byte(`,"seq":`))
-			var t tail
-			if cut < 0 || json.Unmarshal(append([]byte("{"), line[cut+1:]...), &t) != nil || t.Seq <= seq { // it is being written, or was sent
-				return cut >= 0
+			t, ok := parseEnd(line)
+			if !ok || t.Seq <= seq { // it is being written, or was sent
+				return endStart(line) >= 0
 			}
 			if len(next) == 0 {
 				missing = t.Seq - seq - 1

@@ -13,17 +13,21 @@ import (
 
 // Report is what Verify finds in the lines of one node.
 type Report struct {
-	Node  string    `json:"node"` // the name in the last line
-	LogID string    `json:"logid,omitempty"`
-	First uint64    `json:"first"` // numbers of lines
-	Last  uint64    `json:"last"`
-	Lines uint64    `json:"lines"`
-	From  time.Time `json:"from"`
-	To    time.Time `json:"to"`
+	Node  string `json:"node"` // the name in the last line
+	LogID string `json:"logid,omitempty"`
+	// Archive is set for the archive of changes, whose lines have separate numbers.
+	Archive bool      `json:"archive,omitempty"`
+	First   uint64    `json:"first"` // numbers of lines
+	Last    uint64    `json:"last"`
+	Lines   uint64    `json:"lines"`
+	From    time.Time `json:"from"`
+	To      time.Time `json:"to"`
 	// Faults are places where lines are missing or were altered.
 	Faults []Fault `json:"faults"`
 	// Lost is how many lines the node itself could not write.
 	Lost uint64 `json:"lost"`
+	// TrimmedThrough is the number of the last line that the node reports to have deleted.
+	TrimmedThrough uint64 `json:"trimmed_through,omitempty"`
 	// Crashes are the times at which the node started after it had not stopped in order: the last lines before may be missing.
 	Crashes []time.Time `json:"crashes"`
 }
@@ -65,7 +69,9 @@ func Verify(paths []string) ([]*Report, error) {
 			c.reports = append(c.reports, &Report{Node: p.path, Faults: []Fault{{p.path, 0, "the file is empty"}}, Crashes: []time.Time{}})
 		}
 	}
-	return c.reports, nil
+	// Archives come last, so that the first report for a node's directory is about the log itself.
+	archives := slices.DeleteFunc(slices.Clone(c.reports), func(r *Report) bool { return !r.Archive })
+	return append(slices.DeleteFunc(c.reports, func(r *Report) bool { return r.Archive }), archives...), nil
 }
 
 // rotated reports whether paths includes another generation of the file at path, such as
@@ -98,7 +104,7 @@ func (c *chains) find(line []byte, w *written) *verifier {
 	}
 	for _, v := range c.verifiers {
 		switch {
-		case w.LogID != "" && v.LogID != "":
+		case w.LogID != "" && v.LogID != "", v.Archive != inArchive(w):
 		case cut >= 0 && w.Seq == v.Last+1 && link(v.chain, line[:cut]) == w.ChainSum:
 			return v
 		case named == nil && (v.Node == w.Node || v.names[w.Node]):
@@ -109,12 +115,14 @@ func (c *chains) find(line []byte, w *written) *verifier {
 		return named
 	}
 	v := &verifier{
-		Report: &Report{Node: w.Node, Faults: []Fault{}, Crashes: []time.Time{}},
+		Report: &Report{Node: w.Node, Archive: inArchive(w), Faults: []Fault{}, Crashes: []time.Time{}},
 		names:  map[string]bool{}, recent: map[uint64]uint64{}, seed: maphash.MakeSeed(),
 	}
 	c.verifiers, c.reports = append(c.verifiers, v), append(c.reports, v.Report)
 	return v
 }
+
+func inArchive(w *written) bool { return strings.HasSuffix(w.LogID, archiveIDSuffix) }
 
 // part is a file, with the node, log ID, number and time of its first line.
 type part struct {
@@ -221,6 +229,13 @@ func (v *verifier) next(line []byte, w *written, err error) {
 	v.recent[w.Seq] = text
 	delete(v.recent, w.Seq-remembered)
 	switch {
+	case w.Event == EventDamage && w.Trimmed != nil:
+		v.fault("lines %d to %d of the log were altered or incomplete when their changes were archived", w.Trimmed.First, w.Trimmed.Last)
+	case w.Event == EventTrim && w.Trimmed != nil:
+		v.TrimmedThrough = w.Trimmed.Last
+		if w.Error != "" {
+			v.fault("the node deleted the lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
+		}
 	case w.Event == EventGap:
 		v.Lost += w.Lost
 	case w.Event == EventStart && w.Clean != nil && !*w.Clean:

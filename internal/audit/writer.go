@@ -10,10 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -43,6 +41,10 @@ type writer struct {
 	seq     uint64 // of the last line
 	chain   string // likewise
 	out     []byte
+	// rotated, if not nil, is called after a full file has been replaced by a new one.
+	rotated func()
+	// complete is the value of Entry.Complete in line 1.
+	complete bool
 	// before is what size, seq and chain were before the last append.
 	before struct {
 		size  int64
@@ -190,6 +192,7 @@ type tail struct {
 	LogID    string `json:"logid"`
 	Seq      uint64 `json:"seq"`
 	ChainSum string `json:"chain"`
+	Original *tail  `json:"original,omitempty"` // as in written
 }
 
 // lastLine finds the last line that is whole, and where it ends.
@@ -233,7 +236,9 @@ func (w *writer) begin() error {
 }
 
 // header writes the line that repeats the chain, so that the lines after it can be verified alone.
-func (w *writer) header() error { return w.own(&Entry{Event: EventFile, Chain: w.chain}) }
+func (w *writer) header() error {
+	return w.own(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
+}
 
 // checkSize handles a file whose size another program has changed. An emptied file, as logrotate's
 // copytruncate leaves it, is continued with a new header. Any other is left as it is.
@@ -267,7 +272,9 @@ func (w *writer) write(lines []byte) error {
 		if err := w.begin(); err != nil {
 			return err
 		}
-		w.forget()
+		if w.rotated != nil {
+			w.rotated()
+		}
 	}
 	return w.append(lines)
 }
@@ -337,27 +344,6 @@ func link(before string, line []byte) string {
 	_, _ = io.WriteString(h, before) // never fails
 	_, _ = h.Write(line)             // likewise
 	return hex.EncodeToString(h.Sum(nil))
-}
-
-// forget deletes the oldest files beyond the limit.
-func (w *writer) forget() {
-	all, err := files(w.cfg.Dir)
-	if err != nil {
-		w.cfg.Logger.Error("cannot delete old files of the audit log", "error", err)
-		return
-	}
-	total := int64(0)
-	for i, path := range slices.Backward(all) {
-		if info, err := os.Stat(path); err == nil {
-			total += info.Size()
-		}
-		if total <= w.cfg.TotalBytes-w.cfg.fileBytes || i >= len(all)-2 { // this one grows yet
-			continue
-		}
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			w.cfg.Logger.Error("cannot delete an old file of the audit log", "error", err)
-		}
-	}
 }
 
 // sync makes what was written durable. Where somebody has moved or deleted the file, a new one begins.

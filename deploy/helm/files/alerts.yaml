@@ -126,3 +126,19 @@ groups:
         annotations:
           summary: "events for {{ $labels.target }} were dropped because its backlog was full"
           action: "Make the target reachable. Replicated buckets are looked through again by themselves; receivers of events have to look themselves."
+
+      - alert: HoldfastAuditLogShort
+        expr: holdfast_audit_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the audit log of {{ $labels.instance }} has reads and denied requests only for the last {{ $value | humanizeDuration }}"
+          action: "Check for a flood with holdfast admin audit search. Otherwise raise --audit-log-size, or lower --audit-log-min-coverage."
+
+      - alert: HoldfastAuditChangesShort
+        expr: holdfast_audit_changes_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the audit log of {{ $labels.instance }} has changes only for the last {{ $value | humanizeDuration }}"
+          action: "Raise --audit-log-size. If an --audit-target stores the log, lower --audit-log-min-coverage instead."

@@ -13,7 +13,7 @@ import { about, outcome, what, who } from './audittext.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 /** @typedef {import('./audittext.js').Line} Line */
-/** @typedef {{lines: Line[], more: boolean, complete_since: string, missing?: string[]}} Page */
+/** @typedef {{lines: Line[], more: boolean, complete_since: string, changes_since?: string, missing?: string[]}} Page */
 /** As the server takes it, but for "reads". @typedef {Record<string, string>} Filter */
 
 /** How many lines a page has. */
@@ -79,8 +79,9 @@ function Filters({ filter }) {
 /** Says since when there is a log, and what is not in it. @param {{page: Page}} props */
 function Completeness({ page }) {
   const since = moment(page.complete_since);
+  const changes = moment(page.changes_since ?? page.complete_since);
   return html`${Boolean(page.missing?.length) && html`<div class="gap"><${Note} kind="warn">These nodes do not respond or have no audit log, so their requests are not here: ${page.missing?.join(', ')}</${Note}></div>`}
-    ${since && html`<p class="small muted">The log goes back to ${since}.</p>`}`;
+    ${since && html`<p class="small muted">The log goes back to ${since}.${changes !== since && ` Changes go back to ${changes}.`}</p>`}`;
 }
 
 /** @param {{page: Page, object: string, show: (line: Line) => void, next: () => void}} props */

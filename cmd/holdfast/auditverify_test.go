@@ -1,0 +1,30 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"holdfast/internal/audit"
+)
+
+func TestAuditVerifyReportsLateStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		report audit.Report
+		want   string
+	}{
+		"complete":       {audit.Report{First: 1}, "No line is missing"},
+		"trimmed":        {audit.Report{First: 11, TrimmedThrough: 10}, "The node deleted them"},
+		"removed":        {audit.Report{First: 11}, "no record that the node deleted the numbers 1 to 10"},
+		"partly trimmed": {audit.Report{First: 11, TrimmedThrough: 4}, "no record that the node deleted the numbers 5 to 10"},
+		"archive":        {audit.Report{First: 11, Archive: true}, "archive of changes"},
+	} {
+		var out strings.Builder
+		if err := printReports(&out, []*audit.Report{&c.report}); err != nil {
+			t.Fatal(err)
+		}
+		late := strings.Contains(out.String(), "does not start at line 1")
+		if !strings.Contains(out.String(), c.want) || late != (c.report.First > 1) {
+			t.Errorf("%s: want %q, got:\n%s", name, c.want, &out)
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package audit
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+const (
+	// ArchiveDir is the subdirectory that holds the protected lines of deleted log files.
+	ArchiveDir = "changes"
+	// archiveIDSuffix turns the ID of a log into the ID of its archive.
+	archiveIDSuffix = "-changes"
+	// originalKey precedes the end that an archived line had in the log.
+	originalKey = `,"original":{`
+	// archiveBatch is the number of bytes that are appended to the archive in one write.
+	archiveBatch = 256 << 10
+)
+
+// archive is a second log, with its own numbers and chain, that receives the protected lines of a
+// log file before that file is deleted.
+type archive struct {
+	cfg Config
+	w   writer
+	// at is the time for the header of the next file. The archive has all protected lines since then.
+	at      time.Time
+	pending []byte
+}
+
+// archiveFile copies the protected lines of a log file to the archive and syncs them. next is the
+// file that follows it. It returns the entry that describes the deletion of the file.
+//
+// Lines get a new chain in the archive, which must not hide earlier tampering. So the file is
+// verified on the way, and a fault is recorded as a line that Verify reports.
+func archiveFile(cfg Config, logID, path, next string) (*Entry, error) {
+	first := firstLine(path)
+	a := &archive{cfg: cfg, at: first.Time}
+	if a.at.IsZero() {
+		a.at = cfg.Now()
+	}
+	a.cfg.Dir, a.cfg.Now = filepath.Join(cfg.Dir, ArchiveDir), func() time.Time { return a.at }
+	a.w = writer{cfg: &a.cfg, id: logID + archiveIDSuffix, complete: first.Seq == 1}
+	if err := os.MkdirAll(a.cfg.Dir, 0o750); err != nil {
+		return nil, err
+	}
+	if _, err := a.w.find(tail{}); err != nil {
+		return nil, errors.Join(err, a.close())
+	}
+	trim, err := a.copy(path, first, firstLine(next))
+	return trim, errors.Join(err, a.close())
+}
+
+// copy appends the protected lines of the file at path. first is its first line, and following is
+// the first line of the next file.
+func (a *archive) copy(path string, first, following written) (*Entry, error) {
+	skip, err := a.copiedBefore(path, first)
+	if err != nil {
+		return nil, err
+	}
+	trim := &Entry{Event: EventTrim, Trigger: Own, Trimmed: &Trimmed{First: first.Seq}}
+	chain, number, damaged := first.Chain, 0, false
+	var writeErr error
+	err = lines(path, func(line []byte) bool {
+		number++
+		end, ok := parseEnd(line)
+		known := number > 1 || first.Event == EventFile
+		if !ok || known && link(chain, line[:bytes.LastIndex(line, []byte(chainKey))]) != end.ChainSum {
+			damaged = true
+		}
+		if !ok {
+			return true
+		}
+		chain, trim.Trimmed.Last = end.ChainSum, end.Seq
+		w, keep := parseProtected(line)
+		if !keep {
+			trim.Trimmed.Dropped++
+			return true
+		}
+		if trim.Trimmed.Kept++; number > skip {
+			writeErr = a.add(toArchived(line), w.Time)
+		}
+		return writeErr == nil
+	})
+	if err = cmp.Or(err, writeErr); err == nil {
+		err = a.flush()
+	}
+	if damaged = damaged || number > 0 && following.Event == EventFile && following.Chain != chain; damaged && err == nil {
+		err = a.w.own(&Entry{Event: EventDamage, Trimmed: trim.Trimmed})
+	}
+	return trim, err
+}
+
+// copiedBefore returns the number of lines at the start of a file that an interrupted attempt has
+// already processed.
+func (a *archive) copiedBefore(path string, first written) (n int, err error) {
+	all, err := files(a.cfg.Dir)
+	if err != nil {
+		return 0, err
+	}
+	var last tail
+	for _, file := range slices.Backward(all[max(0, len(all)-2):]) { // the newest may have only a header
+		if last, err = lastLineOf(file); err == nil && last.Original != nil {
+			break
+		}
+	}
+	if last.Original == nil || last.Original.Seq < first.Seq {
+		return 0, nil
+	}
+	number := 0
+	err = lines(path, func(line []byte) bool {
+		if number++; bytes.Contains(line, []byte(chainKey+last.Original.ChainSum)) {
+			n = number
+		}
+		return n == 0
+	})
+	return n, err
+}
+
+func lastLineOf(path string) (tail, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return tail{}, err
+	}
+	defer f.Close()
+	last, _, err := lastLine(f)
+	return last, err
+}
+
+// add queues a line that was logged at the given time.
+func (a *archive) add(line []byte, at time.Time) error {
+	if size := a.w.size + int64(len(a.pending)); len(a.pending) >= archiveBatch || size >= a.cfg.fileBytes {
+		if err := a.flush(); err != nil {
+			return err
+		}
+	}
+	if len(a.pending) == 0 {
+		a.at = at
+	}
+	a.pending = append(a.pending, line...)
+	return nil
+}
+
+func (a *archive) flush() error {
+	if len(a.pending) == 0 {
+		return nil
+	}
+	err := a.w.write(a.pending)
+	a.pending = a.pending[:0]
+	return err
+}
+
+// close makes the archive durable, including the names of its files.
+func (a *archive) close() error {
+	if a.w.file == nil {
+		return nil
+	}
+	return errors.Join(a.w.file.Sync(), a.w.file.Close(), syncDir(a.cfg.Dir), syncDir(filepath.Dir(a.cfg.Dir)))
+}
+
+// parseProtected parses a line if it is protected. Most other lines are rejected without parsing.
+func parseProtected(line []byte) (written, bool) {
+	if !bytes.Contains(line, []byte(`"changes":true`)) && !bytes.Contains(line, []byte(`"event":"`)) {
+		return written{}, false
+	}
+	w, err := parse(line)
+	return w, err == nil && w.protected()
+}
+
+// endStart returns the offset of the fields that the writer has appended to a line, or -1.
+func endStart(line []byte) int {
+	seq := bytes.LastIndex(line, []byte(`,"seq":`))
+	if seq < 0 {
+		return -1
+	}
+	if id := bytes.LastIndexByte(line[:seq], ','); id >= 0 && bytes.HasPrefix(line[id:], []byte(`,"logid":"`)) {
+		return id
+	}
+	return seq
+}
+
+// parseEnd parses only the fields that the writer has appended to a line.
+func parseEnd(line []byte) (t tail, ok bool) {
+	cut := endStart(line)
+	if cut < 0 || !bytes.Contains(line[cut:], []byte(chainKey)) {
+		return t, false
+	}
+	err := json.Unmarshal(append([]byte("{"), line[cut+1:]...), &t)
+	return t, err == nil
+}
+
+// toArchived moves the ID, number and chain of a valid line into the field "original".
+func toArchived(line []byte) []byte {
+	cut := endStart(line)
+	return fmt.Appendf(nil, "%s%s%s}\n", line[:cut], originalKey, line[cut+1:])
+}
+
+// fromArchived returns a line of the archive exactly as it was in the log.
+func fromArchived(line []byte) []byte {
+	cut, end := bytes.LastIndex(line, []byte(originalKey)), endStart(line)
+	if cut < 0 || end < cut+len(originalKey) {
+		return slices.Clone(line)
+	}
+	return slices.Concat(line[:cut], []byte(","), line[cut+len(originalKey):end])
+}

@@ -1,0 +1,121 @@
+package audit
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	// maxUnprotectedLine limits a line that is not protected, in encoded bytes. With the ID, number
+	// and chain it stays below 8 KiB. Any object key fits, even if all its bytes need escaping.
+	maxUnprotectedLine = 8<<10 - 256
+	// minValueBytes is the length below which values are not shortened. Times, IDs and error codes
+	// are shorter.
+	minValueBytes = 64
+
+	// The HTTP statuses that determine whether a request can have changed something.
+	statusRedirect       = 300 // the first status that is not a success
+	statusClientGone     = 499 // the client disconnected before the response
+	statusNotImplemented = 501
+)
+
+// protected reports whether the entry records a change that the server or an authenticated client
+// has made, or may have made. Only other protected entries can displace such an entry from the log.
+// All others can be caused by a client without any permission to write.
+func (e *Entry) protected() bool {
+	if e.API == nil {
+		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
+	}
+	if !e.Changes || e.NoEffect || e.User == "" {
+		return false
+	}
+	if len(e.API.Objects) > 0 {
+		return slices.ContainsFunc(e.API.Objects, Object.maybeDeleted)
+	}
+	status := e.API.StatusCode
+	return status < statusRedirect || status >= statusClientGone && status != statusNotImplemented
+}
+
+// maybeDeleted reports whether the deletion succeeded or its outcome is unknown.
+func (o Object) maybeDeleted() bool {
+	return slices.Contains([]string{"", "InternalError", "SlowDown", "ServiceUnavailable", "ClientClosedRequest"}, o.Error)
+}
+
+// shorten returns a copy of the entry encoded in line whose encoding has at most limit bytes.
+// It cuts the longest values first. It works on the JSON, so it covers every field of Entry.
+func shorten(line []byte, limit int) (*Entry, error) {
+	var tree map[string]any
+	dec := json.NewDecoder(bytes.NewReader(line))
+	dec.UseNumber()
+	if err := dec.Decode(&tree); err != nil {
+		return nil, err
+	}
+	tree["truncated"] = true
+	var text bytes.Buffer
+	enc := json.NewEncoder(&text)
+	enc.SetEscapeHTML(false)
+	for size := limit / 2; size >= minValueBytes; size /= 2 {
+		for name, v := range tree {
+			tree[name] = clip(v, size)
+		}
+		text.Reset()
+		if err := enc.Encode(tree); err != nil {
+			return nil, err
+		}
+		if text.Len() <= limit-minValueBytes { // the time is set again, and may be longer then
+			break
+		}
+	}
+	e := &Entry{}
+	return e, json.Unmarshal(text.Bytes(), e)
+}
+
+// clip shortens the strings and lists in a decoded JSON value to about size encoded bytes each.
+func clip(v any, size int) any {
+	switch v := v.(type) {
+	case string:
+		return clipString(v, size)
+	case []any:
+		used := 0
+		for i := range v {
+			v[i] = clip(v[i], size)
+			text, _ := json.Marshal(v[i]) // it was decoded from JSON
+			if used += len(text) + 1; used > size && i > 0 {
+				return v[:i]
+			}
+		}
+	case map[string]any:
+		// No struct has so many fields, or such long names. Only maps lose members.
+		const maxMembers = 48
+		for i, name := range slices.Sorted(maps.Keys(v)) {
+			if i >= maxMembers || clipString(name, size) != name {
+				delete(v, name)
+			} else {
+				v[name] = clip(v[name], size)
+			}
+		}
+	}
+	return v
+}
+
+// clipString returns the longest prefix of s that needs at most size bytes in JSON.
+func clipString(s string, size int) string {
+	for i, r := range s {
+		switch {
+		case r < ' ' || r == '\u2028' || r == '\u2029':
+			size -= len(`\u0000`)
+		case strings.ContainsRune(`"\`, r):
+			size -= 2
+		default:
+			size -= utf8.RuneLen(r)
+		}
+		if size < 0 {
+			return s[:i]
+		}
+	}
+	return s
+}

@@ -1,0 +1,150 @@
+package audit
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"holdfast/internal/vfs"
+)
+
+// startTrim frees space in the background, after the writer has started a new file. It first waits
+// for the previous trim, so the log cannot grow faster than it is trimmed.
+func (l *Log) startTrim() {
+	l.waitForTrim()
+	done, logID := make(chan struct{}), l.writer.id
+	l.trimmed = done
+	go func() {
+		defer close(done)
+		if err := l.trim(logID); err != nil {
+			l.cfg.Logger.Error("cannot delete old files of the audit log", "error", err)
+		}
+	}()
+}
+
+func (l *Log) waitForTrim() {
+	if l.trimmed != nil {
+		<-l.trimmed
+	}
+}
+
+// trim deletes files until there is space for the current file to fill up, and for the copy of one
+// file in the archive.
+//
+// A file of the archive is deleted only while the archive exceeds half of the total size. Since
+// the archive holds only protected lines, no number of other lines can displace them.
+func (l *Log) trim(logID string) error {
+	for {
+		select {
+		case <-l.quit: // do not delay the stop; the next trim continues
+			return nil
+		default:
+		}
+		recent, recentBytes, err := usage(l.cfg.Dir)
+		if err != nil {
+			return err
+		}
+		archived, archivedBytes, err := usage(filepath.Join(l.cfg.Dir, ArchiveDir))
+		if err != nil {
+			l.cfg.Logger.Error("cannot read the archive of the audit log", "error", err)
+		}
+		switch total := recentBytes + archivedBytes; {
+		case total <= l.cfg.TotalBytes-2*l.cfg.fileBytes:
+			return nil
+		case archivedBytes > l.cfg.TotalBytes/2 && len(archived) > 1:
+			err = os.Remove(archived[0])
+		case len(recent) > 2:
+			err = l.trimFile(logID, recent[0], recent[1], total > l.cfg.TotalBytes)
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// trimFile archives the protected lines of a file and deletes it. If they cannot be archived, it
+// deletes the file only if force is set: the log must not fill the disk.
+func (l *Log) trimFile(logID, path, next string, force bool) error {
+	e, err := archiveFile(l.cfg, logID, path, next)
+	if err != nil {
+		if !force {
+			return err
+		}
+		l.cfg.Logger.Error("deleting a file of the audit log although its changes cannot be archived: repair the archive directory",
+			"file", path, "directory", filepath.Join(l.cfg.Dir, ArchiveDir), "error", err)
+		first, end := firstLine(path).Seq, firstLine(next).Seq
+		n := end - min(first, end)
+		e = &Entry{Event: EventTrim, Trigger: Own, Error: "ArchiveFailed", Trimmed: &Trimmed{First: first, Last: first + n - 1, Dropped: n}}
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if e.Trimmed.Last > 0 {
+		l.counts.dropped.Add(e.Trimmed.Dropped)
+		l.add(e, false)
+	}
+	return nil
+}
+
+// usage returns the log files in a directory, the oldest first, and their total size.
+func usage(dir string) (all []string, size int64, err error) {
+	if all, err = files(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil, 0, nil
+	}
+	for _, path := range all {
+		if info, err := os.Stat(path); err == nil {
+			size += info.Size()
+		}
+	}
+	return all, size, err
+}
+
+func syncDir(dir string) error { return vfs.OS{}.SyncDir(dir) }
+
+// Dropped returns the number of unprotected lines that this process has deleted to free space.
+func (l *Log) Dropped() uint64 {
+	if l == nil {
+		return 0
+	}
+	return l.counts.dropped.Load()
+}
+
+// Coverage returns how many seconds back the log has all lines, and all changes. A result is +Inf
+// as long as no such line has been deleted, so that a new log does not count as too short.
+func (l *Log) Coverage() (all, changes float64) {
+	if l == nil {
+		return math.Inf(1), math.Inf(1)
+	}
+	seconds := func(w written) float64 {
+		if w.Seq == 0 || w.Complete {
+			return math.Inf(1)
+		}
+		return l.cfg.Now().Sub(w.Time).Seconds()
+	}
+	recent, archived := l.oldest()
+	return seconds(recent), seconds(archived)
+}
+
+// oldest returns the first line of the log, and of the archive. Without an archive, both are the
+// first line of the log. Complete is set if there were no earlier lines.
+func (l *Log) oldest() (recent, archived written) {
+	first := func(dir string) written {
+		all, _ := files(dir) // the writer reports a directory that cannot be read
+		for _, path := range all {
+			if w := firstLine(path); w.Seq > 0 {
+				return w
+			}
+		}
+		return written{}
+	}
+	recent = first(l.cfg.Dir)
+	recent.Complete = recent.Seq == 1
+	if archived = first(filepath.Join(l.cfg.Dir, ArchiveDir)); archived.Seq == 0 {
+		return recent, recent
+	}
+	return recent, archived
+}
