@@ -38,7 +38,7 @@ func (c *call) createAccessKey() error {
 			return fail(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
 		}
 	}
-	if own := c.who.Ends; !own.IsZero() && (ends.IsZero() || ends.After(own)) {
+	if own := c.keyDeadline(); !own.IsZero() && (ends.IsZero() || ends.After(own)) {
 		ends = own // else the key would outlive itself
 	}
 	k, secret, err := c.s.cfg.Store.CreateKey(c.ctx, c.account, user, nil, ends)
@@ -103,6 +103,11 @@ func (c *call) updateAccessKey() error {
 	}
 	if status != "Active" && status != "Inactive" {
 		return fail(access.CodeValidation, "Value '%s' at 'status' failed to satisfy constraint: Member must satisfy enum value set: [Active, Inactive]", status)
+	}
+	if status == "Active" {
+		if err := c.checkEnable(user, key); err != nil {
+			return err
+		}
 	}
 	return c.s.cfg.Store.SetKey(c.ctx, c.account, user, key, status == "Active")
 }

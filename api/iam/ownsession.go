@@ -11,6 +11,7 @@ import (
 )
 
 // maxOwn is how long a session lasts that AssumeRole makes without a role: as on MinIO, a week.
+// The store shortens the sessions of a root.
 const maxOwn = 7 * 24 * time.Hour
 
 // ownSession is AssumeRole without a role, as programs for MinIO send it: a session of the caller, bounded by a policy. It ends with the

@@ -28,8 +28,16 @@ func credentialsIn(t *testing.T, r reply) sigv4.Credentials {
 func TestAssumeRoleWithoutRoleBoundsCaller(t *testing.T) {
 	b := newBench(t)
 	bound := credentialsIn(t, b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", listRoles, "DurationSeconds", "604800"))
-	b.do(bound, "ListRoles")
-	b.refused(codeAccessDenied, b.ask(bound, ServiceIAM, "ListUsers"))
+	found, _, err := b.store.Lookup(t.Context(), bound.AccessKey)
+	if err == nil {
+		found, err = found.Session(t.Context(), bound.SessionToken)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := found.Who.(*access.Identity).Session; len(got) != 1 || !strings.Contains(got[0].String(), "iam:ListRoles") {
+		t.Errorf("session policies = %v, want the policy of the request", got)
+	}
 	for _, action := range []string{"AssumeRole", "GetSessionToken"} {
 		b.refused(codeAccessDenied, b.ask(bound, ServiceSTS, action))
 	}

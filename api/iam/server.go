@@ -272,8 +272,10 @@ func (c *call) authorise(op *operation) error {
 	if op.free {
 		return nil
 	}
-	if c.service == ServiceIAM && c.who.Temporary && c.who.Type == policy.User {
-		return fail(codeAccessDenied, "Sessions of users cannot use IAM: sign with the user's access key.")
+	if c.service == ServiceIAM {
+		if err := c.checkIAMCaller(op); err != nil {
+			return err
+		}
 	}
 	about := resource{arn: everything}
 	if op.about != nil {

@@ -127,6 +127,9 @@ func (c *call) assumeRole() error {
 	if err != nil {
 		return err
 	}
+	if len(c.who.Session) > 0 {
+		return c.limitedByPolicy()
+	}
 	role, err := c.mayAssume(arn, actionAssumeRole)
 	if err != nil {
 		return err
@@ -143,7 +146,7 @@ func (c *call) assumeRole() error {
 	if terms.Duration, err = c.duration(defaultAssumed, longest); err != nil {
 		return err
 	}
-	terms.Ends = c.who.Ends
+	terms.Ends, terms.NotAfter = c.keyDeadline(), c.who.Expires
 	terms.Lineage = c.who.Lineage.Extend(c.key)
 	s, err := c.s.cfg.Store.SessionFor(c.ctx, role, terms)
 	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput { // which is what IAM calls a wrong tag

@@ -23,7 +23,7 @@ import (
 )
 
 // TestRandomIAMRequestsKeepRights sends random requests of all operations of IAM and STS. None may do what a policy does not allow, or reach into
-// another account.
+// another account. No credentials may create credentials with more permissions or a longer life.
 func TestRandomIAMRequestsKeepRights(t *testing.T) {
 	done := map[string]bool{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {
@@ -42,7 +42,9 @@ func TestRandomIAMRequestsKeepRights(t *testing.T) {
 		w.user(first, "client", rule{action: "s3:*", on: "*"})
 		w.user(other, "stranger", rule{action: "iam:*", on: "*"}, rule{action: "sts:*", on: "*"})
 		ops := server.Rights()
+		family := newLineage(w, first)
 		for range *steps {
+			family.step(seed)
 			by, op := pick(w, w.callers), pick(w, ops)
 			if w.rand.IntN(4) == 0 {
 				op.Route = pick(w, []string{"CreateUser", "CreateGroup", "CreateRole", "CreatePolicy"})
@@ -68,6 +70,9 @@ func TestRandomIAMRequestsKeepRights(t *testing.T) {
 			if status == http.StatusOK {
 				done[op.Route] = true
 			}
+		}
+		if family.created < *steps/20 {
+			t.Errorf("seed %d: only %d credentials were created in %d steps", seed, family.created, *steps)
 		}
 	}
 	if len(done) < 40 && !t.Failed() {

@@ -36,7 +36,7 @@ type Record struct {
 	Former []byte `json:"former,omitempty"`
 }
 
-// SessionLifetime is the longest that a session lasts.
+// SessionLifetime is how long sessions stay valid after the secret that sealed them was dropped.
 const SessionLifetime = 36 * time.Hour
 
 // Sealed is the root key under a secret.

@@ -57,6 +57,17 @@ func (c *claims) bound() string {
 
 const webBound = "\nweb"
 
+// maxRootSession is the longest life of a session of an account's root.
+const maxRootSession = 36 * time.Hour
+
+// limitRootSession shortens a session of a root to maxRootSession. It also applies to tokens that
+// are read, because release 0.3.0 issues them for up to a week.
+func (c *claims) limitRootSession() {
+	if c.Entity == "" && c.Web == nil {
+		c.Expires = min(c.Expires, c.Issued+int64(maxRootSession/time.Second))
+	}
+}
+
 // Session is a session that was made, with its credentials.
 type Session struct {
 	sigv4.Credentials
@@ -74,6 +85,7 @@ type Terms struct {
 	Tags       []Tag
 	Duration   time.Duration
 	Ends       time.Time // of who makes the session, as Identity.Ends
+	NotAfter   time.Time // expiry of the session that makes this one; zero for none
 	MinToken   int       // bytes of the session token; it is padded to that
 	// Bearer of a provider's token who assumes the role; nil: somebody with credentials.
 	Bearer *Bearer
@@ -101,14 +113,6 @@ func (s *Store) SessionOf(ctx context.Context, who *Identity, accessKey string, 
 		c.Entity = who.ID
 	}
 	return s.sessionFor(ctx, c, Terms{Policy: t.Policy, PolicyARNs: t.PolicyARNs, Duration: t.Duration, Ends: who.Ends, MinToken: t.MinToken})
-}
-
-// within is how long a session lasts that ends with the access key that it began with.
-func (s *Store) within(d time.Duration, ends time.Time) time.Duration {
-	if ends.IsZero() {
-		return d
-	}
-	return min(d, ends.Sub(s.cfg.Now()))
 }
 
 // SessionFor makes a session of a role; that the caller may assume it is decided already.
@@ -152,10 +156,11 @@ func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, err
 	if !t.Ends.IsZero() {
 		c.Ends = t.Ends.Unix()
 	}
-	return s.issue(c, s.within(t.Duration, t.Ends), t.MinToken)
+	return s.issue(c, t.Duration, t.MinToken, t.Ends, t.NotAfter)
 }
 
-func (s *Store) issue(c claims, d time.Duration, least int) (out Session, err error) {
+// issue creates a session that lasts for d, or until the earliest deadline that is not zero.
+func (s *Store) issue(c claims, d time.Duration, least int, deadlines ...time.Time) (out Session, err error) {
 	if c.Key, err = draw(s.cfg.Rand, prefixSession, capitals, idLetters); err != nil {
 		return out, err
 	}
@@ -164,6 +169,12 @@ func (s *Store) issue(c claims, d time.Duration, least int) (out Session, err er
 	}
 	now := s.cfg.Now()
 	c.Issued, c.Expires = now.Unix(), now.Add(d).Unix()
+	for _, deadline := range deadlines {
+		if !deadline.IsZero() {
+			c.Expires = min(c.Expires, deadline.Unix())
+		}
+	}
+	c.limitRootSession()
 	plain, err := json.Marshal(c)
 	if missing := base64.RawURLEncoding.DecodedLen(least) + 1 - boxOverhead - len(plain); missing > 0 && err == nil {
 		c.Padding = strings.Repeat("-", missing)
@@ -206,6 +217,7 @@ func (s *Store) readToken(accessKey, token string) (c claims, ok bool) {
 		for _, suffix := range []string{"", webBound} {
 			if plain, err := b.open(sealed, accessKey+suffix); err == nil {
 				err = json.Unmarshal(plain, &c)
+				c.limitRootSession()
 				return c, err == nil && c.Key == accessKey && c.Secret != "" && c.bound() == accessKey+suffix
 			}
 		}

@@ -19,7 +19,7 @@ export async function findRights(session) {
   const root = session.arn.endsWith(':root');
   const [cluster, users, keys] = await Promise.all([
     root && may(readAdmin(session, 'activity')),
-    root || may(callIAM(session, 'ListUsers', { MaxItems: '1' })),
+    root && !session.token || may(callIAM(session, 'ListUsers', { MaxItems: '1' })),
     !root && may(callIAM(session, 'ListAccessKeys', { MaxItems: '1' })),
   ]);
   rights.set({ cluster, users, keys });

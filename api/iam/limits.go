@@ -1,0 +1,81 @@
+package iam
+
+import (
+	"slices"
+	"time"
+
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
+)
+
+// Credentials must not create credentials with more permissions or a longer life. The checks in
+// this file enforce that, whatever the caller's policies allow:
+//
+//   - A session of a user or of a root cannot call IAM. AWS requires MFA for that, which Holdfast
+//     does not have.
+//   - A key or session that has its own policy cannot assume a role or change IAM data, because
+//     the policy would not apply to the keys, roles and identity providers that result.
+//   - Credentials pass their expiry on to the sessions and keys that they create.
+//
+// As on AWS, a role session without a session policy can administer IAM if the role allows it. The
+// keys that it creates expire with the credentials that assumed the role, not with the session.
+// Otherwise an administrator who signs in with OpenID Connect could not give a user a lasting key.
+
+// checkIAMCaller returns an error if the caller's kind of credentials cannot call the IAM operation.
+func (c *call) checkIAMCaller(op *operation) error {
+	switch {
+	case isOwnSession(c.who):
+		return fail(codeAccessDenied, "Sessions of users and of the root cannot use IAM. Sign with an access key, or assume a role.")
+	case len(c.who.Session) > 0 && op.changes && !c.revokesKey():
+		return c.limitedByPolicy()
+	case !c.who.Ends.IsZero() && slices.Contains(trustsIssuer, c.action):
+		return fail(codeAccessDenied, "Credentials that expire cannot call %s, because the provider's tokens would outlive them. "+
+			"Sign with an access key that does not expire.", c.action)
+	}
+	return nil
+}
+
+// trustsIssuer lists the operations that make the account accept further tokens.
+var trustsIssuer = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
+
+// isOwnSession reports whether who is a session that a user or a root created for itself.
+func isOwnSession(who *access.Identity) bool {
+	return who.Temporary && (who.Type == policy.User || who.IsRoot())
+}
+
+// revokesKey reports whether the request deletes or disables an access key.
+func (c *call) revokesKey() bool {
+	return c.action == "DeleteAccessKey" || c.action == "UpdateAccessKey" && c.get("Status") == "Inactive"
+}
+
+func (c *call) limitedByPolicy() error {
+	return fail(codeAccessDenied, "An access key or session that has its own policy cannot call %s, because the result would not "+
+		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
+}
+
+// keyDeadline returns the latest expiry of access keys that derive from the caller, or zero for none.
+func (c *call) keyDeadline() time.Time {
+	if who := c.who; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
+		return who.Expires
+	}
+	return c.who.Ends
+}
+
+// checkEnable returns an error if the caller would enable an access key that outlives it.
+func (c *call) checkEnable(user, accessKey string) error {
+	deadline := c.keyDeadline()
+	if deadline.IsZero() {
+		return nil
+	}
+	keys, err := c.s.cfg.Store.Keys(c.ctx, c.account, user)
+	if err != nil {
+		return err
+	}
+	for _, k := range keys {
+		if k.AccessKey == accessKey && !k.Expires.IsZero() && !k.Expires.After(deadline) {
+			return nil
+		}
+	}
+	return fail(codeAccessDenied, "These credentials expire at %s, and can enable only access keys that expire by then.",
+		deadline.UTC().Format(time.RFC3339))
+}

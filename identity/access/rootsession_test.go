@@ -1,0 +1,23 @@
+package access
+
+import (
+	"testing"
+	"time"
+)
+
+// Release 0.3.0 issued root sessions for up to a week, and still does during a rolling upgrade.
+func TestWeekLongRootTokenExpiresAfter36Hours(t *testing.T) {
+	s := newBench(t).store(t)
+	latest := s.cfg.Now().Add(36*time.Hour + time.Minute)
+	session, err := s.issue(claims{Account: s.First().ID, Of: s.cfg.Root.User, Mark: s.root.mark}, 7*24*time.Hour, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := s.open(t.Context(), session.AccessKey, session.SessionToken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Expires.After(latest) {
+		t.Errorf("session expires at %v, want before %v", c.Expires, latest)
+	}
+}
