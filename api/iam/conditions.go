@@ -1,11 +1,13 @@
 package iam
 
 import (
+	"cmp"
 	"maps"
 	"strconv"
 	"strings"
 
 	"holdfast/identity/access"
+	"holdfast/identity/policy"
 )
 
 // keys are the condition keys of a request about something with such tags. What denies by one that is missing denies nothing: each has to be here that
@@ -14,7 +16,7 @@ func (c *call) keys(tags []access.Tag) map[string][]string {
 	address, secure := c.s.cfg.Client(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
 	for key, v := range map[string]string{
-		"aws:sourceip": address, "aws:useragent": c.r.UserAgent(), "aws:referer": c.r.Referer(), "iam:policyarn": c.get("PolicyArn"),
+		"aws:sourceip": cmp.Or(address, policy.UnknownAddress), "aws:useragent": c.r.UserAgent(), "aws:referer": c.r.Referer(), "iam:policyarn": c.get("PolicyArn"),
 	} {
 		if v != "" {
 			keys[key] = []string{v}

@@ -51,9 +51,10 @@ func (c *call) simulateCustomPolicy() error {
 	for i := range pairs {
 		pairs[i] = i
 	}
+	cache := new(policy.Cache)
 	return page(c, "EvaluationResults", pairs, func(i int) string { return fmt.Sprintf("%04d", i) }, func(i int) {
 		action, arn := actions[i/len(resources)], resources[i%len(resources)]
-		req := policy.Request{Action: action, Resource: simulatedResource(arn, c.account), Principal: who, Keys: keys, Time: c.s.cfg.Now()}
+		req := policy.Request{Action: action, Resource: simulatedResource(arn, c.account), Principal: who, Keys: keys, Time: c.s.cfg.Now(), Cache: cache}
 		c.out.Open("member")
 		c.out.Elem("EvalActionName", action)
 		c.out.Elem("EvalResourceName", arn)

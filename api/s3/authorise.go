@@ -306,7 +306,7 @@ func (c *call) permitted(action string, res policy.Resource, r *rules, granted b
 	if r != nil {
 		p.Bucket, p.RestrictPublicBuckets, p.RootGaveUp = r.policy, r.block.RestrictPublicBuckets, r.bindsRoot
 	}
-	req := policy.Request{Action: action, Resource: res, Principal: c.who.Principal, Time: c.came()}
+	req := policy.Request{Action: action, Resource: res, Principal: c.who.Principal, Time: c.came(), Cache: c.conditions}
 	req.Keys = c.keysBy(&req, &p, by)
 	d := policy.Evaluate(&req, &p)
 	if d.Allowed() {

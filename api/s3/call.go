@@ -9,6 +9,7 @@ import (
 
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
+	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -56,6 +57,7 @@ type call struct {
 	looked         *object.BucketInfo // what bucketInfo has found
 	who            *access.Identity   // nil until it is authorised
 	narrowed       *narrowed          // of a caller who may not list all buckets
+	conditions     *policy.Cache      // nil unless the request is authorized for many keys
 	sought         string             // the key whose absence is about to be told: what a policy may see as s3:prefix
 	byACL          bool               // a list allowed what no policy did
 	version        string             // that is decided about: of the request, of a copy's source, or one of many to delete
@@ -117,15 +119,4 @@ func (c *call) bucketInfo() (*object.BucketInfo, error) {
 func (c *call) finish() {
 	c.customer.Zero()
 	c.sourceCustomer.Zero()
-}
-
-// overTLS reports whether the client's bytes were under TLS. A proxy that we were told to trust knows better than our
-// listener: it may speak TLS to us and not to its clients.
-func (s *Server) overTLS(r *http.Request) bool {
-	if proto := r.Header["X-Forwarded-Proto"]; len(proto) > 0 {
-		if peer, ok := addrOf(r.RemoteAddr); ok && s.trusted(peer) {
-			return len(proto) == 1 && strings.EqualFold(proto[0], "https")
-		}
-	}
-	return r.TLS != nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/bucket/notification"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -39,7 +40,7 @@ func (c *call) deleteObjects() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err
 	}
-	c.doomed, c.authorized = list, true
+	c.doomed, c.authorized, c.conditions = list, true, new(policy.Cache)
 	c.permitDoomed(list)
 	c.deleteAll(list)
 	for i := range list {

@@ -34,7 +34,7 @@ func (c *call) narrow(refused error) error {
 // own is what the caller's own policies say about an action.
 func (c *call) own(action string) *narrowed {
 	r := &narrowed{own: policy.Policies{Identity: c.who.Policies, Session: c.who.Session}}
-	r.request = policy.Request{Action: action, Principal: c.who.Principal, Time: c.s.cfg.Now()}
+	r.request = policy.Request{Action: action, Principal: c.who.Principal, Time: c.s.cfg.Now(), Cache: new(policy.Cache)}
 	r.request.Keys = c.keysBy(&r.request, &r.own, evidence{})
 	return r
 }

@@ -1,16 +1,14 @@
 package s3
 
 import (
+	"cmp"
 	"crypto/tls"
-	"net/http"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
 	"holdfast/bucket/tagging"
 	"holdfast/identity/policy"
-	"holdfast/internal/loopback"
 	"holdfast/object"
 )
 
@@ -106,7 +104,7 @@ func (c *call) conditionKey(key string, by evidence) []string {
 		}
 		return some(by.entry.etag)
 	case "aws:sourceip":
-		return some(c.s.sourceIP(c.r))
+		return []string{cmp.Or(c.s.sourceIP(c.r), policy.UnknownAddress)}
 	case "aws:securetransport":
 		return []string{strconv.FormatBool(c.s.overTLS(c.r))}
 	case "aws:requestedregion":
@@ -261,46 +259,4 @@ func tagNames(stored string) (names []string) {
 		names = append(names, t.Key)
 	}
 	return names
-}
-
-// Client tells whence a request comes, and whether under TLS, for policies of other services on the same port.
-func (s *Server) Client(r *http.Request) (address string, secure bool) {
-	return s.sourceIP(r), s.overTLS(r)
-}
-
-// Private reports whether an answer may have a new secret key: the client has TLS, or is on this machine, or the operator allows plain HTTP. A proxy on
-// this machine that speaks for a client without TLS is none on this machine.
-func (s *Server) Private(r *http.Request) bool {
-	forwarded := slices.ContainsFunc(r.Header["X-Forwarded-Proto"], func(proto string) bool { return !strings.EqualFold(proto, "https") })
-	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.Peer(r.RemoteAddr) && !forwarded
-}
-
-// sourceIP is the client's address. Behind proxies that are trusted it is the last hop before them; where
-// that cannot be told there is none.
-func (s *Server) sourceIP(r *http.Request) string {
-	peer, ok := addrOf(r.RemoteAddr)
-	if !ok {
-		return ""
-	}
-	if !s.trusted(peer) {
-		return peer.String()
-	}
-	var hops []string
-	for _, h := range r.Header["X-Forwarded-For"] {
-		hops = append(hops, strings.Split(h, ",")...)
-	}
-	for _, hop := range slices.Backward(hops) {
-		a, err := netip.ParseAddr(strings.TrimSpace(hop))
-		if err != nil {
-			return ""
-		}
-		if a = a.Unmap(); !s.trusted(a) {
-			return a.String()
-		}
-	}
-	return peer.String()
-}
-
-func (s *Server) trusted(a netip.Addr) bool {
-	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -3,6 +3,7 @@ package policy
 import (
 	"encoding/base64"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,6 +15,7 @@ type condition struct {
 	ifExists bool
 	key      string // in lower case
 	values   []value
+	reads    []string // key, and the keys of the variables in values
 
 	operatorText, keyText string // as written
 }
@@ -181,7 +183,10 @@ func (r Rules) readValues(c *condition, n node, variables bool) error {
 			return r.refuse(faultValue, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is no "+c.class.wants())
 		}
 		c.values = append(c.values, v)
+		c.reads = append(c.reads, variableKeys(v.pattern)...)
+		c.reads = append(c.reads, variableKeys(v.arn...)...)
 	}
+	c.reads = slices.Compact(sorted(append(c.reads, c.key)))
 	return nil
 }
 

@@ -107,6 +107,18 @@ func parseVariable(text string) (token, string, error) {
 	return token{kind: variable, key: strings.ToLower(name), text: fallback, hasDefault: hasDefault}, rest, nil
 }
 
+// variableKeys returns the condition keys that the patterns use as variables.
+func variableKeys(patterns ...pattern) (keys []string) {
+	for _, p := range patterns {
+		for _, t := range p.tokens {
+			if t.kind == variable {
+				keys = append(keys, t.key)
+			}
+		}
+	}
+	return keys
+}
+
 // fixed reports whether the pattern matches one text only.
 func (p pattern) fixed() bool {
 	for _, t := range p.tokens {

@@ -213,11 +213,19 @@ func (s *statement) applies(e *env) grade {
 		return gradeNone
 	}
 	for i := range s.conditions {
-		if !s.conditions[i].holds(e) {
+		if !s.meets(&s.conditions[i], e) {
 			return gradeNone
 		}
 	}
 	return g
+}
+
+// meets reports whether the request meets one condition of the statement.
+func (s *statement) meets(c *condition, e *env) bool {
+	if e.readsUnknownAddress(c.reads) {
+		return !s.allow
+	}
+	return e.Cache.holds(c, e)
 }
 
 func (s *statement) hasAction(lower string) bool {
@@ -238,6 +246,9 @@ func (s *statement) hasResource(e *env) bool {
 	unresolved := false
 	for i := range s.resources {
 		match, resolved := s.resources[i].matches(e)
+		if e.readsUnknownAddress(s.resources[i].reads) {
+			match = s.allow == s.notResource // widens a Deny and narrows an Allow
+		}
 		if match {
 			return !s.notResource
 		}

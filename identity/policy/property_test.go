@@ -37,7 +37,7 @@ func someConditions() []struct{ operators, keys, values string } {
 		{"BinaryEquals", "aws:Blob", "YQ== YWI="},
 		{"IpAddress NotIpAddress", "aws:SourceIp", "10.0.0.0/8 10.1.2.3 2001:db8::/32 10.1.0.0/17"},
 		{"ArnEquals ArnLike ArnNotEquals ArnNotLike", "aws:PrincipalArn aws:SourceArn", "arn:aws:iam::*:user/a* arn:aws:s3:::own arn:aws:iam::${aws:PrincipalAccount}:root arn:*:s3:::* *"},
-		{"Null", "s3:prefix aws:username aws:TagKeys", "true false"},
+		{"Null", "s3:prefix aws:username aws:TagKeys aws:SourceIp", "true false"},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/big"
 	"net"
+	"slices"
 	"strings"
 	"time"
 )
@@ -229,6 +230,12 @@ func (s refStatement) about(r *Request, c map[string][]string) bool {
 	}
 	for operator, keys := range s.Condition {
 		for key, values := range keys {
+			if key == "aws:SourceIp" && slices.Contains(c["aws:sourceip"], "x") { // not an address
+				if s.Effect == "Allow" {
+					return false
+				}
+				continue
+			}
 			if !refCondition(operator, c[strings.ToLower(key)], refList(values), s.variables, c) {
 				return false
 			}

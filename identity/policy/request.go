@@ -16,6 +16,8 @@ type Request struct {
 	// does not have. Keys that follow from the other fields are computed (see lookup), and ignored here.
 	Keys map[string][]string
 	Time time.Time // aws:CurrentTime and aws:EpochTime; zero: the request has neither
+	// Cache, if not nil, is shared by the decisions of one HTTP request.
+	Cache *Cache
 }
 
 // Resource is what the request is about: a bucket, an object, or whatever an ARN names.

@@ -9,6 +9,8 @@ type resource struct {
 	s3   bool // arn:aws:s3:::…; rest is what follows
 	head [5]pattern
 	rest pattern
+
+	reads []string // the keys of the variables in rest
 }
 
 // matches reports whether the resource is what the request is about. A wildcard in the last part of an
@@ -52,6 +54,7 @@ func (r Rules) readResource(text string, variables bool) (resource, error) {
 	if s.rest, err = parsePattern(part[5], true, variables); err != nil {
 		return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
 	}
+	s.reads = variableKeys(s.rest)
 	if part[2] == "s3" && part[1] == "aws" {
 		if part[3] != "" || part[4] != "" {
 			return s, r.refuseResource("Resource "+text+" can not contain region information.", text)

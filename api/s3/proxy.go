@@ -1,0 +1,91 @@
+package s3
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"holdfast/internal/loopback"
+)
+
+// Client returns the client's address, or "" if it is unknown, and whether the client uses TLS.
+// Other services on the same port evaluate their policies with it.
+func (s *Server) Client(r *http.Request) (address string, secure bool) {
+	return s.sourceIP(r), s.overTLS(r)
+}
+
+// Private reports whether a response may contain a new secret key: the client uses TLS or is on
+// this machine, or the operator allows plain HTTP. A client that reaches a local proxy without TLS
+// does not count as local.
+func (s *Server) Private(r *http.Request) bool {
+	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.Peer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
+}
+
+// overTLS reports whether the client uses TLS. The header of a trusted proxy overrides the state
+// of the connection, because a proxy can use TLS to this server and not to its clients.
+func (s *Server) overTLS(r *http.Request) bool {
+	if proto := r.Header["X-Forwarded-Proto"]; len(proto) > 0 {
+		if peer, ok := addrOf(r.RemoteAddr); ok && s.trusted(peer) {
+			return allHTTPS(proto)
+		}
+	}
+	return r.TLS != nil
+}
+
+// allHTTPS reports whether every entry of X-Forwarded-Proto is https. The first entry alone proves
+// nothing, because the client may have sent it.
+func allHTTPS(lines []string) bool {
+	for _, line := range lines {
+		for proto := range strings.SplitSeq(line, ",") {
+			if !strings.EqualFold(strings.TrimSpace(proto), "https") {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// sourceIP returns the client's address. Behind trusted proxies it is the last entry of
+// X-Forwarded-For that is not a trusted proxy. If that entry is not an address, sourceIP returns ""
+// and does not try the entries before it, which the client controls.
+func (s *Server) sourceIP(r *http.Request) string {
+	peer, ok := addrOf(r.RemoteAddr)
+	if !ok {
+		return ""
+	}
+	if !s.trusted(peer) {
+		return peer.String()
+	}
+	for _, line := range slices.Backward(r.Header["X-Forwarded-For"]) {
+		for end := len(line); end >= 0; {
+			comma := strings.LastIndexByte(line[:end], ',')
+			a, ok := parseHop(line[comma+1 : end])
+			if !ok {
+				return ""
+			}
+			if !s.trusted(a) {
+				return a.String()
+			}
+			end = comma
+		}
+	}
+	return peer.String()
+}
+
+// parseHop parses one entry of X-Forwarded-For: an address, IPv4:port, [IPv6] or [IPv6]:port.
+func parseHop(hop string) (netip.Addr, bool) {
+	hop = strings.TrimSpace(hop)
+	if strings.HasSuffix(hop, "]") {
+		hop += ":0"
+	}
+	if withPort, err := netip.ParseAddrPort(hop); err == nil {
+		return withPort.Addr().WithZone("").Unmap(), true
+	}
+	a, err := netip.ParseAddr(hop)
+	return a.WithZone("").Unmap(), err == nil
+}
+
+func (s *Server) trusted(a netip.Addr) bool {
+	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
+}

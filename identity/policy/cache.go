@@ -1,0 +1,46 @@
+package policy
+
+import "slices"
+
+// maxCachedResults limits the results that a Cache keeps for one condition. The inputs of a
+// condition can differ between the few actions that a request needs. Inputs that differ for every
+// object, such as s3:VersionId, are not worth keeping.
+const maxCachedResults = 4
+
+// A Cache holds the results of conditions for an HTTP request that is authorized for many objects
+// or buckets. A result is reused only if all keys that the condition reads have the same values,
+// so a Cache never changes a decision.
+//
+// The zero Cache is ready to use. It is not safe for concurrent use.
+type Cache struct {
+	results map[*condition][]cachedResult
+}
+
+type cachedResult struct {
+	inputs [][]string // the values of condition.reads
+	holds  bool
+}
+
+// holds evaluates cond, or returns an earlier result. A nil Cache always evaluates.
+func (c *Cache) holds(cond *condition, e *env) bool {
+	if c == nil {
+		return cond.holds(e)
+	}
+	known := c.results[cond]
+	for _, r := range known {
+		if slices.EqualFunc(cond.reads, r.inputs, func(key string, was []string) bool { return slices.Equal(e.lookup(key), was) }) {
+			return r.holds
+		}
+	}
+	r := cachedResult{holds: cond.holds(e)}
+	if len(known) < maxCachedResults {
+		for _, key := range cond.reads {
+			r.inputs = append(r.inputs, slices.Clone(e.lookup(key))) // lookup reuses its result
+		}
+		if c.results == nil {
+			c.results = map[*condition][]cachedResult{}
+		}
+		c.results[cond] = append(known, r)
+	}
+	return r.holds
+}
