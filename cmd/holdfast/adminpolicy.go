@@ -16,12 +16,29 @@ func (f *adminFlags) newAccessKey() *cobra.Command {
 	return family("key", "Manage access keys of users", "Manages the access keys that users sign their requests with. A user can have two keys, so that you can replace one without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
-		f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, without the secret keys.", "key list ann", "ListAccessKeys", []string{"UserName"},
-			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate"}),
+		f.orRoot(f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, or with --root of the account's root, without the secret keys.", "key list ann", "ListAccessKeys", []string{"UserName"},
+			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate"})),
 		f.newKeyCreate(),
-		f.newKeySwitch("disable", "Inactive", "Disable a key: reject requests signed with it"),
-		f.newKeySwitch("enable", "Active", "Enable a key that was disabled"),
-		f.newIAM("delete USER KEY", "Delete a key", "Deletes an access key. This cannot be undone.", "key delete ann AKIA…", "DeleteAccessKey", "User %s no longer has key %s.", "UserName", "AccessKeyId"))
+		f.orRoot(f.newKeySwitch("disable", "Inactive", "Disable a key: reject requests signed with it")),
+		f.orRoot(f.newKeySwitch("enable", "Active", "Enable a key that was disabled")),
+		f.orRoot(f.newKeyDelete()))
+}
+
+func (f *adminFlags) newKeyDelete() *cobra.Command {
+	return &cobra.Command{
+		Use: "delete USER KEY", Short: "Delete a key", Long: "Deletes an access key. This cannot be undone.",
+		Example: "  holdfast admin key delete ann AKIA…", Args: cobra.ExactArgs(2),
+		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
+			if _, _, err := s.client.iam(ctx, "DeleteAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:]}); err != nil {
+				return err
+			}
+			done := fmt.Sprintf("User %s no longer has key %s.", args[0], args[1])
+			if args[0] == "" {
+				done = fmt.Sprintf("Deleted key %s of the root.", args[1])
+			}
+			return s.tell(fields{"done": done}, "%s", done)
+		}),
+	}
 }
 
 func (f *adminFlags) newKeyCreate() *cobra.Command {
@@ -46,7 +63,7 @@ func (f *adminFlags) newKeySwitch(verb, status, short string) *cobra.Command {
 			if _, _, err := s.client.iam(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
 				return err
 			}
-			return s.tell(fields{"access_key": args[1], "status": status}, "Key %s of user %s is now %s.", args[1], args[0], strings.ToLower(status))
+			return s.tell(fields{"access_key": args[1], "status": status}, "Key %s of %s is now %s.", args[1], keyOwner(args[0]), strings.ToLower(status))
 		}),
 	}
 }

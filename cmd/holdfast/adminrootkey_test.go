@@ -1,0 +1,44 @@
+//go:build integration
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"holdfast/erasure"
+	"holdfast/internal/secret"
+	"holdfast/server/servertest"
+)
+
+func TestKeyCommandsManageRootKeys(t *testing.T) {
+	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
+	operateWith(t, r)
+	id := servertest.Element(r.IAM(t, "CreateAccessKey"), "AccessKeyId")
+	run := func(wantOK bool, want string, args ...string) string {
+		t.Helper()
+		code, out, errs := tool(t, append([]string{"key"}, args...)...)
+		if (code == 0) != wantOK || !strings.Contains(out+errs, want) {
+			t.Errorf("key %q: exit code %d, output %q, want %q", args, code, out+errs, want)
+		}
+		return out
+	}
+	run(true, id, "list", "--root")
+	run(true, "of the root is now inactive", "disable", "--root", id)
+	run(true, "Inactive", "list", "--root")
+	run(true, "of the root is now active", "enable", "--root", id)
+	run(false, "", "list", "--root", "ann")
+	run(false, "", "delete", id)
+	run(true, "Deleted key "+id+" of the root", "delete", "--root", id)
+	if out := run(true, "", "list", "--root"); strings.Contains(out, id) {
+		t.Errorf("the deleted key is still listed:\n%s", out)
+	}
+
+	// IAM would return the user's own keys, which a review must not take for the root's.
+	r.IAM(t, "CreateUser", "UserName", "ann")
+	r.IAM(t, "AttachUserPolicy", "UserName", "ann", "PolicyArn", "arn:aws:iam::aws:policy/IAMFullAccess")
+	key := r.IAM(t, "CreateAccessKey", "UserName", "ann")
+	t.Setenv(secret.EnvUser, servertest.Element(key, "AccessKeyId"))
+	t.Setenv(secret.EnvPassword, servertest.Element(key, "SecretAccessKey"))
+	run(false, "--root requires", "list", "--root")
+}
