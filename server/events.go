@@ -18,7 +18,14 @@ import (
 // newEvents makes the targets of events, and what delivers those of the groups that are led here.
 func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
 	c := s.core
-	if t, err = targets.New(targets.Config{Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: who, Decrypts: decrypts(who, names), Secret: s.cfg.root, Region: s.cfg.Region, Logger: s.cfg.Logger}); err != nil {
+	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
+		return s.api.Load().CheckReplication(ctx, who, b, i, destination) // s.api is set before run is called
+	}
+	t, err = targets.New(targets.Config{
+		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: who, Secret: s.cfg.root,
+		Decrypts: decrypts(who, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
+	})
+	if err != nil {
 		return nil, nil, err
 	}
 	r, err := outbox.New(outbox.Config{Metadata: c.meta, Groups: c.storage.host, Receiver: t, Logger: s.cfg.Logger})

@@ -48,6 +48,8 @@ type call struct {
 	// authorized is set once the request has passed authorization, and may have changed something.
 	authorized bool
 
+	recordedKeys map[string][]string // condition keys of an earlier request; see CheckReplication
+
 	secure         bool
 	sse            seal.SSE           // of the object or the destination, by keys of the server
 	customer       *seal.CustomerKey  // of the object or the destination; nil without

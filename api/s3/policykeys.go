@@ -74,6 +74,9 @@ var keyHeaders = map[string]string{
 
 // conditionKey is the value of one key; none if the request does not have it.
 func (c *call) conditionKey(key string, by evidence) []string {
+	if values, ok := c.recordedKeys[key]; ok {
+		return values
+	}
 	if header, ok := keyHeaders[key]; ok {
 		return c.r.Header[header]
 	}

@@ -202,6 +202,9 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 			return err
 		}
 	}
+	if err := c.recordAuthor(to); err != nil {
+		return err
+	}
 	to.Documents[object.DocumentReplicaBy] = nil
 	if encrypted {
 		if err := c.answerFor(b, to); err != nil {
@@ -227,6 +230,9 @@ func (c *call) mayUse(t interface {
 
 // mayReplicate refuses a rule that copies what its author may not read, or writes to a bucket where he could not write if that were here. On AWS,
 // the role of the rule needs such rights, and the author the right to pass the role on.
+//
+// It tries sample keys, and only serves to report mistakes early. CheckReplication enforces the
+// permissions for each version.
 func (c *call) mayReplicate(b *object.BucketInfo, r *replication.Rule) error {
 	p := policy.Policies{Identity: c.who.Policies, Session: c.who.Session, Bucket: c.s.rulesOf(b).policy}
 	req := policy.Request{Principal: c.who.Principal, Time: c.s.cfg.Now()}
@@ -275,7 +281,7 @@ func (c *call) deleteReplication() error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingReplication: nil}}); err != nil {
+	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingReplication: nil, settingReplicationAuthor: nil}}); err != nil {
 		return err
 	}
 	c.releaseStores(b)

@@ -28,13 +28,14 @@ type rules struct {
 	logging   *logging.Config      // likewise, or where it cannot be read
 	cors      *cors.Config         // nil for none
 	corsError error                // why they cannot be read
+	author    *replicationAuthor   // of the replication rules; nil if none is recorded
 
 	account string // the owner's, and the documents: what they were compiled of
 	from    [len(ruleDocuments)][]byte
 }
 
 // ruleDocuments are the documents that rules are compiled of, in the order of rules.from.
-var ruleDocuments = [...]string{settingPolicy, settingPolicyIDs, settingPolicyBindsRoot, settingACL, settingOwnership, settingPublicAccess, settingLifecycle, settingNotification, settingReplication, settingLogging, settingCORS}
+var ruleDocuments = [...]string{settingPolicy, settingPolicyIDs, settingPolicyBindsRoot, settingACL, settingOwnership, settingPublicAccess, settingLifecycle, settingNotification, settingReplication, settingLogging, settingCORS, settingReplicationAuthor}
 
 // listsCount reports whether access control lists say anything in the bucket.
 func (r *rules) listsCount() bool { return r.ownership != acl.Enforced }
@@ -130,6 +131,7 @@ func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
+	r.author = s.authorOf(b)
 	if doc := b.Documents[settingNotification]; len(doc) > 0 {
 		if r.events, err = notification.Parse(string(doc)); err != nil {
 			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "the event notifications of a bucket cannot be read, and nobody gets its events: put them again", //nolint:staticcheck // no request's: it concerns all

@@ -91,7 +91,7 @@ var settingActions = map[string]string{
 	"cors": "PutBucketCORS", "encryption": "PutEncryptionConfiguration", "lifecycle": "PutLifecycleConfiguration", "lifecycle-least-transition": "PutLifecycleConfiguration",
 	"object-lock": "PutBucketObjectLockConfiguration", "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy", "policy-ids": "PutBucketPolicy",
 	"policy-binds-root": "PutBucketPolicy", "requestPayment": "PutBucketRequestPayment", "publicAccessBlock": "PutBucketPublicAccessBlock", "replication": "PutReplicationConfiguration",
-	"replication-target": "PutReplicationConfiguration", "replication-by": "PutReplicationConfiguration", "tagging": "PutBucketTagging", "versioning": "PutBucketVersioning", "versioning-no-mfa-delete": "PutBucketVersioning",
+	"replication-target": "PutReplicationConfiguration", "replication-author": "PutReplicationConfiguration", "replication-by": "PutReplicationConfiguration", "tagging": "PutBucketTagging", "versioning": "PutBucketVersioning", "versioning-no-mfa-delete": "PutBucketVersioning",
 	"notification": "PutBucketNotification", "acl": "PutBucketAcl",
 }
 

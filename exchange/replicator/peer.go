@@ -43,7 +43,13 @@ type Rights struct {
 	Reaches func(owner, bucket string) error
 	// Decrypts reports whether a principal, by its unique ID, may have a master key of SSE-KMS open data keys.
 	Decrypts func(ctx context.Context, principal, key string) (bool, error)
+	// CheckAuthor checks each version before it is sent. nil allows all versions.
+	CheckAuthor AuthorCheck
 }
+
+// An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may replicate
+// the version i to the bucket named destination. After any other error the version is retried.
+type AuthorCheck func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error
 
 // Peer is another store. Safe for concurrent use.
 type Peer struct {
@@ -64,12 +70,12 @@ type Peer struct {
 
 // parsed are the rules of a bucket.
 type parsed struct {
-	revision uint64
-	config   *replication.Config
-	store    string               // target of rules that name none
-	by       string               // user that set the rules for objects under SSE-KMS; "" from 0.2.0
-	events   *notification.Config // nil: nobody wants to know how it went
-	source   *metapb.EventSource
+	bucket *object.BucketInfo
+	config *replication.Config
+	store  string               // target of rules that name none
+	by     string               // user that set the rules for objects under SSE-KMS; "" from 0.2.0
+	events *notification.Config // nil: nobody wants to know how it went
+	source *metapb.EventSource
 }
 
 // NewPeer makes a Peer. It does not connect yet.
@@ -108,14 +114,14 @@ func (p *Peer) rules(ctx context.Context, bucket string) (parsed, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if known := p.parsed[bucket]; known.config != nil && known.revision == b.Revision {
+	if known := p.parsed[bucket]; known.config != nil && known.bucket.Revision == b.Revision {
 		return known, nil
 	}
 	config, err := replication.Parse(string(doc))
 	if err != nil {
 		return parsed{}, err
 	}
-	known := parsed{revision: b.Revision, config: config, store: string(b.Documents[object.DocumentReplicaStore]), by: string(b.Documents[object.DocumentReplicaBy]),
+	known := parsed{bucket: &b, config: config, store: string(b.Documents[object.DocumentReplicaStore]), by: string(b.Documents[object.DocumentReplicaBy]),
 		source: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
 	if doc := b.Documents[object.DocumentEvents]; len(doc) > 0 {
 		known.events, _ = notification.Parse(string(doc)) // api/s3 reports one that cannot be read

@@ -100,6 +100,10 @@ func (s *site) decrypts(ctx context.Context, principal, key string) (bool, error
 	return err == nil && who != nil && s3.MayDecrypt(kms.Names{}, who, key, time.Now()), err
 }
 
+func (s *site) checkAuthor(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
+	return s.API.CheckReplication(ctx, s.Who, b, i, destination)
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -121,7 +125,7 @@ func pair(t *testing.T, both bool) (a, b *site) {
 		store, err := client.New(other.HTTP.URL, string(ca), "us-east-1", other.NameSource(t, "other", true, "bucket"), 8)
 		must(t, err)
 		log := slog.New(slog.NewTextHandler(t.Output(), nil))
-		s.peer = replicator.NewPeer(s.Engine, "other", store, replicator.Rights{Decrypts: s.decrypts}, log)
+		s.peer = replicator.NewPeer(s.Engine, "other", store, replicator.Rights{Decrypts: s.decrypts, CheckAuthor: s.checkAuthor}, log)
 		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Groups: s, Targets: standing{s}, Poll: 10 * time.Millisecond, Settle: time.Millisecond, Logger: log})
 		must(t, err)
 		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckEvery: 10 * time.Millisecond, FirstPause: 10 * time.Millisecond, LongestPause: 50 * time.Millisecond})

@@ -119,6 +119,11 @@ func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to str
 			return err
 		}
 	}
+	if p.rights.CheckAuthor != nil {
+		if err := p.rights.CheckAuthor(ctx, rules.bucket, i, to); err != nil {
+			return err
+		}
+	}
 	if i.SSE.Method != seal.SSEKMS || rules.by == "" {
 		return nil
 	}
@@ -134,6 +139,10 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 	all := stores(*rules, i, e.Name)
 	gets := slices.Contains(all, p.name)
 	waits := i.Replication == replication.Pending || i.Replication == replication.Failed && gets
+	reason := ""
+	if out.code != "" {
+		reason = headerText(out.code + ": " + out.reason)
+	}
 	switch {
 	case i.Replication == replication.Replica, i.DeleteMarker && i.Replication == "":
 		return nil, nil
@@ -142,13 +151,11 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 	case out.status == "" && waits && gets && len(all) > 1: // other stores get it, and this one does not need it
 		out.status = replication.Completed
 	case out.status == "" && waits: // no store gets it
-	case out.status == "", i.Replication == out.status && (out.status == replication.Completed || len(all) == 1):
+	case out.status == "", i.Replication == out.status && (out.status == replication.Completed || len(all) == 1 && i.ReplicationError == reason):
 		return nil, nil
 	}
 	u := object.UpdateRequest{Bucket: i.Bucket, Key: i.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: all}
-	if out.code != "" {
-		u.ReplicationError = headerText(out.code + ": " + out.reason)
-	}
+	u.ReplicationError = reason
 	if out.rule != nil && !i.DeleteMarker {
 		u.Events = rules.outgoing(e, out)
 	}
@@ -205,6 +212,9 @@ func (n *never) Error() string { return n.reason }
 func failure(err error) string {
 	if n := new(never); errors.As(err, &n) {
 		return n.code
+	}
+	if d := new(replication.Denial); errors.As(err, &d) {
+		return d.Code
 	}
 	if e := new(client.Error); errors.As(err, &e) && !passing(e) {
 		return cmp.Or(e.Code, "Status"+strconv.Itoa(e.Status))

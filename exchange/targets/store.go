@@ -32,7 +32,8 @@ func (t *Targets) newStore(target *Target, c *Credentials) (sender, error) {
 	}
 	to.LimitConnections()
 	return store{replicator.NewPeer(t.cfg.Versions, target.Name, to, replicator.Rights{
-		Reaches: func(owner, bucket string) error { return t.permitOwner(target, owner, bucket) }, Decrypts: t.cfg.Decrypts}, t.cfg.Logger)}, nil
+		Reaches: func(owner, bucket string) error { return t.permitOwner(target, owner, bucket) }, Decrypts: t.cfg.Decrypts,
+		CheckAuthor: t.cfg.CheckAuthor}, t.cfg.Logger)}, nil
 }
 
 // send tests the connection: only tests send messages to stores.

@@ -58,6 +58,8 @@ type Config struct {
 	Accounts Accounts
 	// Decrypts reports whether a principal, by its unique ID, may have a master key open data keys. nil: nobody may.
 	Decrypts func(ctx context.Context, principal, key string) (bool, error)
+	// CheckAuthor checks each version before it is replicated. nil allows all versions.
+	CheckAuthor replicator.AuthorCheck
 	// Region is in the ARNs that status shows.
 	Region string
 	// Rand is crypto/rand.Reader but in tests.

@@ -53,6 +53,9 @@ type Identity struct {
 
 	brought map[string][]string // those of Tags that a session alone has
 
+	key    *Key    // the stored access key, or the one that created the session; see Reference
+	claims *claims // of a session
+
 	use  *use   // of the access key; nil for sessions
 	mark []byte // of the access key's secret: by it a session that this identity makes knows the secret again
 }

@@ -173,6 +173,7 @@ func (n *snapshot) identity(k *Key) *Identity {
 	i := n.make(k.Account, k.User, k.use)
 	if i != nil {
 		i.mark, i.Session, i.Ends = k.mark, k.limits, k.Expires
+		i.key = k
 	}
 	n.byKey.Store(k.AccessKey, i)
 	return i

@@ -44,6 +44,8 @@ type claims struct {
 	Padding string       `json:"padding,omitempty"`
 	Web     *web         `json:"web,omitempty"`    // of a session made with the token of an identity provider
 	Lineage Lineage      `json:"lineage,omitzero"` // releases up to 0.3.0 ignore it
+
+	outlivesKey bool // set for a Reference, which stays valid after the key in Of is rotated
 }
 
 // bound is what the claims are sealed for. A version that does not know Web cannot open the token: it would pass over denials that go by it, and
@@ -279,7 +281,7 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		return nil
 	}
 	e := n.byID[c.Entity]
-	if c.Web == nil && (e == nil || e.Kind != Role) && !s.keyHolds(n, c) {
+	if c.Web == nil && (e == nil || e.Kind != Role) && !c.outlivesKey && !s.keyHolds(n, c) {
 		return nil
 	}
 	var who *Identity
@@ -310,7 +312,9 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 			return nil
 		}
 		who.Session, who.Ends = append(who.Session, k.limits...), k.Expires
+		who.key = k
 	}
+	who.claims = c
 	who.Temporary, who.Expires = true, time.Unix(c.Expires, 0).UTC()
 	who.Lineage = c.lineage()
 	if who.Tags == nil {

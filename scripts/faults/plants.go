@@ -129,6 +129,7 @@ var planted = []plant{
 	{"objects that open although their master key is denied", "api/s3/masterkeys.go", "if opens(&c.s.cfg.KMSNames, c.who, sse.KeyID, &d) {", "if true {", randomRights, "TestRandomRequestsKeepRights"},
 	{"users that IAM obeys whatever their policies say", "api/iam/server.go", "return c.permit(about)", "_ = about\n\treturn nil", randomRights, "TestRandomIAMRequestsKeepRights"},
 	{"policies that other accounts can read and change", "identity/access/snapshot.go", "ok && of == account && m.ARN() == arn", "ok && m.ARN() == arn", randomRights, "TestRandomIAMRequestsKeepRights"},
+	{"rules that copy versions that their author may not read", "exchange/replicator/send.go", "if p.rights.CheckAuthor != nil {", "if false {", "./exchange/replicator", "TestVersionFailsIfAuthorMayNotReadIt"},
 	{"rules that copy what their author may not decrypt", "exchange/replicator/send.go", "if err == nil && !may {", "if err == nil && !may && false {", "./exchange/replicator", "TestRulesDoNotBorrowMasterKeys"},
 	{"imported service accounts that become keys of root", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)",
 		"parent := x.Parent\n\tif parent == u.root {\n\t\tparent = \"\"\n\t}\n\t_, _, err := u.to.CreateKey(ctx, u.account, parent, given, expires)", "./exchange/importer", "TestImportAddsNoRootKeys"},

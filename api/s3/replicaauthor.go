@@ -1,0 +1,114 @@
+package s3
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"holdfast/bucket/replication"
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
+	"holdfast/object"
+)
+
+// settingReplicationAuthor is the bucket document that holds a replicationAuthor as JSON.
+const settingReplicationAuthor = "replication-author"
+
+// replicationAuthor records the caller that put the replication rules of a bucket.
+type replicationAuthor struct {
+	// RulesDigest is the SHA-256 of the rules. Nodes of 0.3.0 and earlier replace the rules without
+	// updating this record, which must then not be applied to the new rules.
+	RulesDigest string           `json:"rules_sha256"`
+	Caller      access.Reference `json:"caller"`
+	// Request holds the values of authorRequestKeys in the PutBucketReplication request.
+	Request map[string][]string `json:"request"`
+}
+
+// authorRequestKeys are the condition keys that describe how a client connects and signs.
+// Replication has no client, so it uses the values of the request that put the rules. Without them,
+// a policy that requires TLS or an address range would deny every version.
+var authorRequestKeys = []string{
+	"aws:sourceip", "aws:securetransport", "aws:useragent", "aws:referer", "s3:tlsversion",
+	"s3:authtype", "s3:signatureversion", "s3:signatureage", "s3:x-amz-content-sha256",
+}
+
+func rulesDigest(rules []byte) string { return fmt.Sprintf("%x", sha256.Sum256(rules)) }
+
+// recordAuthor stores the caller as the author of the replication rules in the same change.
+func (c *call) recordAuthor(to *object.BucketChange) (err error) {
+	author := replicationAuthor{
+		RulesDigest: rulesDigest(to.Documents[settingReplication]),
+		Caller:      c.who.Reference(),
+		Request:     map[string][]string{},
+	}
+	for _, key := range authorRequestKeys {
+		author.Request[key] = c.conditionKey(key, evidence{})
+	}
+	to.Documents[settingReplicationAuthor], err = json.Marshal(author)
+	return err
+}
+
+// authorOf returns the author of a bucket's replication rules. It returns nil if the bucket has no
+// rules, or if they were stored by a release that did not record authors.
+func (s *Server) authorOf(b *object.BucketInfo) *replicationAuthor {
+	rules, doc := b.Documents[settingReplication], b.Documents[settingReplicationAuthor]
+	if len(rules) == 0 {
+		return nil
+	}
+	author := new(replicationAuthor)
+	if err := json.Unmarshal(doc, author); err != nil && len(doc) > 0 {
+		s.cfg.Logger.Error("the author of the replication rules is corrupt, so all versions fail: put the rules again",
+			"bucket", b.Name, "error", err)
+		return new(replicationAuthor) // refers to no account
+	}
+	if author.RulesDigest != rulesDigest(rules) {
+		s.cfg.Logger.Info("replication rules from an earlier release run without permission checks: put them again",
+			"bucket", b.Name)
+		return nil
+	}
+	return author
+}
+
+// CheckReplication returns a *replication.Denial unless the author of the bucket's rules may
+// currently read the version i and replicate it to the bucket named destination. Any other error is
+// temporary. Rules without a recorded author may replicate every version.
+func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, i *object.Info, destination string) error {
+	r := s.rulesOf(b)
+	if r.author == nil {
+		return nil
+	}
+	return iam.CheckAs(ctx, &r.author.Caller, func(who *access.Identity) error {
+		if who == nil {
+			return &replication.Denial{Code: replication.ReadDenied,
+				Reason: "the author of the replication rules was deleted or disabled; put the rules again"}
+		}
+		c := &call{
+			s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{op: "GetObject"},
+			target: target{levelObject, b.Name, i.Key}, looked: b, who: who, recordedKeys: r.author.Request,
+		}
+		read := readNeed
+		if c.permitInfo(&read, b, r, i.Key, cmp.Or(i.VersionID, "null"), &lookedAt{done: true, info: *i}) != nil {
+			return authorLacks(replication.ReadDenied, policy.GetObjectVersion, "this version")
+		}
+		action, code := policy.ReplicateObject, replication.WriteDenied
+		if i.DeleteMarker {
+			action, code = policy.ReplicateDelete, replication.DeleteDenied
+		}
+		replica := policy.Resource{Bucket: destination, Key: i.Key, BucketOwner: who.Account.ID}
+		if c.permitted(action, replica, nil, false, evidence{}) != nil {
+			return authorLacks(code, action, "this key in the destination bucket")
+		}
+		return nil
+	})
+}
+
+// authorLacks returns a denial. It does not name the author, because every reader of the version
+// can see the reason.
+func authorLacks(code, action, resource string) error {
+	reason := fmt.Sprintf("the author of the replication rules is not allowed %s on %s", action, resource)
+	return &replication.Denial{Code: code, Reason: reason}
+}

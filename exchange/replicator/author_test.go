@@ -1,0 +1,169 @@
+//go:build integration
+
+package replicator_test
+
+import (
+	"encoding/pem"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"holdfast/exchange/client"
+	"holdfast/identity/access"
+	"holdfast/identity/sigv4"
+	"holdfast/object"
+)
+
+const (
+	allowS3         = `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
+	allowButSecrets = `{"Effect":"Allow","Action":"s3:*","NotResource":"arn:aws:s3:::bucket/*secret*"}`
+	secretTag       = `"Condition":{"StringEquals":{"s3:ExistingObjectTag/class":"secret"}}`
+	readDenied      = "SrcGetObjectNotPermitted: the author of the replication rules is not allowed s3:GetObjectVersion"
+	authorDeleted   = "SrcGetObjectNotPermitted: the author of the replication rules was deleted"
+
+	replicateAll = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><ID>r</ID><Priority>1</Priority>` +
+		`<Filter/><Status>Enabled</Status><Destination><Bucket>arn:aws:s3:::bucket</Bucket></Destination>` +
+		`<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication></Rule></ReplicationConfiguration>`
+)
+
+func policyOf(statements ...string) string {
+	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
+}
+
+// createUser creates the user "author" and returns its access key.
+func (s *site) createUser(t *testing.T, statements ...string) sigv4.Credentials {
+	t.Helper()
+	account := s.Who.First().ID
+	_, err := s.Who.Create(t.Context(), access.Entity{Kind: access.User, Account: account, Name: "author",
+		Inline: map[string]string{"p": policyOf(statements...)}})
+	must(t, err)
+	_, key, err := s.Who.CreateKey(t.Context(), account, "author", nil, time.Time{})
+	must(t, err)
+	return key
+}
+
+func (s *site) setUserPolicy(t *testing.T, statements ...string) {
+	t.Helper()
+	must(t, s.Who.PutInline(t.Context(), s.Who.First().ID, access.User, "author", "p", policyOf(statements...)))
+}
+
+// putRulesAs puts replicateAll with the given credentials.
+func (s *site) putRulesAs(t *testing.T, author sigv4.Credentials) {
+	t.Helper()
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.HTTP.Certificate().Raw})
+	c, err := client.New(s.HTTP.URL, string(ca), "us-east-1", author, 1)
+	must(t, err)
+	defer c.Close()
+	_, err = c.Document(t.Context(), http.MethodPut, "bucket", "", url.Values{"replication": {""}}, []byte(replicateAll))
+	must(t, err)
+}
+
+// wantFailed waits until the newest version of key has failed for the reason, and checks that the
+// destination does not have that version.
+func (s *site) wantFailed(t *testing.T, destination *site, key, reason string) {
+	t.Helper()
+	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		i, err := s.Engine.Stat(t.Context(), "bucket", key, "")
+		if !i.DeleteMarker {
+			must(t, err)
+		}
+		if there, _ := destination.Engine.Stat(t.Context(), "bucket", key, ""); there.Identity == i.Identity {
+			t.Fatalf("%s was replicated, want the failure %q", key, reason)
+		}
+		if i.Replication == "FAILED" && strings.HasPrefix(i.ReplicationError, reason) {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("%s has the status %q (%s), want the failure %q", key, i.Replication, i.ReplicationError, reason)
+		}
+	}
+}
+
+func TestVersionFailsIfAuthorMayNotReadIt(t *testing.T) {
+	denyByTag := `"Effect":"Deny","Action":"s3:GetObject*","Resource":"arn:aws:s3:::bucket/*",` + secretTag
+	for name, author := range map[string]func(*testing.T, *site) sigv4.Credentials{
+		"NotResource": func(t *testing.T, s *site) sigv4.Credentials { return s.createUser(t, allowButSecrets) },
+		"object tag": func(t *testing.T, s *site) sigv4.Credentials {
+			return s.createUser(t, allowS3, "{"+denyByTag+"}")
+		},
+		"bucket policy": func(t *testing.T, s *site) sigv4.Credentials {
+			must(t, s.SetBucketPolicy(t.Context(), "bucket", policyOf(`{"Principal":"*",`+denyByTag+"}")))
+			return s.createUser(t, allowS3)
+		},
+		"session policy": func(t *testing.T, s *site) sigv4.Credentials {
+			key := s.createUser(t, allowS3)
+			found, _, err := s.Who.Lookup(t.Context(), key.AccessKey)
+			must(t, err)
+			terms := access.Terms{Policy: policyOf(allowButSecrets), Duration: time.Hour}
+			session, err := s.Who.SessionOf(t.Context(), found.Who.(*access.Identity), key.AccessKey, terms)
+			must(t, err)
+			return session.Credentials
+		},
+		"address and TLS of the author": func(t *testing.T, s *site) sigv4.Credentials {
+			return s.createUser(t, strings.TrimSuffix(allowButSecrets, "}")+
+				`,"Condition":{"IpAddress":{"aws:SourceIp":["127.0.0.0/8","::1/128"]},"Bool":{"aws:SecureTransport":"true"}}}`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := pair(t, false)
+			a.putRulesAs(t, author(t, a))
+			a.put(t, "secret", "x", minio.PutObjectOptions{UserTags: map[string]string{"class": "secret"}})
+			a.put(t, "public", "x", minio.PutObjectOptions{})
+			a.wantFailed(t, b, "secret", readDenied)
+			a.status(t, "public", "COMPLETED", minio.StatObjectOptions{})
+		})
+	}
+}
+
+func TestReplicationFollowsAuthorPermissions(t *testing.T) {
+	a, b := pair(t, false)
+	resync := func() { must(t, a.scanner.Begin(t.Context(), "bucket", true)) }
+	a.putRulesAs(t, a.createUser(t, allowS3))
+
+	a.setUserPolicy(t, allowButSecrets)
+	a.put(t, "secret", "x", minio.PutObjectOptions{})
+	a.wantFailed(t, b, "secret", readDenied)
+
+	// A resync checks the permissions again, and updates the reason.
+	a.setUserPolicy(t, allowS3, `{"Effect":"Deny","Action":"s3:Replicate*","Resource":"*"}`)
+	resync()
+	a.wantFailed(t, b, "secret", "DstPutObjectNotPermitted")
+	must(t, a.RemoveObject(t.Context(), "bucket", "deleted", minio.RemoveObjectOptions{}))
+	a.wantFailed(t, b, "deleted", "DstDelObjNotPermitted")
+
+	a.setUserPolicy(t, allowS3)
+	resync()
+	a.status(t, "secret", "COMPLETED", minio.StatObjectOptions{})
+}
+
+func TestVersionFailsAfterAuthorIsDeleted(t *testing.T) {
+	a, b := pair(t, false)
+	account := a.Who.First().ID
+	a.putRulesAs(t, a.createUser(t, allowS3))
+	must(t, a.Who.Delete(t.Context(), account, access.User, "author", true))
+	a.createUser(t, allowS3) // a new user with the same name is not the author
+	a.put(t, "k", "x", minio.PutObjectOptions{})
+	a.wantFailed(t, b, "k", authorDeleted)
+
+	a.putRulesAs(t, root)
+	a.status(t, "k", "COMPLETED", minio.StatObjectOptions{})
+}
+
+func TestRulesOfEarlierReleasesKeepReplicating(t *testing.T) {
+	a, _ := pair(t, false)
+	author := a.createUser(t, allowButSecrets)
+	for key, documents := range map[string]map[string][]byte{
+		"secret, rules replaced by an old node": {object.DocumentReplication: []byte(replicateAll)},
+		"secret, no author":                     {object.DocumentReplication: []byte(replicateAll), "replication-author": nil},
+	} {
+		a.putRulesAs(t, author)
+		_, err := a.Engine.UpdateBucket(t.Context(), "bucket", object.BucketChange{Documents: documents})
+		must(t, err)
+		a.put(t, key, "x", minio.PutObjectOptions{})
+		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
+	}
+}
