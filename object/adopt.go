@@ -79,6 +79,9 @@ func (e *Engine) adopt(ctx context.Context, t target, a *Adoption) error {
 	} else if !kind.Is(err, kind.NoSuchVersion) {
 		return err
 	}
+	if err := e.checkNotFuture("version", a.Modified); err != nil {
+		return err
+	}
 	switch {
 	case a.DeleteMarker:
 		return e.adoptMarker(ctx, t, a, condition)

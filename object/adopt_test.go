@@ -155,9 +155,9 @@ func TestAdoptedTimesEndNoLock(t *testing.T) {
 		s.versioned()
 		_, err = s.UpdateBucket(t.Context(), "b", BucketChange{ObjectLock: true})
 		must(t, err)
-		locked, err := s.Update(t.Context(), UpdateRequest{Bucket: "b", Key: "k", VersionID: "null", Retention: &Retention{Mode: metapb.Retention_COMPLIANCE, Until: time.Now().Add(time.Hour)}})
+		locked, err := s.Update(t.Context(), UpdateRequest{Bucket: "b", Key: "k", VersionID: "null", Retention: &Retention{Mode: metapb.Retention_COMPLIANCE, Until: time.Now().Add(10 * time.Minute)}})
 		must(t, err)
-		marker := &Adoption{Bucket: "b", Key: "k", ID: id.Version{9}, Null: true, After: locked.Identity, DeleteMarker: true, Modified: time.Date(2096, 1, 1, 0, 0, 0, 0, time.UTC)}
+		marker := &Adoption{Bucket: "b", Key: "k", ID: id.Version{9}, Null: true, After: locked.Identity, DeleteMarker: true, Modified: time.Now().Add(14 * time.Minute)}
 		wantKind(t, s.Adopt(t.Context(), marker), kind.AccessDenied)
 		if _, got, err := s.get(GetRequest{Key: "k"}); err != nil || got.ETag != put.ETag {
 			t.Errorf("level %d: %v", level, err)

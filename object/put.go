@@ -110,7 +110,7 @@ func putResult(m *metapb.Manifest, sum []byte) PutResult {
 }
 
 // modified is a Last-Modified in whole seconds, as HTTP has it.
-func modified(ms int64) time.Time { return time.Unix(ms/1000, 0).UTC() }
+func modified(ms int64) time.Time { return time.Unix(min(ms, maxReportedMs)/1000, 0).UTC() }
 
 func (c Condition) proto() *metapb.Condition {
 	if c == (Condition{}) {

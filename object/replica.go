@@ -153,12 +153,20 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 		return 0, kind.New(kind.InvalidBucketState, "The version is locked, and the destination bucket has no Object Lock. Enable it to replicate such versions to it")
 	}
 	there, err := e.version(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true})
+	if r.Changed.UnixMilli() > there.GetChangedMs() {
+		if err := e.checkNotFuture("change of tags or locks", r.Changed); err != nil {
+			return 0, err
+		}
+	}
 	switch {
 	case there != nil && there.DeleteMarker:
 		return 0, nil
 	case there != nil:
 		return 0, e.acceptChange(ctx, t, r)
 	case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
+		return 0, err
+	}
+	if err := e.checkNotFuture("version", r.Modified); err != nil {
 		return 0, err
 	}
 	r.Null = r.Null && !r.DeleteMarker // a marker hides what is older, and replaces nothing

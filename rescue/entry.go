@@ -11,6 +11,10 @@ import (
 	"holdfast/seal"
 )
 
+// maxModifiedMs is the end of the year 9999 in Unix milliseconds, the latest time that the list can
+// encode. A version that was written on top of a replica with that date has a later one.
+const maxModifiedMs = 253_402_300_799_999
+
 // State is what became of a version. doc.go explains them.
 type State string
 
@@ -83,7 +87,7 @@ func (v *version) id() string {
 func (v *version) entry() Entry {
 	m := v.manifest
 	e := Entry{
-		Bucket: v.bucket.Name, Key: v.key, Version: v.id(), Newest: v.newest, Newer: v.newer, DeleteMarker: m.DeleteMarker, Modified: time.UnixMilli(m.ModifiedMs).UTC(),
+		Bucket: v.bucket.Name, Key: v.key, Version: v.id(), Newest: v.newest, Newer: v.newer, DeleteMarker: m.DeleteMarker, Modified: time.UnixMilli(min(m.ModifiedMs, maxModifiedMs)).UTC(),
 		Size: m.Size, ETag: m.Etag, Headers: m.Headers, Metadata: m.Metadata, Tags: m.Tags, LegalHold: m.LegalHold, StorageClass: m.StorageClass,
 	}
 	if m.Multipart {

@@ -279,7 +279,8 @@ func (w *world) replica(r *request) string {
 	if v := w.anyOf(r.bucket, r.key); v != nil && w.rand.IntN(2) == 0 {
 		identity = v.Identity.String()
 	}
-	at := time.Now().Add(time.Duration(w.rand.IntN(3)-1) * 70 * 365 * 24 * time.Hour).UnixMilli()
+	// Replicas from further in the future are held back, and would test nothing else.
+	at := time.Now().Add(pick(w, []time.Duration{-70 * 365 * 24 * time.Hour, 0, 14 * time.Minute})).UnixMilli()
 	text := fmt.Sprintf(`{"id":%q,"modified_ms":%d,"changed_ms":%d,"etag":"e%d","size":%d`, identity, at, at, w.rand.IntN(9), len(r.body))
 	for _, field := range []string{
 		`"delete_marker":true`, `"null":true`, `"delete_marker":true,"null":true`, `"legal_hold_released":true`, `"legal_hold":true`, `"tags":"a=b"`, `"headers":{"Set-Cookie":"a=b"}`, `"headers":{"content-type":"text/html"}`,

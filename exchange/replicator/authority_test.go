@@ -158,10 +158,10 @@ func TestReplicasKeepRetention(t *testing.T) {
 	if err == nil {
 		t.Fatal("versioning of a locked bucket was suspended")
 	}
-	until := time.Now().Add(time.Hour)
+	until := time.Now().Add(10 * time.Minute)
 	info, err := s.PutObject(t.Context(), "bucket", "k", strings.NewReader("x"), 1, minio.PutObjectOptions{Mode: minio.Compliance, RetainUntilDate: until, LegalHold: minio.LegalHoldEnabled, SendContentMd5: true})
 	must(t, err)
-	future := fmt.Sprint(time.Date(2096, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
+	future := fmt.Sprint(until.Add(4 * time.Minute).UnixMilli()) // later dates are held back
 	marker := func(n int, more string) {
 		text := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%032x","delete_marker":true,"modified_ms":%s%s}`, n, future, more))
 		if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {

@@ -97,6 +97,7 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event) (*object.UpdateRequest
 			err = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)
 			p.noteArrived(&i, e.Name, err)
 		}
+		err = failIfFarFuture(err, &i)
 		code := failure(err)
 		switch {
 		case errors.Is(err, errNotNewest):

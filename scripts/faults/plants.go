@@ -117,7 +117,7 @@ var planted = []plant{
 	{"a read buffer that is freed while its read is under way", "erasure/fanout/gather.go", "case r.state == pending:\n\t\t\tr.gone = true", "case false:\n\t\t\tr.gone = true", "./erasure/fanout", "TestALateReadTouchesNobodysBytes"},
 	{"a log buffer that is returned when its writer gives up", "node/drive/write.go", "return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {\n\t\td.landing.end(s)\n\t\tbuffer.Put(buf)\n\t})", "defer buffer.Put(buf)\n\treturn w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() { d.landing.end(s) })", "./node/drive", "TestQueuedShardKeepsItsBytes"},
 	{"a server's block that is returned before the drive has written it", "node/server/blocks.go", "defer buffer.Put(m.block)\n", "buffer.Put(m.block)\n", "./node/server", "TestADriveOfAnotherNodeConforms"},
-	{"a retention that is judged by the time of a replica", "object/replica.go", "cmd := e.command(t)\n", "cmd := e.command(t)\n\tcmd.NowMs = r.Changed.UnixMilli()\n", randomRights, "TestRandomRequestsKeepRights"},
+	{"a retention that is judged by the time of a replica", "object/replica.go", "cmd := e.command(t)\n", "cmd := e.command(t)\n\tcmd.NowMs = r.Changed.UnixMilli()\n", "./exchange/replicator", "TestReplicasKeepRetention"},
 	{"a delete marker from the future that ends a retention", "object/adopt.go", "return cmd, modifiedMs\n", "cmd.NowMs = modifiedMs\n\treturn cmd, modifiedMs\n", "./object", "TestAdoptedTimesEndNoLock"},
 	{"users who deliver replicas", "api/s3/replica.go", "return c.refuseReplica()", "_ = c.refuseReplica()", randomRights, "TestRandomRequestsKeepRights"},
 	{"a replica that lifts locks", "api/s3/replica.go", "r.LiftLocks = c.cluster.LiftLocks", "r.LiftLocks = true", randomRights, "TestRandomRequestsKeepRights"},

@@ -1,0 +1,26 @@
+package replicator
+
+import (
+	"time"
+
+	"holdfast/exchange/client"
+	"holdfast/object"
+)
+
+// maxFutureWait is how far in the future a version may be dated and still wait in its outbox.
+// Outboxes are delivered in order, so a waiting version delays the later versions of its bucket.
+const maxFutureWait = time.Hour
+
+// failIfFarFuture turns the error with which another cluster holds back a version from the future
+// into a permanent failure, if the version would wait longer than maxFutureWait. It returns other
+// errors unchanged.
+func failIfFarFuture(err error, i *object.Info) error {
+	date := i.Exact
+	if i.Changed.After(date) {
+		date = i.Changed
+	}
+	if !client.IsCode(err, "InvalidBucketState") || time.Until(date) <= maxFutureWait {
+		return err
+	}
+	return &never{"SrcObjectNotEligible", "the version or its latest change is dated in the future: " + date.Format(time.RFC3339)}
+}
