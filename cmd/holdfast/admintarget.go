@@ -53,7 +53,8 @@ Addresses by kind. The second form uses TLS:
 A target of kind s3 is another store, to which buckets are replicated: see "holdfast admin replication --help".
 
 The credentials file has mode 0600 and some of the lines USER=..., PASSWORD=... and TOKEN=.... Credentials are stored encrypted. A webhook
-gets the token as "Authorization: Bearer TOKEN".`,
+gets the token as "Authorization: Bearer TOKEN". For kind s3, USER is the access key and PASSWORD is the secret key; AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY work too.`,
 		Example: `  holdfast admin target add orders --kind webhook --url https://orders.example.com/s3 --target-credentials orders.env
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
@@ -101,7 +102,7 @@ func (t *targetFiles) body(of *targets.Target) ([]byte, error) {
 	case t.credentials == "":
 	case of.Kind == targets.S3:
 		var err error
-		if s.User, s.Password, err = secret.LoadKeys(t.credentials); err != nil {
+		if s.User, s.Password, err = loadS3Keys(t.credentials); err != nil {
 			return nil, err
 		}
 	default:
@@ -125,6 +126,19 @@ func (t *targetFiles) body(of *targets.Target) ([]byte, error) {
 		}
 	}
 	return json.Marshal(s)
+}
+
+// loadS3Keys reads the keys of an S3 target. It accepts USER and PASSWORD, as for the other kinds of
+// target, but only as a fallback: an environment file may use these names for something else.
+func loadS3Keys(path string) (accessKey, secretKey string, err error) {
+	if accessKey, secretKey, err = secret.LoadKeys(path); err == nil {
+		return accessKey, secretKey, nil
+	}
+	values, fallbackErr := secret.LoadValues(path, "USER", "PASSWORD")
+	if fallbackErr != nil || values["USER"] == "" || values["PASSWORD"] == "" {
+		return "", "", err
+	}
+	return values["USER"], values["PASSWORD"], nil
 }
 
 // targets reads the state of all targets, or of one.
