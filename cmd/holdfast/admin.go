@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -116,24 +115,3 @@ func (s *session) printJSON(v any) error {
 	_, err = fmt.Fprintf(s.out, "%s\n", text)
 	return err
 }
-
-// screen is where a command prints. On a terminal a watch draws over what it drew before.
-type screen struct {
-	io.Writer
-	terminal bool
-}
-
-func newScreen(w io.Writer) *screen {
-	s := &screen{Writer: w}
-	if f, ok := w.(*os.File); ok {
-		if info, err := f.Stat(); err == nil {
-			s.terminal = info.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
-		}
-	}
-	return s
-}
-
-const (
-	clearScreen = "\x1b[H\x1b[2J"
-	clearLine   = "\r\x1b[K"
-)

@@ -52,11 +52,11 @@ type apiError struct {
 func (e *apiError) Error() string {
 	switch {
 	case e.Code == "InvalidAccessKeyId" || e.Code == "SignatureDoesNotMatch":
-		return e.Message + " (" + e.Code + "): are these the server's root credentials?"
+		return printable(e.Message) + " (" + e.Code + "): are these the server's root credentials?"
 	case e.Code == "":
 		return fmt.Sprintf("the server returned status %d", e.Status)
 	}
-	return e.Message + " (" + e.Code + ")"
+	return printable(e.Message + " (" + e.Code + ")")
 }
 
 // final reports whether it makes no sense to ask again.

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -76,7 +75,7 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 		if s.json {
 			err = s.printJSON(all)
 		} else if s.out.terminal {
-			fmt.Fprint(s.out, clearScreen)
+			s.out.clear()
 		}
 		ended := len(all) > 0
 		for i := range all {
@@ -175,14 +174,4 @@ func printSettings(w io.Writer, bucket string, lost, notes []string) {
 	for _, text := range notes {
 		fmt.Fprintf(w, "\n%s: %s\n", bucket, printable(text))
 	}
-}
-
-// printable is text of others without what a terminal would obey.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return unicode.ReplacementChar
-	}, text)
 }

@@ -105,7 +105,7 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 			fmt.Fprintf(&mayNot, "    statement %d, %s %s: the policy wants %s, the token has %s\n", m.Statement, m.Operator, m.Key, quotedList(m.Want), quotedList(m.Have))
 		}
 		if r.Reason != "" {
-			fmt.Fprintf(&mayNot, "    %s\n", r.Reason)
+			fmt.Fprintf(&mayNot, "    %s\n", printable(r.Reason))
 		}
 	}
 	if s.json {
@@ -115,7 +115,7 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 	} else {
 		fmt.Fprintf(s.out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", t.Issuer, strconv.Quote(t.Subject), quotedList(t.Audience), pointText(t.Expires))
 		if len(t.Policies) > 0 {
-			fmt.Fprintf(s.out, "policies  %s, listed by the token\n", strings.Join(t.Policies, ", "))
+			fmt.Fprintf(s.out, "policies  %s, listed by the token\n", printable(strings.Join(t.Policies, ", ")))
 		}
 		for _, part := range [][2]string{{"May assume", may.String()}, {"May not assume", mayNot.String()}} {
 			if part[1] != "" {

@@ -65,12 +65,12 @@ func (s *session) checkPlace(ctx context.Context, place url.Values) error {
 		return nil //nolint:nilerr // an older server cannot tell, and what else is wrong the change itself says
 	}
 	for _, doubt := range p.Doubts {
-		fmt.Fprintln(s.people.out, "holdfast: warning:", doubt)
+		fmt.Fprintln(s.people.out, "holdfast: warning:", printable(doubt))
 	}
 	if s.json || !s.people.there() {
 		return nil
 	}
-	fmt.Fprintf(s.people.out, "The file system at %s has %s free of %s.\n", p.Mount, bytesText(p.Free), bytesText(p.Total))
+	fmt.Fprintf(s.people.out, "The file system at %s has %s free of %s.\n", printable(p.Mount), bytesText(p.Free), bytesText(p.Total))
 	if yes, err := s.people.yes(ctx, "Add the drive there?"); err != nil {
 		return err
 	} else if !yes {

@@ -128,7 +128,7 @@ func (r *replicationStatus) print(s *session) error {
 		if !one.LastSuccess.IsZero() {
 			last = pointText(one.LastSuccess)
 		}
-		t.add(one.Name, printable(one.URL), timeText(time.Duration(one.Behind)*time.Second), countText(int64(one.Backlog)), last, orDash(printable(one.LastError)))
+		t.add(one.Name, one.URL, timeText(time.Duration(one.Behind)*time.Second), countText(int64(one.Backlog)), last, orDash(one.LastError))
 	}
 	if err := t.write(s.out); err != nil {
 		return err

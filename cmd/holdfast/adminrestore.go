@@ -154,7 +154,7 @@ func (p *restoreProgress) show(text func() string) {
 	}
 	p.last = time.Now()
 	if p.screen.terminal {
-		fmt.Fprint(p.screen, clearLine+text())
+		p.screen.replaceLine(text())
 	} else {
 		fmt.Fprintln(p.screen, text())
 	}
@@ -173,7 +173,7 @@ func (p *restoreProgress) changed(r restore.Report) {
 
 func (p *restoreProgress) end() {
 	if !p.quiet && p.screen.terminal {
-		fmt.Fprint(p.screen, clearLine)
+		p.screen.replaceLine("")
 	}
 }
 

@@ -47,7 +47,7 @@ the end of a legal hold or of governance retention is replicated, too. Complianc
 				return s.tell(&added, "The source %s may replicate to %s. Its credentials stay.", added.Name, strings.Join(added.Buckets, ", "))
 			}
 			if text := s.upgradeFirst(ctx); text != "" && !s.json {
-				fmt.Fprintf(s.out, "# Note: %s.\n", text)
+				fmt.Fprintf(s.out, "# Note: %s.\n", printable(text))
 			}
 			return s.tell(&added, "# Credentials of the replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
 				added.Name, added.AccessKey, added.SecretKey)

@@ -111,7 +111,7 @@ func printStatus(w io.Writer, s *operate.Status, l looks) error {
 
 // printSummary is the health of the cluster in a few lines.
 func printSummary(w io.Writer, s *operate.Status) {
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, text) }
+	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", redundancyText(s))
 	line("Tolerates", toleranceText("drive", s.Redundancy.MayFail.Drives))
 	if t := s.Redundancy.MayFail.Nodes; t != nil {
@@ -346,7 +346,7 @@ func (s *session) show(ctx context.Context, watch bool, print func(io.Writer, *o
 		}
 		if watch {
 			if s.out.terminal {
-				_, _ = io.WriteString(s.out, clearScreen)
+				s.out.clear()
 			}
 			fmt.Fprintf(&b, "\n%s, from %s. Press Ctrl-C to stop watching.\n\n", st.At.UTC().Format("15:04:05 UTC"), cmp.Or(st.Asked, "the server"))
 		}

@@ -19,7 +19,14 @@ type table struct {
 
 func newTable(head ...string) *table { return &table{head: head} }
 
-func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
+// add appends a row. Cells may hold untrusted text.
+func (t *table) add(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = printable(cell)
+	}
+	t.rows = append(t.rows, row)
+}
 
 // columnGap is between columns.
 const columnGap = "  "
@@ -122,6 +129,6 @@ func list(w io.Writer, head string, items []string) {
 	}
 	fmt.Fprintf(w, "\n%s\n", head)
 	for _, item := range items {
-		fmt.Fprintf(w, "  - %s\n", item)
+		fmt.Fprintf(w, "  - %s\n", printable(item))
 	}
 }

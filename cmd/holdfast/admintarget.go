@@ -173,7 +173,7 @@ func (f *adminFlags) newTargetList() *cobra.Command {
 			}
 			t := newTable("NAME", "KIND", "ADDRESS", "FORMAT", "ARN", "ACCOUNTS")
 			for i := range all {
-				t.add(all[i].Name, all[i].Kind, printable(all[i].URL), all[i].Format, all[i].ARN, grantsText(all[i].Allow))
+				t.add(all[i].Name, all[i].Kind, all[i].URL, all[i].Format, all[i].ARN, grantsText(all[i].Allow))
 			}
 			return t.write(s.out)
 		}),
@@ -209,7 +209,7 @@ Events are dropped if a target does not take them for so long that the backlog o
 				if one.Backlog > 0 {
 					behind = timeText(time.Duration(one.Behind) * time.Second)
 				}
-				t.add(one.Name, last, countText(int64(one.Backlog)), behind, countText(int64(one.Dropped)), orDash(printable(one.LastError)))
+				t.add(one.Name, last, countText(int64(one.Backlog)), behind, countText(int64(one.Dropped)), orDash(one.LastError))
 			}
 			if err := t.write(s.out); err != nil || name == "" || len(all[0].Buckets) == 0 {
 				return err

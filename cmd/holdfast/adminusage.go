@@ -178,7 +178,7 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 		if r.Quota > 0 {
 			quota = bytesText(r.Quota)
 		}
-		t.add(name(r), printable(r.Account), countText(r.Objects), countText(r.Versions), countText(r.DeleteMarkers), bytesText(r.Bytes), grownText(r.Grown), quota)
+		t.add(name(r), r.Account, countText(r.Objects), countText(r.Versions), countText(r.DeleteMarkers), bytesText(r.Bytes), grownText(r.Grown), quota)
 		sum.Buckets += max(1, r.Buckets)
 		sum.Objects, sum.Versions, sum.DeleteMarkers, sum.Bytes = sum.Objects+r.Objects, sum.Versions+r.Versions, sum.DeleteMarkers+r.DeleteMarkers, sum.Bytes+r.Bytes
 	}

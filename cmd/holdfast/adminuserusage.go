@@ -50,14 +50,14 @@ func (s *session) userUsage(ctx context.Context, prefix string, asCSV bool) erro
 	t := newTable("USER", "ACCOUNT", ">BUCKETS", ">OBJECTS", ">VERSIONS", ">SIZE")
 	for i := range rows {
 		r := &rows[i]
-		name := printable(r.User)
+		name := r.User
 		switch {
 		case r.UserID == "":
 			name = "(not known)"
 		case name == "":
-			name = printable(r.UserID) + " (deleted)"
+			name = r.UserID + " (deleted)"
 		}
-		t.add(name, cmp.Or(printable(r.Account), "-"), strconv.Itoa(r.Buckets), countText(r.Objects), countText(r.Versions), bytesText(r.Bytes))
+		t.add(name, cmp.Or(r.Account, "-"), strconv.Itoa(r.Buckets), countText(r.Objects), countText(r.Versions), bytesText(r.Bytes))
 	}
 	return t.write(s.out)
 }

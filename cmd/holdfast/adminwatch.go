@@ -64,7 +64,7 @@ type progressLine struct {
 func (p *progressLine) show(text string) {
 	switch {
 	case p.s.out.terminal:
-		fmt.Fprint(p.s.out, clearLine+text)
+		p.s.out.replaceLine(text)
 	case text != p.last:
 		fmt.Fprintln(p.s.out, text)
 	}

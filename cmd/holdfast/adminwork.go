@@ -141,7 +141,7 @@ func rebalanceLine(r *operate.RebalanceStatus) string {
 
 func printRebalance(w io.Writer, s *operate.Status) error {
 	r := &s.Rebalance
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, text) }
+	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Rebalance", rebalanceLine(r))
 	rate := "at most " + rateText(r.LimitPerNode) + " per node"
 	if r.LimitDefault {
@@ -212,7 +212,7 @@ the whole cluster. "default" restores the --repair-after of each node. Set a lon
 
 func printRepair(w io.Writer, s *operate.Status) error {
 	r := &s.Repair
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, text) }
+	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", redundancyText(s))
 	line("To repair", plural(r.Queued, "object"))
 	rebuilt := plural(r.Rebuilt, "shard") + " since the nodes started"

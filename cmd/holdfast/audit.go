@@ -48,9 +48,9 @@ Exit status: 0 if all lines are there as they were written; 1 if not, or if the 
 				return err
 			}
 			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(reports)
+				err = json.NewEncoder(newScreen(cmd.OutOrStdout())).Encode(reports)
 			} else {
-				err = printReports(cmd.OutOrStdout(), reports)
+				err = printReports(newScreen(cmd.OutOrStdout()), reports)
 			}
 			for _, r := range reports {
 				if err == nil && (len(r.Faults) > 0 || r.Lost > 0) {
@@ -100,7 +100,7 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
 		printStart(w, r)
 		for _, f := range r.Faults {
-			fmt.Fprintf(w, "  %s, line %d: %s\n", f.File, f.Line, f.What)
+			fmt.Fprintf(w, "  %s, line %d: %s\n", printable(f.File), f.Line, printable(f.What))
 		}
 		if r.Lost > 0 {
 			fmt.Fprintf(w, "  The node could not write %s.\n", plural(int64(r.Lost), "line"))

@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		if errors.As(err, &status) {
 			return int(status)
 		}
-		fmt.Fprintln(stderr, "holdfast:", err)
+		printError(stderr, err)
 		return 1
 	}
 	return 0

@@ -74,7 +74,7 @@ The exit status is 0 if everything was saved, 1 if something was not, and 2 if t
 			}
 			report, err := r.run(cmd.Context(), args, newScreen(cmd.ErrOrStderr()))
 			if report != nil {
-				if printed := r.print(cmd.OutOrStdout(), report, err == nil); err == nil {
+				if printed := r.print(newScreen(cmd.OutOrStdout()), report, err == nil); err == nil {
 					err = printed
 				}
 			}
@@ -104,7 +104,7 @@ The exit status is 0 if everything was saved, 1 if something was not, and 2 if t
 
 // failed says why a command could not do its work.
 func failed(cmd *cobra.Command, err error) error {
-	fmt.Fprintln(cmd.ErrOrStderr(), "holdfast:", err)
+	printError(cmd.ErrOrStderr(), err)
 	return exitFailed
 }
 
@@ -161,7 +161,7 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 		report, err = rescue.Run(ctx, cfg)
 	}
 	if screen.terminal {
-		fmt.Fprint(screen, clearLine)
+		screen.replaceLine("")
 	}
 	return report, errors.Join(err, end())
 }

@@ -57,7 +57,7 @@ func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
 	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", countText(p.Done.Versions), countText(p.Total.Versions),
 		bytesText(p.Done.Bytes), bytesText(p.Total.Bytes), left)
 	if s.terminal {
-		fmt.Fprint(s, clearLine+text)
+		s.replaceLine(text)
 	} else {
 		fmt.Fprintln(s, text)
 	}
@@ -103,7 +103,7 @@ func (r *rescueFlags) print(w io.Writer, report *rescue.Report, done bool) error
 			problems = append(problems, "more are in the list")
 			break
 		}
-		problems = append(problems, printable(fmt.Sprintf("%s %s/%s version %s: %s", e.State, e.Bucket, e.Key, e.Version, e.Reason)))
+		problems = append(problems, fmt.Sprintf("%s %s/%s version %s: %s", e.State, e.Bucket, e.Key, e.Version, e.Reason))
 	}
 	list(w, "Not saved, or not whole:", problems)
 	var drives []string
@@ -111,7 +111,7 @@ func (r *rescueFlags) print(w io.Writer, report *rescue.Report, done bool) error
 		if d.Node != "" {
 			d.Path += " of " + d.Node
 		}
-		drives = append(drives, printable(d.Path))
+		drives = append(drives, d.Path)
 	}
 	list(w, "Drives of the cluster that were not given; with them, more may be saved:", drives)
 	list(w, "Damage on the drives:", report.Notes)
