@@ -128,13 +128,10 @@ func partOf(whole *logging.Record, operation, key, version string) *logging.Reco
 
 func (c *call) record(b *object.BucketInfo, e *audit.Entry) *logging.Record {
 	r := &logging.Record{
-		Owner: b.Owner, Bucket: b.Name, Time: c.began, RemoteIP: e.RemoteHost, RequestID: e.RequestID, Operation: operation(c), Key: kind.Clip(c.shownKey(), object.MaxKeyLen),
+		Owner: b.Owner, Bucket: b.Name, Time: c.began, RemoteIP: e.RemoteHost, RequestID: e.RequestID, Operation: operation(c), Key: kind.Clip(c.key, object.MaxKeyLen),
 		Method: c.r.Method, URI: kind.Clip(c.r.RequestURI, maxLogged), Protocol: c.r.Proto, Status: e.API.StatusCode, Error: e.Error, Sent: e.API.Sent, Size: c.objectSize(),
 		Total: time.Duration(e.API.TookNS).Milliseconds(), Turn: c.turnAround(), Referer: kind.Clip(c.r.Referer(), maxLoggedText), UserAgent: kind.Clip(c.r.UserAgent(), maxLoggedText),
 		VersionID: kind.Clip(c.query.get("versionId"), maxVersionID), HostID: hostID, Host: kind.Clip(c.r.Host, maxLoggedText), TLS: c.r.TLS, ByACL: c.byACL,
-	}
-	if r.Status >= http.StatusBadRequest {
-		r.URI = withoutSignature(r.URI)
 	}
 	if e.User == "" {
 		return r
@@ -222,21 +219,4 @@ func operation(c *call) string {
 		}
 	}
 	return "REST." + c.r.Method + "." + resource
-}
-
-// withoutSignature is for the path of a URI: what is in the query is hidden when the line is written.
-func withoutSignature(uri string) string {
-	path, query, ok := strings.Cut(uri, "?")
-	if path = logging.WithoutSignature(path); !ok {
-		return path
-	}
-	return path + "?" + query
-}
-
-// shownKey is the key of the object in logs. A client may have encoded the question mark of a presigned URL: then the signature is in the key.
-func (c *call) shownKey() string {
-	if c.w.status < http.StatusBadRequest {
-		return c.key
-	}
-	return logging.WithoutSignature(c.key)
 }

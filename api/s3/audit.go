@@ -68,7 +68,7 @@ const maxNames = 64 << 10
 func (c *call) entry() *audit.Entry {
 	took, h := time.Since(c.began), c.w.Header()
 	api := &audit.API{
-		Name: c.route.op, Bucket: kind.Clip(c.bucket, object.MaxKeyLen), Object: kind.Clip(c.shownKey(), object.MaxKeyLen), VersionID: sent(h, "x-amz-version-id"), DeleteMarker: sent(h, "x-amz-delete-marker") == "true",
+		Name: c.route.op, Bucket: kind.Clip(c.bucket, object.MaxKeyLen), Object: kind.Clip(c.key, object.MaxKeyLen), VersionID: sent(h, "x-amz-version-id"), DeleteMarker: sent(h, "x-amz-delete-marker") == "true",
 		Status: http.StatusText(c.w.status), StatusCode: c.w.status, Received: c.wire.Got.Load(), Sent: c.w.out, Took: audit.Took(took), TookNS: audit.NS(took),
 	}
 	api.Removed = c.route.op == "DeleteObject" && c.query.has("versionId") && c.w.status == http.StatusNoContent

@@ -33,7 +33,7 @@ func (s *Server) log(c *call, seconds float64) {
 		return
 	}
 	attrs := []slog.Attr{
-		slog.String("operation", c.route.op), slog.Int("status", c.w.status), slog.String("bucket", c.bucket), slog.String("object", c.shownKey()),
+		slog.String("operation", c.route.op), slog.Int("status", c.w.status), slog.String("bucket", c.bucket), slog.String("object", c.key),
 		slog.String("peer", c.r.RemoteAddr), slog.String("access_key", c.identity.AccessKey),
 		slog.Duration("took", time.Duration(seconds*float64(time.Second))), slog.Int64("in", c.wire.Got.Load()), slog.Int64("out", c.w.out),
 	}

@@ -1,13 +1,12 @@
 package logging
 
 import (
-	"bytes"
 	"crypto/tls"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
+	"holdfast/internal/redact"
 	"holdfast/internal/xmlio"
 )
 
@@ -55,12 +54,12 @@ func (r *Record) Append(b []byte) []byte {
 	case "-":
 		b = append(b, "%2D "...)
 	default:
-		b = append(xmlio.AppendURL(b, r.Key), ' ')
+		b = append(xmlio.AppendURL(b, redact.Text(r.Key)), ' ')
 	}
 	if r.URI == "" {
 		b = append(b, "- "...)
 	} else {
-		b = phrase(b, r.Method+" "+strings.ReplaceAll(withoutSecrets(r.URI), " ", "%20")+" "+r.Protocol)
+		b = phrase(b, r.Method+" "+strings.ReplaceAll(redact.Text(r.URI), " ", "%20")+" "+r.Protocol)
 	}
 	b = number(b, int64(r.Status))
 	b = word(b, r.Error)
@@ -73,8 +72,8 @@ func (r *Record) Append(b []byte) []byte {
 	b = number(b, r.Total)
 	b = number(b, r.Turn)
 	page, _, _ := strings.Cut(r.Referer, "?") // a page's query can have its own secrets
-	b = phrase(b, page)
-	b = phrase(b, r.UserAgent)
+	b = phrase(b, redact.Text(page))
+	b = phrase(b, redact.Text(r.UserAgent))
 	b = word(b, r.VersionID)
 	b = word(b, r.HostID)
 	b = word(b, r.Signature)
@@ -103,7 +102,7 @@ func word(b []byte, s string) []byte {
 	if s == "" {
 		return append(b, "- "...)
 	}
-	return append(clean(b, s, true), ' ')
+	return append(clean(b, redact.Text(s), true), ' ')
 }
 
 // phrase adds a field in quotes.
@@ -126,71 +125,6 @@ func clean(b []byte, s string, spaces bool) []byte {
 		}
 	}
 	return b
-}
-
-// hidden stands in the place of a secret.
-const hidden = "REDACTED"
-
-// unsplit are parts of presigned URLs. Where a client has encoded the question mark, they stand in the path and in the key.
-var unsplit = []string{"x-amz-signature", "x-amz-credential", "x-amz-security-token", "x-amz-server-side-encryption-", "awsaccesskeyid", "&signature="}
-
-// WithoutSignature cuts the path or key of a refused request off where it goes on as a presigned URL.
-func WithoutSignature(text string) string {
-	lower, end := []byte(text), len(text)
-	for i, c := range lower {
-		if 'A' <= c && c <= 'Z' {
-			lower[i] = c + 'a' - 'A'
-		}
-	}
-	for _, name := range unsplit {
-		if i := bytes.Index(lower, []byte(name)); i >= 0 {
-			end = min(end, i)
-		}
-	}
-	if end == len(text) {
-		return text
-	}
-	return text[:end] + hidden
-}
-
-// withoutSecrets hides what a presigned URL grants access by, and whatever else of headers stands in a query: it may be a customer's key.
-func withoutSecrets(uri string) string {
-	path, query, _ := strings.Cut(uri, "?")
-	if query == "" {
-		return uri
-	}
-	out := append(make([]byte, 0, len(uri)+len(hidden)), path...)
-	for between := byte('?'); ; {
-		end := strings.IndexAny(query, "&;")
-		argument := query
-		if end >= 0 {
-			argument = query[:end]
-		}
-		out = append(out, between)
-		if name, _, ok := strings.Cut(argument, "="); ok && secret(name) {
-			out = append(append(append(out, name...), '='), hidden...)
-		} else {
-			out = append(out, argument...)
-		}
-		if end < 0 {
-			return string(out)
-		}
-		between, query = query[end], query[end+1:]
-	}
-}
-
-func secret(name string) bool {
-	name, err := url.QueryUnescape(name)
-	if err != nil {
-		return true
-	}
-	switch name = strings.ToLower(name); name {
-	case "signature", "awsaccesskeyid":
-		return true
-	case "x-amz-algorithm", "x-amz-date", "x-amz-expires", "x-amz-signedheaders":
-		return false
-	}
-	return strings.HasPrefix(name, "x-amz-")
 }
 
 // cipher is the cipher suite as OpenSSL names it, like AWS.

@@ -147,15 +147,7 @@ func TestLinesHaveNoSecrets(t *testing.T) {
 		"/b/k?x-amz-server-side-encryption-customer-key=secret&%zz=secret&max-keys=1&acl": "/b/k?x-amz-server-side-encryption-customer-key=REDACTED&%zz=REDACTED&max-keys=1&acl",
 		"/b/k?": "/b/k?", "/b/k": "/b/k",
 	} {
-		if got := withoutSecrets(in); got != want {
-			t.Errorf("%s: %s", in, got)
-		}
-	}
-	for in, want := range map[string]string{
-		"a/b": "a/b", "k?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-AMZ-Credential=AKIA&X-Amz-Signature=secret": "k?X-Amz-Algorithm=AWS4-HMAC-SHA256&REDACTED",
-		"\u0130%3FAWSAccessKeyId%3DAKIA&Signature=secret": "\u0130%3FREDACTED",
-	} {
-		if got := WithoutSignature(in); got != want {
+		if got := string((&Record{URI: in}).Append(nil)); !strings.Contains(got, " "+want+" ") {
 			t.Errorf("%s: %s", in, got)
 		}
 	}

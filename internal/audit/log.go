@@ -143,6 +143,7 @@ func (l *Log) flush() {
 
 // add puts a line into the next batch, or returns nil if there is no room.
 func (l *Log) add(e *Entry, wait bool) *batch {
+	e.redact()
 	e.Version, e.Deployment, e.Node = Version, l.cfg.Deployment, l.cfg.Node
 	protected, lineLimit, queueLimit := e.protected(), maxLine, l.cfg.maxQueue
 	if !protected && e.Trigger != Own {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/internal/redact"
 )
 
 const (
@@ -56,6 +58,7 @@ func (l *Log) Search(f Filter) (Found, error) {
 		return s.found, nil
 	}
 	l.flush()
+	f.Key = redact.Text(f.Key) // as in the entries
 	if f.Limit <= 0 || f.Limit > MaxFound {
 		s.filter.Limit = MaxFound
 	}

@@ -8,11 +8,12 @@ import (
 	"strings"
 
 	"holdfast/internal/loglevel"
+	"holdfast/internal/redact"
 )
 
 // NewLogger makes the process's logger. format is "text" or "json", level one of "debug",
 // "detail", "info", "warn" and "error". Lines logged with a context that carries a request ID
-// (see WithRequestID) name it.
+// (see WithRequestID) name it. The secrets of presigned URLs are removed from all lines.
 func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	var l slog.Level
 	if strings.EqualFold(level, loglevel.DetailName) {
@@ -20,7 +21,9 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	} else if err := l.UnmarshalText([]byte(level)); err != nil || strings.ContainsAny(level, "+-") {
 		return nil, fmt.Errorf("--log-level %q is invalid: use debug, detail, info, warn or error", level)
 	}
-	opts := &slog.HandlerOptions{Level: l, ReplaceAttr: nameDetail}
+	opts := &slog.HandlerOptions{Level: l, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
+		return redactAttr(nameDetail(groups, a))
+	}}
 	var h slog.Handler
 	switch format {
 	case "text":
@@ -37,6 +40,17 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 func nameDetail(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == loglevel.Detail {
 		a.Value = slog.StringValue(loglevel.DetailName)
+	}
+	return a
+}
+
+// redactAttr removes the secrets of presigned URLs, which can be part of any key or error.
+func redactAttr(a slog.Attr) slog.Attr {
+	if k := a.Value.Kind(); k == slog.KindString || k == slog.KindAny {
+		text := a.Value.String()
+		if clean := redact.Text(text); clean != text {
+			a.Value = slog.StringValue(clean)
+		}
 	}
 	return a
 }

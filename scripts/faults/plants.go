@@ -60,7 +60,7 @@ var planted = []plant{
 	{"a version that is COMPLETED although it was never sent", "exchange/replicator/send.go", "err = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)\n", "if i.Size%4 != 0 {\n\t\t\t\terr = p.bring(ctx, r.Destination.Name(), same, &i, version, e.Name)\n\t\t\t}\n", byHarness, "receivers --rounds 2 --seed 1"},
 	{"a lag that forgets what was dropped", "exchange/replicator/lag.go", "since := s.Since\n", "since := now\n", "./exchange/replicator", "TestLagKnowsWhatWasDropped"},
 	{"a stop that forgets the end of access logs", "api/accesslog/accesslog.go", "l.deliver(ctx, store, time.Now().Add(maxAge))", "l.deliver(ctx, store, time.Now())", "./api/accesslog", "TestLinesAreDelivered"},
-	{"a signature in an access log", "bucket/logging/line.go", "ok && secret(name)", `ok && secret(name) && name != "X-Amz-Signature"`, "./bucket/logging", "TestLinesHaveNoSecrets"},
+	{"a signature in an access log", "bucket/logging/line.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesHaveNoSecrets"},
 	{"a signature that is not compared", "identity/sigv4/key.go", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) == 1", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) >= 0", "./identity/sigv4", "Attack|Signature"},
 	{"a copy whose source nobody authorises", "api/s3/authorise.go", "if err := c.permitObject(n, &b, src.Key, src.VersionID, &c.sourceSeen); err != nil {", "if err := error(nil); err != nil {", "./api/s3", "TestAttack_A6_ACopyNeedsItsSource"},
 	{"a presigned URL of a replication source", "api/s3/source.go", "if c.identity.Presigned || ", "if ", "./exchange/replicator", "TestOnlySourcesDeliver"},

@@ -1,0 +1,114 @@
+// Package redact removes the secrets of presigned URLs from text that is about to be logged.
+//
+// A client that encodes a presigned URL once too often moves its query into the object key or into
+// the value of another parameter. From there it reaches URIs, resource names and error messages,
+// so all of them are treated alike: as text that may contain a query, encoded any number of times.
+package redact
+
+import (
+	"bytes"
+	"strings"
+)
+
+// placeholder replaces a secret value.
+const placeholder = "REDACTED"
+
+// Text returns s with the value of every secret parameter replaced by REDACTED. The rest of s is
+// unchanged. Parameter names are matched without regard to case, after decoding %XX and \u00XX
+// escapes repeatedly. Text takes time linear in len(s).
+//
+// An encoded separator does not end a value, because it cannot be distinguished from a part of the
+// value. Everything up to the next literal separator is removed.
+func Text(s string) string {
+	if !strings.ContainsAny(s, `=%\`) {
+		return s
+	}
+	var out strings.Builder
+	copied := 0                     // s[:copied] has been handled
+	decoded := make([]byte, 0, 256) // the text since the last '=', decoded and in lower case
+	for i := 0; i < len(s); {
+		decoded = appendDecoded(decoded, s[i])
+		i++
+		before, ok := bytes.CutSuffix(decoded, []byte("="))
+		if !ok {
+			continue
+		}
+		if endsWithSecretName(before) {
+			if n := valueLen(s[i:]); n > 0 {
+				out.WriteString(s[copied:i])
+				out.WriteString(placeholder)
+				i += n
+				copied = i
+			}
+		}
+		decoded = decoded[:0]
+	}
+	if copied == 0 {
+		return s
+	}
+	return out.String() + s[copied:]
+}
+
+// appendDecoded appends c in lower case, and decodes the escapes that it completes. A decoded byte
+// can complete another escape, so one pass removes any number of encoding layers.
+func appendDecoded(b []byte, c byte) []byte {
+	for {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		const digits = "0123456789abcdef"
+		low := strings.IndexByte(digits, c)
+		if low < 0 || len(b) < 2 {
+			return append(b, c)
+		}
+		high := strings.IndexByte(digits, b[len(b)-1])
+		rest, escaped := bytes.CutSuffix(b[:len(b)-1], []byte("%"))
+		if !escaped {
+			rest, escaped = bytes.CutSuffix(rest, []byte(`\u00`))
+		}
+		if high < 0 || !escaped {
+			return append(b, c)
+		}
+		b, c = rest, byte(high<<4|low) //nolint:gosec // two hexadecimal digits
+	}
+}
+
+// endsWithSecretName reports whether decoded text ends with the name of a secret parameter.
+func endsWithSecretName(text []byte) bool {
+	start := len(text)
+	for start > 0 && isNameByte(text[start-1]) {
+		start--
+	}
+	name := text[start:]
+	if i := bytes.LastIndex(name, []byte("x-amz-")); i >= 0 {
+		// Any header can be moved into a query, including an SSE-C key.
+		switch string(name[i:]) {
+		case "x-amz-algorithm", "x-amz-date", "x-amz-expires", "x-amz-signedheaders":
+			return false
+		}
+		return true
+	}
+	if bytes.HasSuffix(name, []byte("awsaccesskeyid")) || bytes.HasSuffix(name, []byte("webidentitytoken")) {
+		return true
+	}
+	// The remaining names count only in a query: "signature=1" is also a plausible part of a key.
+	// A name with an invalid escape cannot be identified, so it counts as secret.
+	inQuery := start > 0 && strings.IndexByte(`?&;," `, text[start-1]) >= 0
+	return inQuery && (string(name) == "signature" || bytes.HasPrefix(name, []byte("%")))
+}
+
+func isNameByte(c byte) bool {
+	return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '%'
+}
+
+// valueLen returns the length of the parameter value at the start of s. A value ends at the next
+// parameter, at a closing quote, or where an error message continues with its cause. It does not
+// end at a space, because query decoding turns each '+' of a base64 value into one.
+func valueLen(s string) int {
+	for i := len(s) - len(strings.TrimLeft(s, `\" `)); i < len(s); i++ {
+		if s[i] == '&' || s[i] == '"' || strings.HasPrefix(s[i:], ": ") {
+			return i
+		}
+	}
+	return len(s)
+}
