@@ -35,6 +35,7 @@ type Folder struct {
 	lock *os.File
 	temp atomic.Uint64
 	held map[xxh3.Uint128]holder // by the hash of the name; written by Has alone
+	used nameSet                 // the files of listed versions, and the names that Put has tried
 }
 
 // NewFolder makes the directory if it is not there.
@@ -95,7 +96,7 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 		if v.State == Sealed {
 			to += sealedSuffix
 		}
-		if err = f.place(name, to); err == nil {
+		if err = f.publish(name, to); err == nil {
 			v.File = to
 			f.unseal(v)
 			return nil
@@ -190,21 +191,16 @@ func (f *Folder) Has(e *Entry) bool {
 	if err != nil || info.Size() != int64(e.Size) && e.State != Sealed {
 		return false
 	}
+	f.used.add(e.File)
 	if e.File == plainName(e) {
 		f.held[xxh3.HashString128(e.File)] = holder{e.Version, e.Modified}
 	}
 	return true
 }
 
-// Sync implements Target.
-func (f *Folder) Sync() error {
-	dir, err := f.root.Open(".")
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return syncAll(dir)
-}
+// Sync implements Target. It uses the descriptor that was opened before the first write, because
+// syncfs reports only the write errors since then.
+func (f *Folder) Sync() error { return syncAll(f.lock) }
 
 // Apart refuses a directory that is in a drive, or has one in it: nothing is written to a drive.
 func Apart(dir string, drives []string) error {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	"holdfast/internal/vfs"
 )
 
 const (
@@ -268,6 +270,9 @@ func (l *list) close() error {
 			}
 			return e.State != Sealed || !l.opened[nameOf(e)]
 		})
+	}
+	if err == nil { // files may have moved without a new entry, and the list was renamed
+		err = errors.Join(l.target.Sync(), vfs.OS{}.SyncDir(l.dir))
 	}
 	return errors.Join(err, l.file.Close(), l.lock.Close())
 }

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
 	"time"
 
@@ -181,22 +180,16 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 
 // send puts pieces of a version, from a file in between: nothing is sent before all of it is known to be right.
 func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
-	f, err := os.CreateTemp(s.scratch, "holdfast-rescue-part-")
+	f, err := newSpool(s.scratch)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	if err := os.Remove(f.Name()); err != nil { // it is there until it is closed
-		return "", err
-	}
 	if err := v.Read(ctx, f, from, to); err != nil {
 		return "", err
 	}
 	sum := md5.New() //nolint:gosec // see the import
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return "", err
-	}
-	size, err := io.Copy(sum, f)
+	size, err := io.Copy(sum, f.contents())
 	if err != nil {
 		return "", err
 	}
@@ -208,10 +201,7 @@ func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, 
 	header = header.Clone()
 	header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum.Sum(nil)))
 	err = patient(ctx, func() error {
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		res, err := s.client.Send(ctx, bucket, key, query, header, f, size)
+		res, err := s.client.Send(ctx, bucket, key, query, header, f.contents(), size)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,135 @@
+package rescue
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+)
+
+// spool is a Sink that holds an object part in an unlinked file until the part is verified and
+// sent. The file is encrypted with AES-256-CTR under a random key that exists only in memory,
+// because the blocks of an unlinked file stay on the disk.
+//
+// Writes must append. Truncate switches to a new key stream, so that bytes written at the same
+// offset never share one. ReadAt may be called concurrently while nothing is written.
+type spool struct {
+	file  *os.File
+	block cipher.Block
+	// starts[i] is the offset from which key stream i is used, until a later one takes over.
+	starts       []int64
+	offset, size int64
+	buffer       []byte // for Write, which must not modify its argument
+}
+
+// spoolBufferSize is the maximum size of one write to the file.
+const spoolBufferSize = 64 << 10
+
+// newSpool creates an empty spool on the file system of dir.
+func newSpool(dir string) (*spool, error) {
+	var key [32]byte
+	defer clear(key[:])
+	if _, err := rand.Read(key[:]); err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key[:])
+	if err != nil {
+		return nil, err
+	}
+	file, err := os.CreateTemp(dir, "holdfast-rescue-part-")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(file.Name()); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return &spool{file: file, block: block, starts: []int64{0}}, nil
+}
+
+// crypt encrypts or decrypts p, which is at offset in the file, in place.
+func (s *spool) crypt(p []byte, offset int64) {
+	for i, start := range slices.Backward(s.starts) {
+		from := max(start, offset)
+		if from >= offset+int64(len(p)) {
+			continue
+		}
+		var counter, skipped [aes.BlockSize]byte
+		binary.BigEndian.PutUint64(counter[:8], uint64(i))
+		binary.BigEndian.PutUint64(counter[8:], uint64(from/aes.BlockSize))
+		stream := cipher.NewCTR(s.block, counter[:])
+		stream.XORKeyStream(skipped[:], skipped[:from%aes.BlockSize])
+		stream.XORKeyStream(p[from-offset:], p[from-offset:])
+		p = p[:from-offset]
+	}
+}
+
+// Write implements io.Writer.
+func (s *spool) Write(p []byte) (written int, err error) {
+	if s.offset != s.size {
+		return 0, fmt.Errorf("spool: cannot write at offset %d of %d bytes", s.offset, s.size)
+	}
+	for chunk := range slices.Chunk(p, spoolBufferSize) {
+		s.buffer = append(s.buffer[:0], chunk...)
+		s.crypt(s.buffer, s.size)
+		if _, err := s.file.WriteAt(s.buffer, s.size); err != nil {
+			s.starts = append(s.starts, s.size) // some of the bytes may be on the disk
+			return written, err
+		}
+		written += len(chunk)
+		s.size += int64(len(chunk))
+		s.offset = s.size
+	}
+	return written, nil
+}
+
+// ReadAt implements io.ReaderAt.
+func (s *spool) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := s.file.ReadAt(p, offset)
+	s.crypt(p[:n], offset)
+	return n, err
+}
+
+// Read implements io.Reader.
+func (s *spool) Read(p []byte) (int, error) {
+	n, err := s.ReadAt(p, s.offset)
+	s.offset += int64(n)
+	return n, err
+}
+
+// Seek implements io.Seeker.
+func (s *spool) Seek(offset int64, whence int) (int64, error) {
+	switch whence {
+	case io.SeekCurrent:
+		offset += s.offset
+	case io.SeekEnd:
+		offset += s.size
+	}
+	if offset < 0 {
+		return 0, fmt.Errorf("spool: invalid offset %d", offset)
+	}
+	s.offset = offset
+	return offset, nil
+}
+
+// Truncate discards the bytes after size.
+func (s *spool) Truncate(size int64) error {
+	if size > s.size {
+		return fmt.Errorf("spool: cannot grow from %d to %d bytes", s.size, size)
+	}
+	if err := s.file.Truncate(size); err != nil {
+		return err
+	}
+	s.size, s.starts = size, append(s.starts, size)
+	return nil
+}
+
+// contents returns an independent reader of the whole plaintext.
+func (s *spool) contents() io.Reader { return io.NewSectionReader(s, 0, s.size) }
+
+// Close releases the file.
+func (s *spool) Close() error { return s.file.Close() }
