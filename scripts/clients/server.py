@@ -77,7 +77,9 @@ class Holdfast:
             return False
 
     def tail(self):
-        return self.log.read_text(errors="replace")[-3000:]
+        """Returns the end of the log, without the lines of the banner that hold its example SSE-C key."""
+        lines = self.log.read_text(errors="replace").splitlines(keepends=True)
+        return "".join(line for line in lines if "--enc-c" not in line and "SSECustomerKey=" not in line)[-3000:]
 
     def metrics(self):
         status, body = self.server.fetch(self.server.url + "/-/metrics")

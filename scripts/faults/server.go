@@ -72,7 +72,7 @@ func (s *server) start(ctx context.Context) error {
 	args := append([]string{"dev", "--dir", s.data, "--address", s.address, "--log-level", "info", "--reclaim-after", "2s"}, s.args...)
 	s.cmd = exec.Command(s.binary, args...)
 	s.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
-	s.cmd.Stdout, s.cmd.Stderr = log, log
+	s.cmd.Stderr = log // the standard output is the banner, which has an SSE-C key
 	run := s.run
 	if run == nil {
 		run = (*exec.Cmd).Start

@@ -59,7 +59,7 @@ func (s *Server) Start(ctx context.Context) (time.Duration, error) {
 	s.cmd = exec.Command(s.Binary, "dev", "--dir", filepath.Join(s.Dir, "data"), "--address", address)
 	s.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+User, "HOLDFAST_ROOT_PASSWORD="+Password)
 	s.cmd.Env = append(s.cmd.Env, s.Env...)
-	s.cmd.Stdout, s.cmd.Stderr = log, log
+	s.cmd.Stderr = log // the standard output is the banner, which has an SSE-C key
 	begin := time.Now()
 	if err := s.cmd.Start(); err != nil {
 		return 0, err
