@@ -15,6 +15,8 @@
 //  2. A member of another cluster ID is ignored, and refused when it joins, on both sides.
 //  3. Seeds and nodes that are known but dead are tried again for ever, so that two halves of a
 //     partition find each other however long it lasted. Nodes that left are tried rarely and silently.
+//  4. The number of streams and the memory for their messages are limited, also before a stream is
+//     authenticated; see streamLimiter.
 //
 // # What a member says of itself
 //

@@ -75,10 +75,14 @@ func Start(cfg Config) (*Gossip, error) {
 		if err := addresses(options, cfg.Listen, cfg.Advertise); err != nil {
 			return nil, err
 		}
+		if options.Transport, err = listen(options); err != nil {
+			return nil, fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err)
+		}
 	}
+	options.Transport = newLimitedTransport(options.Transport, g.logDroppedStream)
 	g.nudges = memberlist.TransmitLimitedQueue{NumNodes: func() int { return int(g.living.Load()) }, RetransmitMult: options.RetransmitMult}
 	if g.list, err = memberlist.Create(options); err != nil {
-		return nil, fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err)
+		return nil, errors.Join(fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err), options.Transport.Shutdown())
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop = cancel

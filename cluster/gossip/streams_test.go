@@ -1,0 +1,124 @@
+package gossip
+
+import (
+	"encoding/binary"
+	"errors"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// holdStream connects from a host to node 1, and sends a message of size bytes except for the last
+// one. It adds the bytes that the node accepted to held, and subtracts them when the node closes
+// the connection.
+func holdStream(w *world, from string, size int, open, held *atomic.Int64) {
+	client, server := net.Pipe()
+	dest, _ := w.net.way(from, host(1)+":9002")
+	dest.streams <- &pipe{Conn: server, from: dest.address, to: from + ":1"}
+	open.Add(1)
+	go func() {
+		defer open.Add(-1)
+		defer client.Close()
+		sent, chunk := 0, make([]byte, min(size, 32<<10))
+		_, err := client.Write(binary.BigEndian.AppendUint32([]byte{10}, uint32(size)))
+		for err == nil && sent < size-1 {
+			var n int
+			n, err = client.Write(chunk[:min(len(chunk), size-1-sent)])
+			sent += n
+			held.Add(int64(n))
+		}
+		_, _ = client.Read(chunk)
+		held.Add(-int64(sent))
+	}()
+}
+
+func TestPeerJoinsWhileStrangersHoldBoundedStreams(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		streams, size int
+		from          func(i int) string
+	}{
+		{"idle", 2 * maxStreams, 2, func(int) string { return host(99) }},
+		{"idle from many hosts", 2 * maxStreams, 2, func(i int) string { return net.IPv4(10, 1, byte(i>>8), byte(i)).String() }},
+		{"idle from the host of the peer", 2 * maxStreams, 2, func(int) string { return host(2) }},
+		{"large", 12, maxStreamBytes / 4, func(int) string { return host(99) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				defer w.close()
+				w.start(1, nil)
+				var open, held atomic.Int64
+				for i := range c.streams {
+					holdStream(w, c.from(i), c.size, &open, &held)
+					synctest.Wait()
+				}
+				if open.Load() == 0 || open.Load() > maxStreams || held.Load() > maxBufferedBytes {
+					t.Errorf("the node holds %d streams with %d bytes", open.Load(), held.Load())
+				}
+				w.start(2, nil)
+				synctest.Wait() // no time passes, so no stream has timed out
+				if len(w.all[1].Members()) != 1 || len(w.all[2].Members()) != 1 {
+					t.Error("the peer did not join at its first attempt")
+				}
+				if got := w.logs[1].count("gossip connections"); got != 1 {
+					t.Errorf("%d warnings, want 1:\n%s", got, w.logs[1])
+				}
+			})
+		})
+	}
+}
+
+func TestOversizedStreamIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		w.start(1, nil)
+		var open, held atomic.Int64
+		holdStream(w, host(99), maxStreamBytes+64<<10, &open, &held)
+		synctest.Wait()
+		if open.Load() != 0 {
+			t.Errorf("the node holds %d bytes of one stream", held.Load())
+		}
+	})
+}
+
+func TestFloodFromOneHostDoesNotEvictOlderStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		w.start(1, nil)
+		var slowPeer, flood, held atomic.Int64
+		holdStream(w, host(2), 1000, &slowPeer, &held)
+		for range 2 * maxStreams {
+			holdStream(w, host(99), 2, &flood, &held)
+		}
+		synctest.Wait()
+		if slowPeer.Load() != 1 || flood.Load() != maxStreams-1 {
+			t.Errorf("the peer has %d streams and the flooding host %d", slowPeer.Load(), flood.Load())
+		}
+	})
+}
+
+func TestOversizedResponseOfSeedIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		seed := w.net.open(host(1))
+		w.start(2, nil)
+		conn := <-seed.streams
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(time.Second))
+		if _, err := conn.Read(make([]byte, 4096)); err != nil {
+			t.Fatal(err)
+		}
+		const size = maxStreamBytes + 64<<10
+		_, err := conn.Write(append(binary.BigEndian.AppendUint32([]byte{10}, size), make([]byte, size)...))
+		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("write returned %v, want a closed connection", err)
+		}
+	})
+}

@@ -1,0 +1,92 @@
+package gossip
+
+import (
+	"log"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// maxBindAttempts is how often a random port is tried: a free TCP port may be in use for UDP.
+const maxBindAttempts = 10
+
+// listen opens the TCP and UDP sockets that o specifies. If the port is 0, it stores the chosen
+// port in o.
+func listen(o *memberlist.Config) (memberlist.Transport, error) {
+	cfg := &memberlist.NetTransportConfig{BindAddrs: []string{o.BindAddr}, BindPort: o.BindPort, Logger: log.New(o.LogOutput, "", log.LstdFlags)}
+	t, err := memberlist.NewNetTransport(cfg)
+	for attempt := 1; err != nil && o.BindPort == 0 && attempt < maxBindAttempts; attempt++ {
+		t, err = memberlist.NewNetTransport(cfg)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if o.BindPort == 0 {
+		o.BindPort, o.AdvertisePort = t.GetAutoBindPort(), t.GetAutoBindPort()
+	}
+	return t, nil
+}
+
+// limitedTransport applies the stream limits to a transport. Outgoing streams are limited
+// separately, so that a flood of incoming streams cannot stop this node from reaching its peers.
+type limitedTransport struct {
+	memberlist.Transport
+	incoming, outgoing streamLimiter
+	accepted           chan net.Conn
+	shutdown           func() error
+}
+
+func newLimitedTransport(inner memberlist.Transport, onDrop func(host string)) *limitedTransport {
+	t := &limitedTransport{Transport: inner, accepted: make(chan net.Conn)}
+	t.incoming.onDrop, t.outgoing.onDrop = onDrop, onDrop
+	closing, closed := make(chan struct{}), make(chan struct{})
+	t.shutdown = sync.OnceValue(func() error {
+		close(closing)
+		defer close(closed)
+		return inner.Shutdown()
+	})
+	go t.forward(closing, closed)
+	return t
+}
+
+// forward passes incoming streams to memberlist. Between closing and closed it discards them,
+// because the inner transport cannot shut down while it is blocked on delivering one.
+func (t *limitedTransport) forward(closing, closed <-chan struct{}) {
+	for {
+		select {
+		case conn := <-t.Transport.StreamCh():
+			conn = t.incoming.add(conn)
+			select {
+			case t.accepted <- conn:
+			case <-closing:
+				_ = conn.Close()
+			}
+		case <-closed:
+			return
+		}
+	}
+}
+
+// StreamCh implements memberlist.Transport.
+func (t *limitedTransport) StreamCh() <-chan net.Conn { return t.accepted }
+
+// DialTimeout implements memberlist.Transport.
+func (t *limitedTransport) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	conn, err := t.Transport.DialTimeout(address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return t.outgoing.add(conn), nil
+}
+
+// Shutdown implements memberlist.Transport.
+func (t *limitedTransport) Shutdown() error { return t.shutdown() }
+
+// logDroppedStream warns of a stream that was closed to enforce a limit.
+func (g *Gossip) logDroppedStream(host string) {
+	if g.limited.allow("dropped stream", time.Now()) {
+		g.cfg.Logger.Warn("closing gossip connections that are too many or too large; allow only the cluster's nodes to reach the gossip port", "host", host)
+	}
+}
