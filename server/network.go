@@ -47,6 +47,8 @@ type network struct {
 	lender    *nodeserver.Server // of the drives here
 	stopWatch func()
 
+	stopNameWatch func() // nil before meet
+
 	asking sync.Mutex
 	asked  time.Time // when the groups were asked last
 	silent int       // of them did not answer then
@@ -98,8 +100,8 @@ func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
 }
 
 // meet begins to gossip, and to know who is there. local are the drives of this process, routes the
-// ways to all drives.
-func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string) (err error) {
+// ways to all drives. abort is called if the advertised address turns out to be outdated.
+func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
 	if err != nil {
@@ -110,6 +112,11 @@ func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodecl
 	if err != nil {
 		return err
 	}
+	n.stopNameWatch = inBackground(func(ctx context.Context) {
+		if err := resolver.watch(ctx, n.cfg.Network.Advertise, ip); err != nil {
+			abort(err)
+		}
+	})
 	n.gossip, err = gossip.Start(gossip.Config{
 		Self: n.self, Secrets: n.secrets, Listen: n.cfg.Network.Gossip, Advertise: net.JoinHostPort(ip, port), Seeds: seeds, Transport: n.cfg.Sockets.Gossip, Logger: n.cfg.Logger,
 	})
@@ -327,6 +334,9 @@ func (n *network) stop() error {
 	n.stopServing()
 	if n.notices != nil {
 		n.notices.Close()
+	}
+	if n.stopNameWatch != nil {
+		n.stopNameWatch()
 	}
 	if n.stopWatch != nil {
 		n.stopWatch()

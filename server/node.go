@@ -25,7 +25,7 @@ func (s *server) openNode(ctx context.Context) error {
 	}
 	n := s.network
 	routes := nodeclient.NewDrives()
-	if err := n.meet(ctx, entry.cluster, routes, entry.former.Seeds); err != nil {
+	if err := n.meet(ctx, entry.cluster, routes, entry.former.Seeds, s.abort); err != nil {
 		return err
 	}
 	s.directory = n.directory

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -14,6 +16,13 @@ import (
 // staleDNSTimeout is how long a node waits for its name to resolve to a local address. It exceeds
 // the 30 s for which Kubernetes caches the address of a replaced pod.
 const staleDNSTimeout = 45 * time.Second
+
+// nameCheckInterval is how often a node that assumed NAT resolves its name again.
+const nameCheckInterval = 10 * time.Second
+
+// errStaleAddress stops a node that advertises the wrong address. A member of the gossip cannot
+// change its address, so the node has to start again.
+var errStaleAddress = errors.New("this node advertises an outdated address and must be restarted")
 
 // nameResolver resolves the name that this node advertises.
 type nameResolver struct {
@@ -30,13 +39,9 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 	}
 	var logged, firstAnswer time.Time
 	for {
-		attempt, cancel := context.WithTimeout(ctx, resolvePatience)
-		ips, err := r.lookup(attempt, "ip", host)
-		cancel()
-		slices.SortStableFunc(ips, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
-		// A local IPv6 address does not replace an IPv4 address, which peers may depend on.
-		if i := slices.IndexFunc(ips, r.isLocal); i >= 0 && len(ips[i].To4()) == len(ips[0].To4()) {
-			return ips[i].String(), nil
+		ips, local, err := r.addresses(ctx, host)
+		if local != nil {
+			return local.String(), nil
 		}
 		switch {
 		case len(ips) == 0:
@@ -54,6 +59,37 @@ func (r nameResolver) resolve(ctx context.Context, host string) (string, error) 
 			return "", err
 		}
 	}
+}
+
+// addresses returns the addresses of host, IPv4 first, and the local one to advertise, if any.
+func (r nameResolver) addresses(ctx context.Context, host string) (all []net.IP, local net.IP, err error) {
+	ctx, cancel := context.WithTimeout(ctx, resolvePatience)
+	defer cancel()
+	all, err = r.lookup(ctx, "ip", host)
+	slices.SortStableFunc(all, func(a, b net.IP) int { return len(b.To4()) - len(a.To4()) })
+	// A local IPv6 address does not replace an IPv4 address, which peers may depend on.
+	if i := slices.IndexFunc(all, r.isLocal); i >= 0 && len(all[i].To4()) == len(all[0].To4()) {
+		local = all[i]
+	}
+	return all, local, err
+}
+
+// watch checks the assumption of NAT that resolve made when it returned advertised. It returns
+// errStaleAddress once host resolves to a local address instead. It returns nil when ctx is done,
+// or immediately if resolve assumed nothing.
+func (r nameResolver) watch(ctx context.Context, host, advertised string) error {
+	ip := net.ParseIP(advertised)
+	if host == advertised || r.isLocal(ip) {
+		return nil
+	}
+	for beat.Pause(ctx, nameCheckInterval) == nil {
+		all, local, _ := r.addresses(ctx, host) // a failed lookup is retried
+		// A name may resolve to a loopback address while DNS is unavailable.
+		if local != nil && !local.IsLoopback() && !slices.ContainsFunc(all, ip.Equal) {
+			return fmt.Errorf("%w: %s resolved to %s at startup, and now resolves to %s", errStaleAddress, host, advertised, local)
+		}
+	}
+	return nil
 }
 
 // isLocalIP reports whether ip belongs to this machine.

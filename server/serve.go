@@ -69,6 +69,7 @@ type server struct {
 
 	certificate shownCertificate
 	giveUp      atomic.Pointer[context.CancelCauseFunc] // ends the start; nil once the server is ready
+	abort       context.CancelCauseFunc                 // stops the server at any time
 
 	mu   sync.Mutex
 	core *core // nil until the drives are open
@@ -110,7 +111,11 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	s.giveUp.Store(&giveUp)
+	s.abort = giveUp
 	defer func() {
+		if cause := context.Cause(ctx); errors.Is(cause, errStaleAddress) {
+			err = cause
+		}
 		if err = errors.Join(err, s.ending.stop()); err == nil {
 			cfg.Logger.Info("stopped")
 		}
