@@ -183,7 +183,7 @@ func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metap
 		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
-	if _, err = e.commit(ctx, t, cmd); err != nil && definitelyFailed(err) {
+	if err = e.commitWithinQuota(ctx, t, cmd, growth(cmd)); err != nil && definitelyFailed(err) {
 		e.discard(ctx, s.part)
 	}
 	return err
@@ -288,8 +288,11 @@ func (e *Engine) completeAdopted(ctx context.Context, t target, a *Adoption, u *
 	cmd, modifiedMs := e.dated(t, a)
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
-	_, err = e.commit(ctx, t, cmd)
-	return err
+	var size uint64
+	if u.Initiator == Adopter { // the parts of other uploads have been counted
+		size = growth(cmd)
+	}
+	return e.commitWithinQuota(ctx, t, cmd, size)
 }
 
 // adoptEach stores the parts, some at the same time. It returns them in order, with the MD5 of each.
@@ -332,12 +335,7 @@ func (e *Engine) adoptPart(ctx context.Context, t target, p *AdoptedPart, u *met
 	if err != nil {
 		return nil, nil, err
 	}
-	cmd := e.command(t)
-	cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: s.part}}
-	if _, err := e.commit(ctx, t, cmd); err != nil {
-		if definitelyFailed(err) {
-			e.discard(ctx, s.part)
-		}
+	if err := e.commitPart(ctx, t, u, s.part); err != nil {
 		return nil, nil, errors.Join(err, ctx.Err())
 	}
 	return s.part, s.md5, nil

@@ -113,6 +113,7 @@ type Engine struct {
 	buckets  bucketCache
 	readers  readers
 	quota    chan struct{} // has room for the one request that moves shares of a quota
+	gates    quotaGates
 	accessed accessed
 	doubts   doubts
 	healing  healing
@@ -143,6 +144,8 @@ type target struct {
 	events *metapb.Outgoing
 	// order of new versions: that of a bucket which is replicated is another one.
 	order metapb.Order
+	// quota of the bucket in bytes, or 0.
+	quota uint64
 }
 
 func (e *Engine) target(ctx context.Context, bucket, key string) (target, error) {
@@ -156,7 +159,8 @@ func (e *Engine) target(ctx context.Context, bucket, key string) (target, error)
 	if err != nil {
 		return target{}, err
 	}
-	return target{bucket: b.id, name: bucket, key: key, group: meta.GroupOf(e.cfg.Metadata.Groups(), b.id, key), versioning: b.Versioning, lockable: b.ObjectLock, order: e.orderOf(&b)}, nil
+	return target{bucket: b.id, name: bucket, key: key, group: meta.GroupOf(e.cfg.Metadata.Groups(), b.id, key), versioning: b.Versioning, lockable: b.ObjectLock,
+		order: e.orderOf(&b), quota: uint64(b.quota())}, nil
 }
 
 // renew is the target with its bucket's settings as they are now, and the events that they ask for: a body may have taken hours, and what it replaces
@@ -166,7 +170,7 @@ func (e *Engine) renew(ctx context.Context, t target, events Announce) (target, 
 	if err != nil || b.id != t.bucket {
 		return t, err
 	}
-	t.versioning, t.order = b.Versioning, e.orderOf(&b)
+	t.versioning, t.order, t.quota = b.Versioning, e.orderOf(&b), uint64(b.quota())
 	if events != nil {
 		t.events = events(&b.BucketInfo)
 	}

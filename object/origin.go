@@ -53,8 +53,7 @@ func (e *Engine) adoptRecord(ctx context.Context, t target, a *Adoption, c *meta
 	cmd := e.command(t)
 	cmd.Needs = uint32(release.Sources)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning}}
-	_, err := e.commit(ctx, t, cmd)
-	return err
+	return e.commitWithinQuota(ctx, t, cmd, growth(cmd))
 }
 
 // Fill stores the data of a version that is here without it. kind.Conflict: it has its data by now. kind.NoSuchVersion: it is gone.

@@ -88,7 +88,7 @@ func (e *Engine) publish(ctx context.Context, t target, m *metapb.Manifest, put 
 	cmd := e.command(t)
 	m.Writer = e.signed(cmd, m.Writer)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: put}
-	if _, err := e.commit(ctx, t, cmd); err != nil {
+	if err := e.commitWithinQuota(ctx, t, cmd, growth(cmd)); err != nil {
 		if definitelyFailed(err) && len(put.ShareFrom) == 0 {
 			for _, p := range m.Parts {
 				e.discard(ctx, p)

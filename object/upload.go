@@ -115,17 +115,43 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 	if err := e.inTime(ctx, s); err != nil {
 		return PartInfo{}, nil, err
 	}
-	cmd := e.command(t)
-	cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: s.part}}
-	if _, err := e.commit(ctx, t, cmd); err != nil {
-		if definitelyFailed(err) {
-			e.discard(ctx, s.part)
-		}
+	if err := e.commitPart(ctx, t, u, s.part); err != nil {
 		return PartInfo{}, nil, err
 	}
 	info := partInfo(s.part, s.sum)
 	info.SSE = sseOf(u.Envelope)
 	return info, u, nil
+}
+
+// commitPart adds a stored part to an upload. It deletes the part's shards if the part is rejected.
+func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) error {
+	t, err := e.renew(ctx, t, nil) // a quota may have been set while the body arrived
+	var size uint64
+	if err == nil {
+		size, err = e.partGrowth(ctx, t, u, p)
+	}
+	if err == nil {
+		cmd := e.command(t)
+		cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: p}}
+		err = e.commitWithinQuota(ctx, t, cmd, size)
+	}
+	if definitelyFailed(err) {
+		e.discard(ctx, p)
+	}
+	return err
+}
+
+// partGrowth returns how much of the bucket's quota p needs in addition to the part it replaces.
+func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *metapb.Part) (uint64, error) {
+	if t.quota == 0 || u.Initiator == Adopter { // see groupUsage
+		return 0, nil
+	}
+	q := &metapb.GetUpload{UploadId: u.UploadId, PartNumbers: []uint32{p.Number}}
+	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: q}})
+	if err != nil {
+		return 0, err
+	}
+	return p.Size - min(p.Size, uint64(sizeOf(a.Parts))), nil
 }
 
 // partChecksum settles the checksum of a part: the upload's algorithm holds for all of them. The object of an upload

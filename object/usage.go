@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/meta"
@@ -20,6 +21,7 @@ type Usage struct {
 	Versions      int64 // without delete markers
 	DeleteMarkers int64
 	Bytes         int64 // of all versions, as their writers sent them
+	UploadBytes   int64 // of the parts of incomplete multipart uploads; not included in Bytes
 	Quota         int64 // bytes; 0: none
 }
 
@@ -39,15 +41,46 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
-	shares, err := e.shares(ctx, b)
+	groups := make([]Usage, e.cfg.Metadata.Groups())
+	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) (err error) {
+		groups[group-1], err = e.groupUsage(ctx, b.id, group, quotaPatience)
+		return err
+	})
 	if err != nil {
 		return Usage{}, err
 	}
 	sum := Usage{Quota: b.quota()}
-	for _, u := range shares {
-		sum = sum.plus(u)
+	for _, u := range groups {
+		sum.Objects += u.Objects
+		sum.Versions += u.Versions
+		sum.DeleteMarkers += u.DeleteMarkers
+		sum.Bytes += u.Bytes
+		sum.UploadBytes += u.UploadBytes
 	}
 	return sum, nil
+}
+
+// groupUsage returns the usage of a bucket in one group. The timeout applies to each page of
+// uploads. The uploads of Adopter are omitted: they either fill a version that already counts, or
+// count when they are completed.
+func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
+	var sum Usage
+	for after := []byte(nil); ; {
+		q := &metapb.GetUsage{Uploads: &metapb.UploadScan{After: after, ExceptInitiator: Adopter}}
+		pageCtx, cancel := context.WithTimeout(ctx, timeout)
+		a, err := e.cfg.Metadata.Ask(pageCtx, group, &metapb.Query{Bucket: bucket[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
+		cancel()
+		if err != nil {
+			return Usage{}, err
+		}
+		if after == nil { // with a later page, an upload completed in between would count twice
+			sum = sum.plus(a.Usage)
+		}
+		sum.UploadBytes += int64(a.UploadBytes)
+		if after = a.UploadsAfter; len(after) == 0 {
+			return sum, nil
+		}
+	}
 }
 
 // signed is the writer that a command may name: older nodes would count nothing for him.
@@ -65,15 +98,16 @@ const writersPage = 1000
 // Writers is Usage, and what each writer has of it, by his ID (see Attributes.Writer). The rest was stored by a version that did not note
 // writers, by replication or by an import.
 func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums map[string]Usage, err error) {
-	if e.level() < release.Writers {
-		all, err = e.Usage(ctx, bucket)
-		return all, nil, err
+	total, err := e.Usage(ctx, bucket)
+	if err != nil || e.level() < release.Writers {
+		return total, nil, err
 	}
 	b, err := e.lookup(ctx, bucket)
 	if err != nil {
 		return all, nil, err
 	}
-	all.Quota, sums = b.quota(), map[string]Usage{}
+	// The other totals are read again with the writers, so that they are from the same moment.
+	all, sums = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
 	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
 		for q := (&metapb.GetUsage{Writers: writersPage}); ; {
@@ -135,7 +169,8 @@ func (e *Engine) grant(ctx context.Context, b bucketRecord, group uint32, g *met
 // others do not use. What a front had taken from one group and not yet given to another when it died is lost to the
 // bucket until its quota is set again; that errs on the side of the quota.
 
-// SetQuota limits the bytes of a bucket's versions; 0 lifts the limit. A bucket that has more keeps it and takes no more.
+// SetQuota limits the total size of a bucket's versions and incomplete uploads; 0 removes the
+// limit. A larger bucket keeps its data, and rejects writes until it is below the quota.
 func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error {
 	if bytes < 0 || bytes > MaxQuota {
 		return kind.New(kind.InvalidArgument, "a quota is between 0 (none) and %d bytes", MaxQuota)
@@ -270,13 +305,17 @@ func errQuotaExceeded() error {
 	return kind.New(kind.QuotaExceeded, "The bucket's quota does not allow this request.")
 }
 
-// growth is what a command adds to its bucket, in bytes.
+// growth returns the bytes that a command adds to the versions of its bucket. A fill adds none.
 func growth(cmd *metapb.Command) uint64 {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
-		return op.PutVersion.GetManifest().GetSize()
+		if !op.PutVersion.Fill {
+			return op.PutVersion.GetManifest().GetSize()
+		}
 	case *metapb.Command_CompleteUpload:
-		return uint64(max(op.CompleteUpload.GetExpectSize()-1, 0))
+		if !op.CompleteUpload.Fill {
+			return uint64(max(op.CompleteUpload.GetExpectSize()-1, 0))
+		}
 	}
 	return 0
 }

@@ -56,6 +56,9 @@ func saveUnlessEmpty(s Store, key []byte, u *metapb.Usage) error {
 
 // getUsage answers with what a bucket has here, and with how much of it is whose.
 func getUsage(r Reader, bucket []byte, q *metapb.GetUsage) (*metapb.Answer, error) {
+	if q.Uploads != nil {
+		return getUploadUsage(r, bucket, q.Uploads)
+	}
 	u, err := loadUsage(r, bucket)
 	a := &metapb.Answer{Usage: u}
 	if err != nil || q.Writers == 0 {

@@ -5829,6 +5829,7 @@ type GetUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Writers       uint32                 `protobuf:"varint,1,opt,name=writers,proto3" json:"writers,omitempty"`                           // also of at most so many writers …
 	WriterAfter   string                 `protobuf:"bytes,2,opt,name=writer_after,json=writerAfter,proto3" json:"writer_after,omitempty"` // … after this one
+	Uploads       *UploadScan            `protobuf:"bytes,3,opt,name=uploads,proto3" json:"uploads,omitempty"`                            // if set, sum a page of incomplete uploads instead of listing writers; 0.3.0 ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5877,6 +5878,66 @@ func (x *GetUsage) GetWriterAfter() string {
 	return ""
 }
 
+func (x *GetUsage) GetUploads() *UploadScan {
+	if x != nil {
+		return x.Uploads
+	}
+	return nil
+}
+
+// UploadScan selects the incomplete uploads whose parts GetUsage sums.
+type UploadScan struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	After           []byte                 `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`                                            // uploads_after of the previous page
+	ExceptInitiator string                 `protobuf:"bytes,2,opt,name=except_initiator,json=exceptInitiator,proto3" json:"except_initiator,omitempty"` // if not empty, skip the uploads of this initiator
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *UploadScan) Reset() {
+	*x = UploadScan{}
+	mi := &file_meta_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadScan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadScan) ProtoMessage() {}
+
+func (x *UploadScan) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadScan.ProtoReflect.Descriptor instead.
+func (*UploadScan) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *UploadScan) GetAfter() []byte {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *UploadScan) GetExceptInitiator() string {
+	if x != nil {
+		return x.ExceptInitiator
+	}
+	return ""
+}
+
 type GetUpload struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	UploadId      []byte                 `protobuf:"bytes,1,opt,name=upload_id,json=uploadId,proto3" json:"upload_id,omitempty"`
@@ -5888,7 +5949,7 @@ type GetUpload struct {
 
 func (x *GetUpload) Reset() {
 	*x = GetUpload{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5900,7 +5961,7 @@ func (x *GetUpload) String() string {
 func (*GetUpload) ProtoMessage() {}
 
 func (x *GetUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5913,7 +5974,7 @@ func (x *GetUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpload.ProtoReflect.Descriptor instead.
 func (*GetUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetUpload) GetUploadId() []byte {
@@ -5948,7 +6009,7 @@ type ListParts struct {
 
 func (x *ListParts) Reset() {
 	*x = ListParts{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5960,7 +6021,7 @@ func (x *ListParts) String() string {
 func (*ListParts) ProtoMessage() {}
 
 func (x *ListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5973,7 +6034,7 @@ func (x *ListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParts.ProtoReflect.Descriptor instead.
 func (*ListParts) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListParts) GetUploadId() []byte {
@@ -6011,7 +6072,7 @@ type ListUploads struct {
 
 func (x *ListUploads) Reset() {
 	*x = ListUploads{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6023,7 +6084,7 @@ func (x *ListUploads) String() string {
 func (*ListUploads) ProtoMessage() {}
 
 func (x *ListUploads) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6036,7 +6097,7 @@ func (x *ListUploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUploads.ProtoReflect.Descriptor instead.
 func (*ListUploads) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListUploads) GetPrefix() string {
@@ -6090,7 +6151,7 @@ type GetData struct {
 
 func (x *GetData) Reset() {
 	*x = GetData{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6102,7 +6163,7 @@ func (x *GetData) String() string {
 func (*GetData) ProtoMessage() {}
 
 func (x *GetData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6115,7 +6176,7 @@ func (x *GetData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetData.ProtoReflect.Descriptor instead.
 func (*GetData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetData) GetDataIds() [][]byte {
@@ -6139,7 +6200,7 @@ type ScanData struct {
 
 func (x *ScanData) Reset() {
 	*x = ScanData{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6151,7 +6212,7 @@ func (x *ScanData) String() string {
 func (*ScanData) ProtoMessage() {}
 
 func (x *ScanData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6164,7 +6225,7 @@ func (x *ScanData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanData.ProtoReflect.Descriptor instead.
 func (*ScanData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ScanData) GetAfter() []byte {
@@ -6212,7 +6273,7 @@ type ScanGarbage struct {
 
 func (x *ScanGarbage) Reset() {
 	*x = ScanGarbage{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6224,7 +6285,7 @@ func (x *ScanGarbage) String() string {
 func (*ScanGarbage) ProtoMessage() {}
 
 func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6237,7 +6298,7 @@ func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanGarbage.ProtoReflect.Descriptor instead.
 func (*ScanGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ScanGarbage) GetAfter() []byte {
@@ -6264,7 +6325,7 @@ type ScanRepair struct {
 
 func (x *ScanRepair) Reset() {
 	*x = ScanRepair{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6276,7 +6337,7 @@ func (x *ScanRepair) String() string {
 func (*ScanRepair) ProtoMessage() {}
 
 func (x *ScanRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6289,7 +6350,7 @@ func (x *ScanRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRepair.ProtoReflect.Descriptor instead.
 func (*ScanRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ScanRepair) GetAfter() []byte {
@@ -6315,7 +6376,7 @@ type GetBucket struct {
 
 func (x *GetBucket) Reset() {
 	*x = GetBucket{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6388,7 @@ func (x *GetBucket) String() string {
 func (*GetBucket) ProtoMessage() {}
 
 func (x *GetBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6401,7 @@ func (x *GetBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBucket.ProtoReflect.Descriptor instead.
 func (*GetBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetBucket) GetName() string {
@@ -6361,7 +6422,7 @@ type ListBuckets struct {
 
 func (x *ListBuckets) Reset() {
 	*x = ListBuckets{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6373,7 +6434,7 @@ func (x *ListBuckets) String() string {
 func (*ListBuckets) ProtoMessage() {}
 
 func (x *ListBuckets) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6386,7 +6447,7 @@ func (x *ListBuckets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuckets.ProtoReflect.Descriptor instead.
 func (*ListBuckets) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListBuckets) GetPrefix() string {
@@ -6418,7 +6479,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6491,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6443,7 +6504,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 type ListDrives struct {
@@ -6454,7 +6515,7 @@ type ListDrives struct {
 
 func (x *ListDrives) Reset() {
 	*x = ListDrives{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6466,7 +6527,7 @@ func (x *ListDrives) String() string {
 func (*ListDrives) ProtoMessage() {}
 
 func (x *ListDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6479,7 +6540,7 @@ func (x *ListDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDrives.ProtoReflect.Descriptor instead.
 func (*ListDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 type ListNodes struct {
@@ -6490,7 +6551,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6502,7 +6563,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6515,7 +6576,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 type GetSettings struct {
@@ -6526,7 +6587,7 @@ type GetSettings struct {
 
 func (x *GetSettings) Reset() {
 	*x = GetSettings{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6538,7 +6599,7 @@ func (x *GetSettings) String() string {
 func (*GetSettings) ProtoMessage() {}
 
 func (x *GetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6551,7 +6612,7 @@ func (x *GetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettings.ProtoReflect.Descriptor instead.
 func (*GetSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 // ListDocuments answers with documents of a collection, by name.
@@ -6567,7 +6628,7 @@ type ListDocuments struct {
 
 func (x *ListDocuments) Reset() {
 	*x = ListDocuments{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6579,7 +6640,7 @@ func (x *ListDocuments) String() string {
 func (*ListDocuments) ProtoMessage() {}
 
 func (x *ListDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6592,7 +6653,7 @@ func (x *ListDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDocuments.ProtoReflect.Descriptor instead.
 func (*ListDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListDocuments) GetCollection() string {
@@ -6632,7 +6693,7 @@ type GetLayout struct {
 
 func (x *GetLayout) Reset() {
 	*x = GetLayout{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6644,7 +6705,7 @@ func (x *GetLayout) String() string {
 func (*GetLayout) ProtoMessage() {}
 
 func (x *GetLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6657,7 +6718,7 @@ func (x *GetLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLayout.ProtoReflect.Descriptor instead.
 func (*GetLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetLayout) GetKnownVersion() uint64 {
@@ -6684,20 +6745,22 @@ type Answer struct {
 	Settings      *Settings              `protobuf:"bytes,13,opt,name=settings,proto3" json:"settings,omitempty"`
 	Layout        *ClusterLayout         `protobuf:"bytes,14,opt,name=layout,proto3" json:"layout,omitempty"`
 	Documents     []*Document            `protobuf:"bytes,15,rep,name=documents,proto3" json:"documents,omitempty"`
-	Usage         *Usage                 `protobuf:"bytes,17,opt,name=usage,proto3" json:"usage,omitempty"`                       // GetUsage
-	Revision      uint64                 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`                // ListDocuments: of the last change in the collection
-	LookedTo      []byte                 `protobuf:"bytes,18,opt,name=looked_to,json=lookedTo,proto3" json:"looked_to,omitempty"` // ScanData with look: truncated at this data ID, after which the next page begins
-	Writers       []*WriterUsage         `protobuf:"bytes,19,rep,name=writers,proto3" json:"writers,omitempty"`                   // GetUsage with writers: by ID; truncated if there are more
-	Outboxes      []*Outbox              `protobuf:"bytes,60,rep,name=outboxes,proto3" json:"outboxes,omitempty"`                 // ListOutboxes; ReadOutbox: the one that was read
-	Events        []*Event               `protobuf:"bytes,61,rep,name=events,proto3" json:"events,omitempty"`                     // ReadOutbox: oldest first
-	Targets       []*TargetState         `protobuf:"bytes,62,rep,name=targets,proto3" json:"targets,omitempty"`                   // ListOutboxes: on the first page
+	Usage         *Usage                 `protobuf:"bytes,17,opt,name=usage,proto3" json:"usage,omitempty"`                                   // GetUsage
+	Revision      uint64                 `protobuf:"varint,16,opt,name=revision,proto3" json:"revision,omitempty"`                            // ListDocuments: of the last change in the collection
+	LookedTo      []byte                 `protobuf:"bytes,18,opt,name=looked_to,json=lookedTo,proto3" json:"looked_to,omitempty"`             // ScanData with look: truncated at this data ID, after which the next page begins
+	Writers       []*WriterUsage         `protobuf:"bytes,19,rep,name=writers,proto3" json:"writers,omitempty"`                               // GetUsage with writers: by ID; truncated if there are more
+	UploadBytes   uint64                 `protobuf:"varint,20,opt,name=upload_bytes,json=uploadBytes,proto3" json:"upload_bytes,omitempty"`   // GetUsage with uploads: plaintext bytes of the parts in this page
+	UploadsAfter  []byte                 `protobuf:"bytes,21,opt,name=uploads_after,json=uploadsAfter,proto3" json:"uploads_after,omitempty"` // GetUsage with uploads: position of the next page; empty after the last page
+	Outboxes      []*Outbox              `protobuf:"bytes,60,rep,name=outboxes,proto3" json:"outboxes,omitempty"`                             // ListOutboxes; ReadOutbox: the one that was read
+	Events        []*Event               `protobuf:"bytes,61,rep,name=events,proto3" json:"events,omitempty"`                                 // ReadOutbox: oldest first
+	Targets       []*TargetState         `protobuf:"bytes,62,rep,name=targets,proto3" json:"targets,omitempty"`                               // ListOutboxes: on the first page
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6709,7 +6772,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6722,7 +6785,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Answer) GetKind() uint32 {
@@ -6858,6 +6921,20 @@ func (x *Answer) GetWriters() []*WriterUsage {
 	return nil
 }
 
+func (x *Answer) GetUploadBytes() uint64 {
+	if x != nil {
+		return x.UploadBytes
+	}
+	return 0
+}
+
+func (x *Answer) GetUploadsAfter() []byte {
+	if x != nil {
+		return x.UploadsAfter
+	}
+	return nil
+}
+
 func (x *Answer) GetOutboxes() []*Outbox {
 	if x != nil {
 		return x.Outboxes
@@ -6893,7 +6970,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6905,7 +6982,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6918,7 +6995,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Entry) GetKey() string {
@@ -6975,7 +7052,7 @@ type DataRecord struct {
 
 func (x *DataRecord) Reset() {
 	*x = DataRecord{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6987,7 +7064,7 @@ func (x *DataRecord) String() string {
 func (*DataRecord) ProtoMessage() {}
 
 func (x *DataRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7000,7 +7077,7 @@ func (x *DataRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRecord.ProtoReflect.Descriptor instead.
 func (*DataRecord) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DataRecord) GetDataId() []byte {
@@ -7044,7 +7121,7 @@ type Outgoing struct {
 
 func (x *Outgoing) Reset() {
 	*x = Outgoing{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7056,7 +7133,7 @@ func (x *Outgoing) String() string {
 func (*Outgoing) ProtoMessage() {}
 
 func (x *Outgoing) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7069,7 +7146,7 @@ func (x *Outgoing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outgoing.ProtoReflect.Descriptor instead.
 func (*Outgoing) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Outgoing) GetSubscribers() []*Subscriber {
@@ -7113,7 +7190,7 @@ type Subscriber struct {
 
 func (x *Subscriber) Reset() {
 	*x = Subscriber{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7202,7 @@ func (x *Subscriber) String() string {
 func (*Subscriber) ProtoMessage() {}
 
 func (x *Subscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7215,7 @@ func (x *Subscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriber.ProtoReflect.Descriptor instead.
 func (*Subscriber) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Subscriber) GetTarget() string {
@@ -7186,7 +7263,7 @@ type EventSource struct {
 
 func (x *EventSource) Reset() {
 	*x = EventSource{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7198,7 +7275,7 @@ func (x *EventSource) String() string {
 func (*EventSource) ProtoMessage() {}
 
 func (x *EventSource) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7211,7 +7288,7 @@ func (x *EventSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSource.ProtoReflect.Descriptor instead.
 func (*EventSource) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *EventSource) GetBucket() string {
@@ -7283,7 +7360,7 @@ type Replicated struct {
 
 func (x *Replicated) Reset() {
 	*x = Replicated{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7295,7 +7372,7 @@ func (x *Replicated) String() string {
 func (*Replicated) ProtoMessage() {}
 
 func (x *Replicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7308,7 +7385,7 @@ func (x *Replicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replicated.ProtoReflect.Descriptor instead.
 func (*Replicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Replicated) GetRule() string {
@@ -7359,7 +7436,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7371,7 +7448,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7384,7 +7461,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Event) GetPosition() uint64 {
@@ -7481,7 +7558,7 @@ type Outbox struct {
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7493,7 +7570,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7506,7 +7583,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Outbox) GetBucket() []byte {
@@ -7575,7 +7652,7 @@ type NoteReplicated struct {
 
 func (x *NoteReplicated) Reset() {
 	*x = NoteReplicated{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7587,7 +7664,7 @@ func (x *NoteReplicated) String() string {
 func (*NoteReplicated) ProtoMessage() {}
 
 func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7600,7 +7677,7 @@ func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteReplicated.ProtoReflect.Descriptor instead.
 func (*NoteReplicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NoteReplicated) GetNoted() []*Noted {
@@ -7620,7 +7697,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7632,7 +7709,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7645,7 +7722,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Noted) GetKey() string {
@@ -7675,7 +7752,7 @@ type PostEvents struct {
 
 func (x *PostEvents) Reset() {
 	*x = PostEvents{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7687,7 +7764,7 @@ func (x *PostEvents) String() string {
 func (*PostEvents) ProtoMessage() {}
 
 func (x *PostEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7700,7 +7777,7 @@ func (x *PostEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostEvents.ProtoReflect.Descriptor instead.
 func (*PostEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PostEvents) GetTarget() string {
@@ -7742,7 +7819,7 @@ type AckEvents struct {
 
 func (x *AckEvents) Reset() {
 	*x = AckEvents{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7754,7 +7831,7 @@ func (x *AckEvents) String() string {
 func (*AckEvents) ProtoMessage() {}
 
 func (x *AckEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7767,7 +7844,7 @@ func (x *AckEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEvents.ProtoReflect.Descriptor instead.
 func (*AckEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AckEvents) GetAcked() []*Acked {
@@ -7798,7 +7875,7 @@ type TargetState struct {
 
 func (x *TargetState) Reset() {
 	*x = TargetState{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7810,7 +7887,7 @@ func (x *TargetState) String() string {
 func (*TargetState) ProtoMessage() {}
 
 func (x *TargetState) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7823,7 +7900,7 @@ func (x *TargetState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetState.ProtoReflect.Descriptor instead.
 func (*TargetState) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *TargetState) GetTarget() string {
@@ -7874,7 +7951,7 @@ type Acked struct {
 
 func (x *Acked) Reset() {
 	*x = Acked{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7886,7 +7963,7 @@ func (x *Acked) String() string {
 func (*Acked) ProtoMessage() {}
 
 func (x *Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7899,7 +7976,7 @@ func (x *Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acked.ProtoReflect.Descriptor instead.
 func (*Acked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Acked) GetBucket() []byte {
@@ -7949,7 +8026,7 @@ type ListOutboxes struct {
 
 func (x *ListOutboxes) Reset() {
 	*x = ListOutboxes{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7961,7 +8038,7 @@ func (x *ListOutboxes) String() string {
 func (*ListOutboxes) ProtoMessage() {}
 
 func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7974,7 +8051,7 @@ func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOutboxes.ProtoReflect.Descriptor instead.
 func (*ListOutboxes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListOutboxes) GetAfterBucket() []byte {
@@ -8010,7 +8087,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8022,7 +8099,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8035,7 +8112,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReadOutbox) GetBucket() []byte {
@@ -8646,10 +8723,15 @@ const file_meta_proto_rawDesc = "" +
 	"\fafter_prefix\x18\x05 \x01(\bR\vafterPrefix\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\rR\x05limit\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12#\n" +
-	"\rversion_after\x18\b \x01(\fR\fversionAfter\"G\n" +
+	"\rversion_after\x18\b \x01(\fR\fversionAfter\"\x7f\n" +
 	"\bGetUsage\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12!\n" +
-	"\fwriter_after\x18\x02 \x01(\tR\vwriterAfter\"j\n" +
+	"\fwriter_after\x18\x02 \x01(\tR\vwriterAfter\x126\n" +
+	"\auploads\x18\x03 \x01(\v2\x1c.holdfast.meta.v1.UploadScanR\auploads\"M\n" +
+	"\n" +
+	"UploadScan\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\fR\x05after\x12)\n" +
+	"\x10except_initiator\x18\x02 \x01(\tR\x0fexceptInitiator\"j\n" +
 	"\tGetUpload\x12\x1b\n" +
 	"\tupload_id\x18\x01 \x01(\fR\buploadId\x12\x1d\n" +
 	"\n" +
@@ -8702,7 +8784,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12%\n" +
 	"\x0eknown_revision\x18\x04 \x01(\x04R\rknownRevision\"0\n" +
 	"\tGetLayout\x12#\n" +
-	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\x85\b\n" +
+	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\xcd\b\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -8723,7 +8805,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x05usage\x18\x11 \x01(\v2\x17.holdfast.meta.v1.UsageR\x05usage\x12\x1a\n" +
 	"\brevision\x18\x10 \x01(\x04R\brevision\x12\x1b\n" +
 	"\tlooked_to\x18\x12 \x01(\fR\blookedTo\x127\n" +
-	"\awriters\x18\x13 \x03(\v2\x1d.holdfast.meta.v1.WriterUsageR\awriters\x124\n" +
+	"\awriters\x18\x13 \x03(\v2\x1d.holdfast.meta.v1.WriterUsageR\awriters\x12!\n" +
+	"\fupload_bytes\x18\x14 \x01(\x04R\vuploadBytes\x12#\n" +
+	"\ruploads_after\x18\x15 \x01(\fR\fuploadsAfter\x124\n" +
 	"\boutboxes\x18< \x03(\v2\x18.holdfast.meta.v1.OutboxR\boutboxes\x12/\n" +
 	"\x06events\x18= \x03(\v2\x17.holdfast.meta.v1.EventR\x06events\x127\n" +
 	"\atargets\x18> \x03(\v2\x1d.holdfast.meta.v1.TargetStateR\atargets\"\xf3\x01\n" +
@@ -8859,7 +8943,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
 var file_meta_proto_goTypes = []any{
 	(Versioning)(0),         // 0: holdfast.meta.v1.Versioning
 	(Order)(0),              // 1: holdfast.meta.v1.Order
@@ -8926,44 +9010,45 @@ var file_meta_proto_goTypes = []any{
 	(*ListObjects)(nil),     // 62: holdfast.meta.v1.ListObjects
 	(*ListVersions)(nil),    // 63: holdfast.meta.v1.ListVersions
 	(*GetUsage)(nil),        // 64: holdfast.meta.v1.GetUsage
-	(*GetUpload)(nil),       // 65: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),       // 66: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),     // 67: holdfast.meta.v1.ListUploads
-	(*GetData)(nil),         // 68: holdfast.meta.v1.GetData
-	(*ScanData)(nil),        // 69: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),     // 70: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),      // 71: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),       // 72: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),     // 73: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),      // 74: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),      // 75: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),       // 76: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),     // 77: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),   // 78: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),       // 79: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),          // 80: holdfast.meta.v1.Answer
-	(*Entry)(nil),           // 81: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),      // 82: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),        // 83: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),      // 84: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),     // 85: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),      // 86: holdfast.meta.v1.Replicated
-	(*Event)(nil),           // 87: holdfast.meta.v1.Event
-	(*Outbox)(nil),          // 88: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),  // 89: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),           // 90: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),      // 91: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),       // 92: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),     // 93: holdfast.meta.v1.TargetState
-	(*Acked)(nil),           // 94: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),    // 95: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),      // 96: holdfast.meta.v1.ReadOutbox
-	nil,                     // 97: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                     // 98: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                     // 99: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                     // 100: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                     // 101: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                     // 102: holdfast.meta.v1.Bucket.DocumentsEntry
+	(*UploadScan)(nil),      // 65: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),       // 66: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),       // 67: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),     // 68: holdfast.meta.v1.ListUploads
+	(*GetData)(nil),         // 69: holdfast.meta.v1.GetData
+	(*ScanData)(nil),        // 70: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),     // 71: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),      // 72: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),       // 73: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),     // 74: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),      // 75: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),      // 76: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),       // 77: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),     // 78: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),   // 79: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),       // 80: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),          // 81: holdfast.meta.v1.Answer
+	(*Entry)(nil),           // 82: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),      // 83: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),        // 84: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),      // 85: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),     // 86: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),      // 87: holdfast.meta.v1.Replicated
+	(*Event)(nil),           // 88: holdfast.meta.v1.Event
+	(*Outbox)(nil),          // 89: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),  // 90: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),           // 91: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),      // 92: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),       // 93: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),     // 94: holdfast.meta.v1.TargetState
+	(*Acked)(nil),           // 95: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),    // 96: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),      // 97: holdfast.meta.v1.ReadOutbox
+	nil,                     // 98: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                     // 99: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                     // 100: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                     // 101: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                     // 102: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                     // 103: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
 	9,   // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
@@ -8973,15 +9058,15 @@ var file_meta_proto_depIdxs = []int32{
 	10,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
 	13,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
 	12,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	97,  // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	98,  // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	98,  // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	99,  // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
 	11,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
 	16,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
 	15,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
 	5,   // 12: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
 	12,  // 13: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	99,  // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	100, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	100, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	101, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
 	3,   // 16: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
 	4,   // 17: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
 	16,  // 18: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
@@ -9009,10 +9094,10 @@ var file_meta_proto_depIdxs = []int32{
 	44,  // 40: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
 	45,  // 41: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
 	43,  // 42: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	91,  // 43: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	89,  // 44: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	92,  // 45: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	83,  // 46: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	92,  // 43: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	90,  // 44: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	93,  // 45: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	84,  // 46: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
 	14,  // 47: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
 	17,  // 48: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
 	0,   // 49: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
@@ -9039,12 +9124,12 @@ var file_meta_proto_depIdxs = []int32{
 	8,   // 70: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
 	51,  // 71: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
 	53,  // 72: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	101, // 73: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	102, // 73: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
 	0,   // 74: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
 	46,  // 75: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
 	6,   // 76: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
 	0,   // 77: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	102, // 78: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	103, // 78: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
 	7,   // 79: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
 	8,   // 80: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
 	53,  // 81: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
@@ -9060,60 +9145,61 @@ var file_meta_proto_depIdxs = []int32{
 	10,  // 91: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
 	61,  // 92: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
 	62,  // 93: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	65,  // 94: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	66,  // 95: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	67,  // 96: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	68,  // 97: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	69,  // 98: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	70,  // 99: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	71,  // 100: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	66,  // 94: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	67,  // 95: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	68,  // 96: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	69,  // 97: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	70,  // 98: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	71,  // 99: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	72,  // 100: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
 	63,  // 101: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
 	64,  // 102: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	72,  // 103: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	73,  // 104: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	74,  // 105: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	75,  // 106: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	76,  // 107: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	77,  // 108: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	79,  // 109: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	78,  // 110: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	95,  // 111: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	96,  // 112: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	14,  // 113: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	81,  // 114: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 115: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 116: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	82,  // 117: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	48,  // 118: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	53,  // 119: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	49,  // 120: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	50,  // 121: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	51,  // 122: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	52,  // 123: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	47,  // 124: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	56,  // 125: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	57,  // 126: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	88,  // 127: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	87,  // 128: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	93,  // 129: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	55,  // 130: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 131: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 132: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 133: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	84,  // 134: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	85,  // 135: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	86,  // 136: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	85,  // 137: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	90,  // 138: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	22,  // 139: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	87,  // 140: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	94,  // 141: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	93,  // 142: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	143, // [143:143] is the sub-list for method output_type
-	143, // [143:143] is the sub-list for method input_type
-	143, // [143:143] is the sub-list for extension type_name
-	143, // [143:143] is the sub-list for extension extendee
-	0,   // [0:143] is the sub-list for field type_name
+	73,  // 103: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	74,  // 104: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	75,  // 105: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	76,  // 106: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	77,  // 107: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	78,  // 108: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	80,  // 109: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	79,  // 110: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	96,  // 111: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	97,  // 112: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	65,  // 113: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	14,  // 114: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	82,  // 115: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	18,  // 116: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 117: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	83,  // 118: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	48,  // 119: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	53,  // 120: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	49,  // 121: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	50,  // 122: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	51,  // 123: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	52,  // 124: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	47,  // 125: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	56,  // 126: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	57,  // 127: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	89,  // 128: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	88,  // 129: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	94,  // 130: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	55,  // 131: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	18,  // 132: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 133: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	10,  // 134: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	85,  // 135: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	86,  // 136: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	87,  // 137: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	86,  // 138: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	91,  // 139: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	22,  // 140: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	88,  // 141: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	95,  // 142: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	94,  // 143: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	144, // [144:144] is the sub-list for method output_type
+	144, // [144:144] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -9182,7 +9268,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   94,
+			NumMessages:   95,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/id"
+	"holdfast/proto/metapb"
+)
+
+// getUploadUsage returns the usage record of a bucket and the size of the parts in one page of its
+// incomplete uploads. A page ends after defaultScan uploads, or with the upload that brings it to
+// maxPage parts. The size is not stored anywhere, so it includes uploads of any release.
+func getUploadUsage(r Reader, bucket []byte, q *metapb.UploadScan) (*metapb.Answer, error) {
+	usage, err := loadUsage(r, bucket)
+	if err != nil {
+		return nil, err
+	}
+	var keys [][]byte // collected first, because only one iterator may be open
+	more, err := scan(r, tableUpload, bucket, q.After, defaultScan, func(key, value []byte, room bool) (bool, error) {
+		u := &metapb.Upload{}
+		if err := proto.Unmarshal(value, u); err != nil || len(key) < len(bucket)+id.Size {
+			return false, damaged("upload", err)
+		}
+		if q.ExceptInitiator != "" && u.Initiator == q.ExceptInitiator {
+			return false, nil
+		}
+		if room {
+			keys = append(keys, slices.Clone(key))
+		}
+		return true, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	a, read := &metapb.Answer{Usage: usage}, 0
+	for i, key := range keys {
+		parts, _, err := readParts(r, key[len(key)-id.Size:], 0, maxParts)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range parts {
+			a.UploadBytes += p.Size
+		}
+		read += len(parts)
+		if last := i == len(keys)-1; last && more || !last && read >= maxPage {
+			a.UploadsAfter = key
+			break
+		}
+	}
+	return a, nil
+}
