@@ -25,7 +25,7 @@ func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*
 		Metadata: s.core.meta, Groups: s.core.storage.host, Now: time.Now, Logger: s.cfg.Logger,
 		Sum: func(ctx context.Context) (all []growth.Bucket, err error) {
 			err = admin.EachUsage(ctx, engine, func(u *admin.OwnedUsage) {
-				all = append(all, growth.Bucket{Name: u.Name, Objects: u.Objects, Versions: u.Versions, Bytes: u.Bytes})
+				all = append(all, growth.Bucket{Name: u.Name, Objects: u.Objects, Versions: u.Versions, Bytes: u.Bytes, UploadBytes: u.UploadBytes})
 			})
 			return all, err
 		},
@@ -59,7 +59,7 @@ func (s *server) bucketFigures() []telemetry.Bucket {
 	for _, b := range largest {
 		all = append(all, telemetry.Bucket(b))
 	}
-	if others.Versions > 0 {
+	if others.Versions > 0 || others.UploadBytes > 0 {
 		others.Name = otherBuckets
 		all = append(all, telemetry.Bucket(others))
 	}

@@ -42,6 +42,11 @@ type BucketUsage struct {
 	DeleteMarkers int64  `json:"delete_markers"`
 	Bytes         int64  `json:"bytes"`                 // of all versions, as their writers sent them
 	Quota         int64  `json:"quota_bytes,omitempty"` // 0: none
+	UploadBytes   int64  `json:"upload_bytes"`          // of incomplete multipart uploads; not included in Bytes
+}
+
+func newBucketUsage(name string, u object.Usage) BucketUsage {
+	return BucketUsage{name, u.Objects, u.Versions, u.DeleteMarkers, u.Bytes, u.Quota, u.UploadBytes}
 }
 
 // bucketsPage is how many buckets one call lists.
@@ -56,7 +61,7 @@ func accessCalls(whoMay func(ctx context.Context, bucket string) (rights.BucketU
 func bucketCalls(all Buckets, names Accounts) map[string]call {
 	usage := func(ctx context.Context, name string) (BucketUsage, error) {
 		u, err := all.Usage(ctx, name)
-		return BucketUsage{name, u.Objects, u.Versions, u.DeleteMarkers, u.Bytes, u.Quota}, err
+		return newBucketUsage(name, u), err
 	}
 	return map[string]call{
 		"GET buckets": {takes: []string{"prefix", "after"}, do: func(ctx context.Context, q url.Values) (any, error) {

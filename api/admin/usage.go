@@ -134,7 +134,7 @@ func usages(ctx context.Context, all Buckets, names Accounts, prefix, after stri
 	page := &UsagePage{Buckets: make([]OwnedUsage, 0, len(list))}
 	for i, u := range sums {
 		if errs[i] == nil {
-			page.Buckets = append(page.Buckets, OwnedUsage{BucketUsage{list[i].Name, u.Objects, u.Versions, u.DeleteMarkers, u.Bytes, u.Quota}, list[i].Owner, users[i]})
+			page.Buckets = append(page.Buckets, OwnedUsage{newBucketUsage(list[i].Name, u), list[i].Owner, users[i]})
 		}
 	}
 	if more && len(list) > 0 {

@@ -38,6 +38,7 @@ const (
 type Bucket struct {
 	Name                     string
 	Objects, Versions, Bytes int64
+	UploadBytes              int64 // of incomplete multipart uploads
 }
 
 // Room is what fits into the cluster, in bytes of objects; zero while drives are away.
@@ -202,6 +203,7 @@ func Largest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 	largest = all[:min(n, len(all))]
 	for _, b := range all[len(largest):] {
 		others.Objects, others.Versions, others.Bytes = others.Objects+b.Objects, others.Versions+b.Versions, others.Bytes+b.Bytes
+		others.UploadBytes += b.UploadBytes
 	}
 	return largest, others
 }

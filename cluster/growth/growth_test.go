@@ -16,7 +16,7 @@ type leader bool
 func (l leader) Leads(uint32) bool { return bool(l) }
 
 func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
-	groups, now, buckets := metatest.New(1), time.Date(2026, 11, 1, 23, 50, 0, 0, time.UTC), []Bucket{{"small", 1, 1, 10}, {"large", 2, 3, 100}}
+	groups, now, buckets := metatest.New(1), time.Date(2026, 11, 1, 23, 50, 0, 0, time.UTC), []Bucket{{"small", 1, 1, 10, 0}, {"large", 2, 3, 100, 0}}
 	recorder := func() *Recorder {
 		r, err := New(Config{
 			Metadata: groups, Groups: leader(true), Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler),
@@ -63,10 +63,10 @@ func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
 func TestOnlyTheLargestBucketsAreNamed(t *testing.T) {
 	all := make([]Bucket, maxBuckets+3)
 	for i := range all {
-		all[i] = Bucket{fmt.Sprint(i), 1, 2, int64(len(all) - i)}
+		all[i] = Bucket{fmt.Sprint(i), 1, 2, int64(len(all) - i), 5}
 	}
 	largest, others := Largest(all, maxBuckets)
-	if len(largest) != maxBuckets || others != (Bucket{"", 3, 6, 3 + 2 + 1}) {
+	if len(largest) != maxBuckets || others != (Bucket{"", 3, 6, 3 + 2 + 1, 15}) {
 		t.Errorf("%d, %+v", len(largest), others)
 	}
 	if largest, others = Largest(all[:2], 5); len(largest) != 2 || others != (Bucket{}) {

@@ -71,7 +71,7 @@ func (f *adminFlags) newBucketUsage() *cobra.Command {
 	return &cobra.Command{
 		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
 		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure coding. The figures are
-exact and available at once, even for large buckets.`,
+exact and available at once, even for large buckets. The parts of incomplete multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
 		Args:    cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
@@ -87,8 +87,9 @@ exact and available at once, even for large buckets.`,
 func (f *adminFlags) newBucketQuota() *cobra.Command {
 	return &cobra.Command{
 		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
-		Long: `Limits the total size of all versions in a bucket, as uploaded. A write that would exceed the limit fails with QuotaExceeded. If
-the bucket is already larger, its objects stay, and new writes fail. Use "none" to remove the limit.`,
+		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, as uploaded. A write that would exceed the
+limit fails with QuotaExceeded. If the bucket is already larger, its objects stay, and new writes fail until it is below the limit.
+Use "none" to remove the limit.`,
 		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
 		Args:    cobra.ExactArgs(2),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
@@ -117,9 +118,9 @@ func (s *session) printUsage(u *admin.BucketUsage) error {
 	}
 	quota := "none"
 	if u.Quota > 0 {
-		quota = fmt.Sprintf("%s, %.1f %% used", bytesText(u.Quota), 100*float64(u.Bytes)/float64(u.Quota))
+		quota = fmt.Sprintf("%s, %.1f %% used", bytesText(u.Quota), 100*float64(u.Bytes+u.UploadBytes)/float64(u.Quota))
 	}
-	_, err := io.WriteString(s.out, fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nquota           %s\n",
-		u.Name, countText(u.Objects), countText(u.Versions), countText(u.DeleteMarkers), bytesText(u.Bytes), quota))
+	_, err := io.WriteString(s.out, fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nupload bytes    %s\nquota           %s\n",
+		u.Name, countText(u.Objects), countText(u.Versions), countText(u.DeleteMarkers), bytesText(u.Bytes), bytesText(u.UploadBytes), quota))
 	return err
 }

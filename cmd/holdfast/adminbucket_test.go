@@ -32,7 +32,7 @@ func TestBucketsAreCountedAndLimited(t *testing.T) {
 	if code := put("a", 3000) + put("b", 3000); code != "" {
 		t.Fatal(code)
 	}
-	do(`"objects":2,"versions":2,"delete_markers":0,"bytes":6000}`, "usage", "bucket", "--json")
+	do(`"objects":2,"versions":2,"delete_markers":0,"bytes":6000,"upload_bytes":0}`, "usage", "bucket", "--json")
 	do("quota           9.77 KiB, 60.0 % used", "quota", "bucket", "10000")
 	if code := put("c", 4001); code != "QuotaExceeded" {
 		t.Errorf("a write past the quota: %q", code)
@@ -43,6 +43,19 @@ func TestBucketsAreCountedAndLimited(t *testing.T) {
 	do("quota           none", "quota", "bucket", "none")
 	if code := put("d", 4001); code != "" {
 		t.Errorf("a write without a quota: %q", code)
+	}
+	core := minio.Core{Client: r.Client}
+	upload, err := core.NewMultipartUpload(t.Context(), "other", "k", minio.PutObjectOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = core.PutObjectPart(t.Context(), "other", "k", upload, 1, strings.NewReader("part"), 4, minio.PutObjectPartOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	do("upload bytes    4 B\nquota           10 B, 40.0 % used", "quota", "other", "10")
+	if _, out, errs := tool(t, "usage", "--by-account", "--json"); !strings.Contains(out, `"upload_bytes":4`) {
+		t.Errorf("usage omits the incomplete upload: %s%s", out, errs)
 	}
 	do(`{"buckets":[{"name":"other"`, "list", "--prefix", "ot", "--json")
 	do("bucket", "list")

@@ -25,6 +25,7 @@ type usageRow struct {
 	Versions      int64  `json:"versions"`
 	DeleteMarkers int64  `json:"delete_markers"`
 	Bytes         int64  `json:"bytes"`
+	UploadBytes   int64  `json:"upload_bytes"` // of incomplete multipart uploads; not included in Bytes
 	Quota         int64  `json:"quota_bytes,omitempty"`
 	Grown         *int64 `json:"grown_bytes,omitempty"` // since the first day that is known, of the last 30; nil: that is not known
 }
@@ -37,6 +38,8 @@ func (f *adminFlags) newUsage() *cobra.Command {
 		Short: "Show how much all buckets and accounts use",
 		Long: `Shows the number of objects and versions of each bucket, and their size before encryption and erasure coding, the largest first. The
 figures are exact. Also shows how much they grew in the last 30 days, and when the cluster will be full at that rate.
+
+UPLOADS is the size of the parts of incomplete multipart uploads. It is not included in SIZE, but counts toward the quota.
 
 --by-user shows who stored the objects: users, roles and the roots of accounts. A multipart upload counts for the user who started it.
 The user is not known for objects that came by replication or an import, or were stored before version 0.3.0.`,
@@ -130,6 +133,7 @@ func (s *session) usage(ctx context.Context, prefix string) ([]usageRow, error) 
 		owner := owners[b.Owner]
 		rows = append(rows, usageRow{
 			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects, Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,
+			UploadBytes: b.UploadBytes,
 		})
 	})
 	return rows, err
@@ -149,6 +153,7 @@ func perAccount(rows []usageRow) []usageRow {
 		sum.Versions += r.Versions
 		sum.DeleteMarkers += r.DeleteMarkers
 		sum.Bytes += r.Bytes
+		sum.UploadBytes += r.UploadBytes
 		if sum.Buckets == 1 {
 			sum.Grown = new(int64)
 		}
@@ -170,7 +175,7 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 	if byAccount {
 		head, name = ">BUCKETS", func(r *usageRow) string { return strconv.Itoa(r.Buckets) }
 	}
-	t := newTable(head, "ACCOUNT", ">OBJECTS", ">VERSIONS", ">DELETE MARKERS", ">SIZE", ">GROWTH", ">QUOTA")
+	t := newTable(head, "ACCOUNT", ">OBJECTS", ">VERSIONS", ">DELETE MARKERS", ">SIZE", ">GROWTH", ">QUOTA", ">UPLOADS")
 	var sum usageRow
 	for i := range rows {
 		r := &rows[i]
@@ -178,7 +183,9 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 		if r.Quota > 0 {
 			quota = bytesText(r.Quota)
 		}
-		t.add(name(r), r.Account, countText(r.Objects), countText(r.Versions), countText(r.DeleteMarkers), bytesText(r.Bytes), grownText(r.Grown), quota)
+		t.add(name(r), r.Account, countText(r.Objects), countText(r.Versions), countText(r.DeleteMarkers), bytesText(r.Bytes), grownText(r.Grown), quota,
+			bytesText(r.UploadBytes))
+		sum.UploadBytes += r.UploadBytes
 		sum.Buckets += max(1, r.Buckets)
 		sum.Objects, sum.Versions, sum.DeleteMarkers, sum.Bytes = sum.Objects+r.Objects, sum.Versions+r.Versions, sum.DeleteMarkers+r.DeleteMarkers, sum.Bytes+r.Bytes
 	}
@@ -186,7 +193,7 @@ func (s *session) printUsages(rows []usageRow, byAccount bool) error {
 	if byAccount {
 		total = strconv.Itoa(sum.Buckets)
 	}
-	t.add(total, "all", countText(sum.Objects), countText(sum.Versions), countText(sum.DeleteMarkers), bytesText(sum.Bytes), "", "")
+	t.add(total, "all", countText(sum.Objects), countText(sum.Versions), countText(sum.DeleteMarkers), bytesText(sum.Bytes), "", "", bytesText(sum.UploadBytes))
 	return t.write(s.out)
 }
 
@@ -196,14 +203,14 @@ func writeUsageCSV(s *session, rows []usageRow, byAccount bool) error {
 	if byAccount {
 		first = "buckets"
 	}
-	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes"}) // Error has it
+	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"}) // Error has it
 	for _, r := range rows {
 		name := r.Bucket
 		if byAccount {
 			name = strconv.Itoa(r.Buckets)
 		}
 		n := func(v int64) string { return strconv.FormatInt(v, 10) }
-		_ = w.Write([]string{csvText(name), csvText(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota)}) // likewise
+		_ = w.Write([]string{csvText(name), csvText(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)}) // likewise
 	}
 	w.Flush()
 	return w.Error()

@@ -6,6 +6,7 @@ import "github.com/prometheus/client_golang/prometheus"
 type Bucket struct {
 	Name                     string
 	Objects, Versions, Bytes int64
+	UploadBytes              int64 // of incomplete multipart uploads
 }
 
 func bucketCollector(read func() []Bucket) prometheus.Collector {
@@ -13,10 +14,11 @@ func bucketCollector(read func() []Bucket) prometheus.Collector {
 		{"bucket_objects", "Objects in the bucket.", prometheus.GaugeValue},
 		{"bucket_versions", "Versions in the bucket, without delete markers.", prometheus.GaugeValue},
 		{"bucket_bytes", "Size of all versions in the bucket, as uploaded.", prometheus.GaugeValue},
+		{"bucket_upload_bytes", "Size of the parts of incomplete multipart uploads in the bucket.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, b := range read() {
-			for i, v := range []int64{b.Objects, b.Versions, b.Bytes} {
+			for i, v := range []int64{b.Objects, b.Versions, b.Bytes, b.UploadBytes} {
 				emit(i, float64(v), b.Name)
 			}
 		}

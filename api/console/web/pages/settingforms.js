@@ -17,7 +17,7 @@ export function QuotaForm({ session, bucket, value, close, save }) {
   const submit = () => save(() => changeAdmin(session, 'buckets/quota', { name: bucket, bytes: String(Math.round(Number(quota) * gib)) }));
   return html`<${Dialog} title="Quota" action="Save" close=${close} submit=${submit}>
     <${Field} label="Largest size in GiB" type="number" min="0" step="any" value=${quota} onInput=${(/** @type {any} */ e) => setQuota(e.target.value)}
-      hint="Leave it empty for no quota. All versions count, also earlier ones. Uploads over the quota are rejected." /></${Dialog}>`;
+      hint="Leave it empty for no quota. All versions and unfinished uploads count. Uploads over the quota are rejected." /></${Dialog}>`;
 }
 
 /** @param {Form} props */

@@ -105,8 +105,8 @@ const usage = (session, bucket) => readAdmin(session, 'buckets/usage', { name: b
   throw error;
 });
 
-/** @param {{objects: number, versions: number, bytes: number, quota_bytes?: number} | null} u */
-const showUsage = (u) => (u ? t`${bytes(u.bytes)} in ${plural(u.objects, 'object')}${u.versions > u.objects ? t` with ${count(u.versions)} versions` : ''}. ${u.quota_bytes ? t`Quota: ${bytes(u.quota_bytes)}` : t`No quota`}` : t`Only the root credentials can see this`);
+/** @param {{objects: number, versions: number, bytes: number, upload_bytes?: number, quota_bytes?: number} | null} u */
+const showUsage = (u) => (u ? t`${bytes(u.bytes)} in ${plural(u.objects, 'object')}${u.versions > u.objects ? t` with ${count(u.versions)} versions` : ''}${u.upload_bytes ? t`, and ${bytes(u.upload_bytes)} in unfinished uploads` : ''}. ${u.quota_bytes ? t`Quota: ${bytes(u.quota_bytes)}` : t`No quota`}` : t`Only the root credentials can see this`);
 
 /** @param {import('../api/bucket.js').Encryption} e */
 const showEncryption = (e) => `${e.algorithm ? `${algorithms[e.algorithm] ?? e.algorithm}${e.key && t` with ${e.key}`}` : t`Off, unless an upload asks for it`}${e.blocked ? t`. Uploads with SSE-C are rejected` : ''}`;
