@@ -100,7 +100,8 @@ func (c *cluster) worstDay() {
 	}
 }
 
-// rebuilt reports whether the cluster is whole, except for objects that were given up.
+// rebuilt reports whether the cluster has full redundancy again, ignoring objects that were marked
+// as permanently lost.
 func (c *cluster) rebuilt() bool {
 	s := c.status()
 	return c.whole() || s != nil && s.Repair.LostData > 0 && len(s.Trouble) == 1 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0 && c.allServe()

@@ -67,11 +67,7 @@ func (b *store) Flush(ctx context.Context, version uint64) error {
 	for b.flushed() < version {
 		if pushes > 0 {
 			pushes--
-			if err := b.db.Room(); err != nil {
-				return err
-			}
-			err := b.db.Badger().Update(func(txn *badger.Txn) error { return txn.Set([]byte(keyFiller), filler) })
-			if err != nil {
+			if err := b.writeFiller(filler); err != nil {
 				return fmt.Errorf("store: push memtable out: %w", err)
 			}
 			continue
@@ -83,6 +79,15 @@ func (b *store) Flush(ctx context.Context, version uint64) error {
 		}
 	}
 	return nil
+}
+
+func (b *store) writeFiller(filler []byte) error {
+	txn := b.db.Begin(true)
+	defer txn.Discard()
+	if err := txn.Set([]byte(keyFiller), filler); err != nil {
+		return err
+	}
+	return txn.Commit()
 }
 
 type transaction struct {

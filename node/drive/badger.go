@@ -125,7 +125,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	}
 	options := badgerOptions(dir, d.identity.Drive, d.cfg.MemTableBytes)
 	d.ballast, err = kv.NewBallast(kv.BallastConfig{
-		Dir: dir, MemTableBytes: options.MemTableSize, Fits: d.ballastFits, Allocate: d.cfg.allocate,
+		Dir: dir, MemTableBytes: options.MemTableSize, Fits: d.ballastFits, Sync: d.syncBallast, Allocate: d.cfg.allocate,
 	})
 	if err != nil {
 		tables.Close()
@@ -140,7 +140,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 	}
 	opened, err := kv.New(kv.Config{
 		Badger: db, Dir: dir, Tables: tables, OnDamage: d.onDamage, Logger: d.log,
-		Room: d.tableRoom, Spare: d.spare, Compactions: d.compactions,
+		Room: d.tableRoom, OnNoSpace: d.Fail, Spare: d.spare, Compactions: d.compactions,
 	})
 	if err != nil {
 		defer d.ballast.Close()

@@ -41,12 +41,12 @@ func (s *sharedSpace) ballast() (n int64) {
 	return n
 }
 
-func (s *sharedSpace) allocate(f *os.File, offset, n int64) error {
+func (s *sharedSpace) allocate(f *os.File, n int64) error {
 	if s.ballast()+n > s.size.Load() {
 		return syscall.ENOSPC
 	}
 	s.files.Store(f, nil)
-	return f.Truncate(offset + n)
+	return f.Truncate(n)
 }
 
 func (s *sharedSpace) statfs(call vfs.Call) vfs.Fault {
@@ -102,45 +102,23 @@ func TestFullDrivesWorkWithoutBallast(t *testing.T) {
 
 func TestCloseReturnsWhileCompactionWaitsForQuota(t *testing.T) {
 	t.Parallel()
-	const lastPiece = 11
-	var exhausted, rejected atomic.Bool
-	var refills atomic.Int64
+	const quota = 15 << 19 // enough for a flush, but not for a compaction
+	var space sharedSpace
+	space.size.Store(quota)
 	cfg := config(t.TempDir())
-	c := crowd(t, &cfg)
-	cfg.MemTableBytes, cfg.ReserveBytes = minMemTable, 1<<20
-	cfg.allocate = func(_ *os.File, offset, n int64) error {
-		if exhausted.Load() {
-			rejected.Store(true)
-			return syscall.EDQUOT
-		}
-		if offset == lastPiece*n {
-			refills.Add(1)
-		}
-		return nil
-	}
+	cfg.MemTableBytes, cfg.allocate = minMemTable, space.allocate
 	d := openWithBallast(t, cfg)
-	c.free.Store(2 << 20) // enough for commits and refills, but not for a compaction
-	d.space.forget()
 	for range d.db.Badger().Opts().NumLevelZeroTables {
-		before := refills.Load()
 		check(t, d.db.FillMemtable())
-		pollUntil(t, "the ballast is refilled", func() bool { return refills.Load() > before })
 	}
-	pollUntil(t, "a compaction waits", d.compactions.Active)
+	pollUntil(t, "a compaction waits", func() bool { return d.ballast.Blocked() != nil })
 
-	exhausted.Store(true)
-	closed := make(chan error, 1)
-	go func() { closed <- d.Close() }()
-	pollUntil(t, "Close returns", func() bool { return len(closed) > 0 })
-	err := <-closed
-	if err == nil && !rejected.Load() {
-		t.Skip("the compaction received its space before the last flush did")
-	}
+	err := d.Close()
 	if !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {
 		t.Errorf("Close = %v, want ErrStillOpen and kind.Full", err)
 	}
 
-	exhausted.Store(false)
+	space.size.Store(1 << 30)
 	check(t, d.AwaitRoom(t.Context()))
 	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
 	closeDrive(t, open(t, cfg))

@@ -19,6 +19,7 @@ const (
 	btrfsInoLookup = 0xd0009412
 	btrfsFSInfo    = 0x8400941f
 	btrfsStartSync = 0x80089418
+	btrfsWaitSync  = 0x40089416
 	// btrfsRootInode is the inode number of the root of every subvolume.
 	btrfsRootInode = 256
 )
@@ -45,6 +46,21 @@ func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
 func startBtrfsCommit(path string) {
 	var transaction uint64
 	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) // the regular commit follows
+}
+
+// commitBtrfsQuota waits for a commit of the running transaction, unless quotas are known to be
+// disabled. Until then, freed space counts against the quota. An allocation that exceeds the quota
+// waits for a commit too, but that may be one that started before the space was freed.
+func commitBtrfsQuota(path, qgroup string) {
+	if _, err := os.Stat(qgroup); errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Dir(filepath.Dir(qgroup))); err == nil { // sysfs is mounted
+			return
+		}
+	}
+	var transaction uint64
+	if btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) == nil {
+		_ = btrfsIoctl(path, btrfsWaitSync, unsafe.Pointer(&transaction)) // a failing disk also fails the next write
+	}
 }
 
 // btrfsQgroup returns the sysfs directory of the quota group of the subvolume that contains path.

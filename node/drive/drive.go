@@ -84,7 +84,7 @@ type Config struct {
 	hungAfter  time.Duration // how long a call to the disk may take until the drive counts as out
 	laterAfter time.Duration // how long after Open the work begins that it has left
 	// allocate, if set, replaces fallocate for the ballast in tests.
-	allocate func(f *os.File, offset, n int64) error
+	allocate func(f *os.File, n int64) error
 }
 
 const (
@@ -193,7 +193,8 @@ func Open(ctx context.Context, cfg Config) (*Drive, error) {
 }
 
 func attempt(ctx context.Context, cfg Config) (*Drive, error) {
-	d := &Drive{cfg: cfg, disk: vfs.Watch(cfg.FS), wentOut: make(chan struct{}), ended: make(chan struct{}), closing: make(chan struct{}, 1)}
+	d := &Drive{cfg: cfg, wentOut: make(chan struct{}), ended: make(chan struct{}), closing: make(chan struct{}, 1)}
+	d.disk = vfs.Watch(kv.GuardWrites(cfg.FS, func() *kv.Ballast { return d.ballast }))
 	d.cfg.FS = d.disk
 	d.gc.init(d)
 	if err := d.open(ctx); err != nil {

@@ -3,10 +3,14 @@
 package drive
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
-	"holdfast/internal/slowtest"
+	"holdfast/internal/kind"
+	"holdfast/node"
 	"holdfast/scripts/faults/disk"
 )
 
@@ -36,9 +40,6 @@ func TestBtrfsQuotaLimitsFreeSpace(t *testing.T) {
 
 // Without the ballast, this test kills the process with SIGBUS.
 func TestHiddenQuotaTakesOnlyTheDriveOffline(t *testing.T) {
-	if !slowtest.EnforceLimits() {
-		t.Skip("on a busy machine a flush can overtake kv.Ballast.lendToFlush: run with TEST_LIMITS=1")
-	}
 	t.Parallel()
 	b, cfg := btrfsDrive(t)
 	check(t, b.SetHiddenQuota(40<<20))
@@ -54,7 +55,92 @@ func TestHiddenQuotaTakesOnlyTheDriveOffline(t *testing.T) {
 	}
 	check(t, b.SetHiddenQuota(1<<30))
 	check(t, d.AwaitRoom(t.Context()))
-	_ = d.Close() // it repeats why the drive went offline
+	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
+	check(t, d.db.Damage())
+	d = open(t, cfg)
+	defer closeDrive(t, d)
+	for n := range records {
+		wantRecord(t, d, n, true)
+	}
+}
+
+// Shards compete with the tables for the last space below the quota.
+func TestHiddenQuotaWithConcurrentShardWrites(t *testing.T) {
+	t.Parallel()
+	b, cfg := btrfsDrive(t)
+	check(t, b.SetHiddenQuota(60<<20))
+	d := open(t, cfg)
+	var shards sync.WaitGroup
+	shards.Go(func() {
+		for n := 0; n < 1000 && d.Failed() == nil && !d.ReadOnly(); n++ {
+			s := spec(n, 65536, 1<<20)
+			_ = tryPut(d, s, content(s, 1)) // it fails at the quota
+		}
+	})
+	records := 0
+	for ; setRecord(d, records, make([]byte, recordBytes)) == nil; records++ {
+		if records > 20_000 {
+			t.Fatal("the quota is not enforced")
+		}
+	}
+	shards.Wait()
+	check(t, b.SetHiddenQuota(1<<30))
+	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
+	d = open(t, cfg)
+	defer closeDrive(t, d)
+	for n := range records {
+		wantRecord(t, d, n, true)
+	}
+}
+
+// Releases up to 0.3.0 had no ballast, and opened a drive close to its quota.
+func TestDriveNearHiddenQuotaServesReadsAndDeletions(t *testing.T) {
+	t.Parallel()
+	const shardBytes, freeBytes = 8 << 20, 12 << 20
+	b, cfg := btrfsDrive(t)
+	cfg.MemTableBytes = defaultMemTable
+	d := open(t, cfg)
+	stored, next := spec(1, 65536, shardBytes), spec(2, 65536, 5000)
+	put(t, d, stored, content(stored, 1))
+	closeDrive(t, d)
+
+	check(t, b.SetHiddenQuota(shardBytes+freeBytes))
+	d = open(t, cfg)
+	defer closeDrive(t, d)
+	_, err := tryRead(d, stored)
+	check(t, errors.Join(err, d.Delete(t.Context(), []node.Shard{stored.Shard}), d.index.Flush()))
+	if _, err := d.Create(t.Context(), next); !kind.Is(err, kind.Full) {
+		t.Errorf("Create = %v, want kind.Full", err)
+	}
+	if st := d.Status(); st.Out || !st.ReadOnly || !d.ReadOnly() {
+		t.Errorf("the drive must be online and read-only: %+v", st)
+	}
+
+	check(t, b.SetHiddenQuota(1<<30))
+	pollUntil(t, "the drive is writable", func() bool { return !d.ReadOnly() })
+	put(t, d, next, content(next, 1))
+}
+
+// When no byte of the quota is left, btrfs also rejects the truncation of a file.
+func TestHiddenQuotaExhaustedBeforeFlush(t *testing.T) {
+	t.Parallel()
+	const records = 200
+	b, cfg := btrfsDrive(t)
+	check(t, b.SetHiddenQuota(30<<20))
+	d := open(t, cfg)
+	for n := range records {
+		check(t, setRecord(d, n, make([]byte, recordBytes)))
+	}
+	other, err := os.Create(filepath.Join(b.Subvolume, "other"))
+	check(t, err)
+	defer other.Close()
+	for _, size := range []int{1 << 20, 4096} {
+		for err = nil; err == nil; {
+			_, err = other.Write(make([]byte, size))
+		}
+	}
+	_ = d.Close() // it writes the table, but may have no space for the mark of a clean stop
+	check(t, b.SetHiddenQuota(1<<30))
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	for n := range records {

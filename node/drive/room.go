@@ -33,9 +33,6 @@ const (
 
 // room says that too little is free for Badger's tables, or nil.
 func (d *Drive) room() error {
-	if err := d.ballast.Err(); err != nil {
-		return err
-	}
 	if d.compactions != nil && d.compactions.Active() {
 		return d.free(d.space.reserve / lastShare)
 	}
@@ -64,6 +61,13 @@ func (d *Drive) ballastFits(n int64, refill bool) bool {
 		return free-n >= d.space.reserve-d.space.reserve/blocksShare
 	}
 	return free-n >= d.space.eased()
+}
+
+// syncBallast implements kv.BallastConfig.Sync.
+func (d *Drive) syncBallast() {
+	if d.space.qgroup != "" {
+		commitBtrfsQuota(d.cfg.Path, d.space.qgroup)
+	}
 }
 
 // spare implements kv.Config.Spare.
@@ -128,14 +132,7 @@ func Room(cfg Config) error {
 }
 
 // AwaitRoom is the function AwaitRoom for this drive.
-// It also waits until the space for the tables that closing writes is allocated.
-func (d *Drive) AwaitRoom(ctx context.Context) error {
-	for {
-		if err := AwaitRoom(ctx, d.cfg); err != nil || !kind.Is(d.ballast.Err(), kind.Full) {
-			return err
-		}
-	}
-}
+func (d *Drive) AwaitRoom(ctx context.Context) error { return AwaitRoom(ctx, d.cfg) }
 
 // AwaitRoom waits until Room has nothing against it, and roomPoll at least: where a quota or the inodes are used up, there seems to be room, and
 // who opens the drive is back at once.

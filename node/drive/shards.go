@@ -304,6 +304,9 @@ func (d *Drive) Status() node.Status {
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; it takes shards again with %s free", d.space.left(), quantity.Text(d.space.reserve), quantity.Text(d.space.eased()))
 	}
+	if err := d.ballast.Limited(); err != nil {
+		s.ReadOnly, s.Reason = true, err.Error()
+	}
 	err := d.Failed()
 	if err == nil {
 		err = d.hung()

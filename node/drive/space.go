@@ -170,7 +170,7 @@ func (s *space) readOnly() bool {
 
 // ReadOnly reports whether the reserve is reached. What else writes to the drive (group replicas)
 // must then take nothing but what frees space. Cheap: the answer is up to a second old.
-func (d *Drive) ReadOnly() bool { return d.space.readOnly() }
+func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.Limited() != nil }
 
 // admit keeps n bytes for a shard until they are written or released, or says that there is no room.
 func (s *space) admit(n int64) error {

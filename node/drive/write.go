@@ -26,6 +26,9 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 	if err := d.index.Admit(ctx); err != nil {
 		return nil, d.answer(err)
 	}
+	if err := d.ballast.Limited(); err != nil {
+		return nil, d.answer(err)
+	}
 	size := blob.Size(spec)
 	if err := d.space.admit(size); err != nil {
 		return nil, d.answer(err)

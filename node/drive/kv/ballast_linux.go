@@ -20,10 +20,10 @@ func createUnnamed(dir string) (*os.File, error) {
 	return os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 }
 
-// allocate allocates n bytes of f at an offset.
-func allocate(f *os.File, offset, n int64) error {
+// allocate allocates the first n bytes of f.
+func allocate(f *os.File, n int64) error {
 	for {
-		if err := unix.Fallocate(int(f.Fd()), 0, offset, n); !errors.Is(err, unix.EINTR) {
+		if err := unix.Fallocate(int(f.Fd()), 0, 0, n); !errors.Is(err, unix.EINTR) {
 			return os.NewSyscallError("fallocate", err)
 		}
 	}

@@ -1,10 +1,14 @@
 package kv
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -17,25 +21,55 @@ func ballastConfig(parent string) BallastConfig {
 	return BallastConfig{Dir: filepath.Join(parent, "badger"), MemTableBytes: 1 << 20, Fits: fits}
 }
 
-// Drive.AwaitRoom waits for Err to be nil, also after the drive was closed.
-func TestBallastCloseResetsRefillError(t *testing.T) {
+func TestBallastShrinksNearHiddenQuota(t *testing.T) {
 	t.Parallel()
-	var quota error
-	cfg := ballastConfig(t.TempDir())
-	cfg.Allocate = func(*os.File, int64, int64) error { return quota }
-	b, err := NewBallast(cfg)
-	if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		var quota int64 = 1 << 30
+		cfg := ballastConfig(t.TempDir())
+		cfg.MemTableBytes = 16 << 20
+		var files allocatedFiles
+		cfg.Allocate = func(f *os.File, n int64) error {
+			if files.bytes()+n > quota {
+				return syscall.EDQUOT
+			}
+			return files.allocate(f, n)
+		}
+		b := newBallast(t, cfg)
+		for _, step := range []struct {
+			quota, want int64 // in pieces
+			limited     bool
+		}{{ballastPieces - 1, 1, true}, {2*ballastPieces - 1, 1, true}, {2 * ballastPieces, ballastPieces, false}} {
+			quota = step.quota * b.piece
+			time.Sleep(probeEvery)
+			b.refill()
+			if got := files.bytes() / b.piece; got != step.want || kind.Is(b.Limited(), kind.Full) != step.limited {
+				t.Errorf("%+v: the ballast has %d pieces, and Limited = %v", step, got, b.Limited())
+			}
+		}
+		quota = b.piece - 1
+		if _, err := NewBallast(cfg); !kind.Is(err, kind.Full) {
+			t.Errorf("NewBallast without space for one piece = %v, want kind.Full", err)
+		}
+	})
+}
+
+// Btrfs rejects a truncation when the quota is exhausted.
+func TestBallastIsReleasedWithoutTruncation(t *testing.T) {
+	t.Parallel()
+	b := newBallast(t, ballastConfig(t.TempDir()))
+	b.refill()
+	before := slices.Clone(b.files)
+	if err := b.lendToFlush(1<<20, 0, func() bool { return false }); err != nil {
 		t.Fatal(err)
 	}
-	if b == nil {
-		t.Skip("the temporary directory cannot hold ballast")
+	var closed int64
+	for _, f := range before {
+		if _, err := f.Stat(); errors.Is(err, os.ErrClosed) {
+			closed += b.piece
+		}
 	}
-	quota = syscall.EDQUOT
-	if b.refill(); !kind.Is(b.Err(), kind.Full) {
-		t.Errorf("Err after a failed refill = %v, want kind.Full", b.Err())
-	}
-	if b.Close(); b.Err() != nil {
-		t.Errorf("Err after Close = %v, want nil", b.Err())
+	if closed < 1<<20 {
+		t.Errorf("files of %d bytes were closed, want at least %d", closed, 1<<20)
 	}
 }
 

@@ -9,4 +9,4 @@ import (
 
 func createUnnamed(string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
-func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
+func allocate(*os.File, int64) error { return errors.ErrUnsupported }

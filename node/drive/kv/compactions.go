@@ -62,23 +62,26 @@ func NewCompactions(to badger.Logger, room func(tableBytes int64) error, ballast
 	return &Compactions{Logger: to, room: room, ballast: ballast, rotated: make(chan struct{}, 1), making: map[int]int{}}
 }
 
-const (
-	// roomPoll is how often a compaction that is held back looks for room.
-	roomPoll = 100 * time.Millisecond
-	// loanPoll is how often a compaction checks whether the previous tables have been written.
-	loanPoll = 2 * time.Millisecond
-)
+// roomPoll is how often a compaction that is held back looks for room.
+const roomPoll = 100 * time.Millisecond
 
 // await returns when a table with that many keys has its space and a file descriptor. Writing it
 // without space would kill the process (see room.go).
 func (c *Compactions) await(keys uint64) {
 	awaitFile()
+	// The size of the table is unknown until Badger has opened. If it fails to, it waits for this.
+	for deadline := time.Now().Add(loanTimeout); c.ballast != nil && c.db.Load() == nil && time.Now().Before(deadline); {
+		time.Sleep(loanPoll)
+	}
 	for {
 		switch err := c.claim(keys); {
 		case err == nil:
 			return
 		case errors.Is(err, errOnLoan):
 			time.Sleep(loanPoll)
+		case c.ballast.Blocked() != nil:
+			time.Sleep(probeEvery)
+			awaitFile()
 		default:
 			time.Sleep(roomPoll)
 			awaitFile()
@@ -114,6 +117,7 @@ func awaitFile() {
 func (c *Compactions) Debugf(format string, args ...any) {
 	switch format {
 	case saysTable:
+		c.ballast.checkLoan()
 		worker, _ := args[0].(int)
 		if keys, _ := args[1].(uint64); keys > 0 {
 			c.mu.Lock()
@@ -124,7 +128,6 @@ func (c *Compactions) Debugf(format string, args ...any) {
 	case saysDone:
 		c.ended(args, true)
 	case saysFull:
-		c.ballast.lendToFlush()
 		c.flushes.Add(1)
 		awaitFile()
 		beat.Poke(c.rotated)

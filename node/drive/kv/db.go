@@ -43,6 +43,8 @@ type Config struct {
 	// Room, if set, says why nothing may be written now, or nil: a file system that is too full. It is asked before each
 	// transaction is committed.
 	Room func() error
+	// OnNoSpace, if set, is called when a commit fails because the ballast cannot hold its space.
+	OnNoSpace func(error)
 	// Spare, if set, returns how many bytes a compaction may write, and whether space is so short
 	// that deleted data should be compacted away. It requires Compactions.
 	Spare func() (bytes int64, short bool)
@@ -67,9 +69,10 @@ type DB struct {
 	holds      []*hold // for later sets; under refreshing
 	gaps       gaps
 
-	ballast *Ballast
-	written atomic.Bool   // since the garbage was last estimated
-	short   chan struct{} // wakes reclaimLoop
+	ballast    *Ballast
+	committing chan struct{} // holds an element during a commit, if there is a ballast
+	written    atomic.Bool   // since the garbage was last estimated
+	short      chan struct{} // wakes reclaimLoop
 
 	history       manifest  // what compactions made
 	looked, told  time.Time // by run: the last refresh that went well, the last complaint
@@ -93,7 +96,7 @@ func New(cfg Config) (*DB, error) {
 	}
 	d := &DB{cfg: cfg, stop: make(chan struct{}), stopped: make(chan struct{}), history: manifestOf(cfg.Dir)}
 	d.current, d.tables = firstSet(cfg.Tables)
-	d.short = make(chan struct{}, 1)
+	d.short, d.committing = make(chan struct{}, 1), make(chan struct{}, 1)
 	d.written.Store(true)
 	if cfg.Compactions != nil {
 		d.ballast = cfg.Compactions.ballast
@@ -117,13 +120,14 @@ func (d *DB) run() {
 	logs.Go(d.followLogs)
 	logs.Go(d.reclaimLoop)
 	defer logs.Wait()
-	for {
+	for limited := false; ; {
 		select {
 		case <-time.After(beat.In(refreshEvery)):
 		case <-d.stop:
 			return
 		}
 		d.ballast.refill()
+		limited = d.logLimit(limited)
 		if d.Damage() == nil {
 			d.look()
 			d.checkSpace()
@@ -375,7 +379,7 @@ func (d *DB) close() error {
 	close(d.stop)
 	<-d.stopped
 	d.endHolds()
-	d.ballast.lendToFlush()
+	d.prepareLastFlush()
 	err := d.cfg.Badger.Close()
 	d.ballast.Close()
 	last := d.exchange(&set{users: 1}, nil, nil)

@@ -115,10 +115,7 @@ func (d *DB) rewriteLastLevel() error {
 	if err := d.checkSpare(n + n/mergeMargin + d.tableBytes(0) + 2*d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
-	if err := d.Room(); err != nil {
-		return err
-	}
-	err = d.cfg.Badger.Update(func(txn *badger.Txn) error {
+	err = d.writeUnused(2*entryBytes([]byte(lowestKey), nil), func(txn *badger.Txn) error {
 		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
 	})
 	if err != nil {
@@ -187,13 +184,12 @@ func (d *DB) FillMemtable() error {
 	filler := make([]byte, opts.ValueThreshold/2)
 	before := d.cfg.Compactions.flushes.Load()
 	for range opts.MemTableSize/int64(len(filler)) + 2 {
-		if err := d.Room(); err != nil {
-			return err
-		}
 		d.refreshing.Lock()
 		d.sample() // an older hold would keep compactions from dropping the latest garbage
 		d.refreshing.Unlock()
-		err := d.cfg.Badger.Update(func(txn *badger.Txn) error { return txn.Set([]byte(fillerKey), filler) })
+		err := d.writeUnused(entryBytes([]byte(fillerKey), filler), func(txn *badger.Txn) error {
+			return txn.Set([]byte(fillerKey), filler)
+		})
 		if err != nil {
 			return fmt.Errorf("kv: fill memtable: %w", err)
 		}
@@ -204,7 +200,19 @@ func (d *DB) FillMemtable() error {
 	return nil
 }
 
-// flush returns when everything that was committed before the call is in tables.
+// writeUnused commits n bytes of entries that are never read. Unlike a Txn, it does not cause another
+// estimate of the garbage.
+func (d *DB) writeUnused(n int64, write func(*badger.Txn) error) error {
+	txn := d.cfg.Badger.NewTransaction(true)
+	defer txn.Discard()
+	if err := write(txn); err != nil {
+		return err
+	}
+	return d.commit(txn, n)
+}
+
+// flush forces the memtable to disk, and waits until the tables contain every transaction that was
+// committed before the call.
 func (d *DB) flush() error {
 	// Twice the table must fit, or there would be no space left to compact the filler away.
 	if err := d.checkSpare(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
@@ -216,9 +224,7 @@ func (d *DB) flush() error {
 	if err := d.FillMemtable(); err != nil {
 		return err
 	}
-	return d.waitFor("flush the memtable", func() bool {
-		return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
-	})
+	return d.waitFor("flush the memtable", func() bool { return d.inTables(version) })
 }
 
 // checkSpare returns nil if reclaiming should continue with a step that writes n bytes.

@@ -21,13 +21,23 @@ import (
 // logSuffix ends the names of the memtables' logs.
 const logSuffix = ".mem"
 
-// Room says why nothing may be written to the database now, or nil. Who writes past Txn asks it first.
+// Room returns an error if nothing may be written to the database now.
 func (d *DB) Room() error {
-	d.ballast.coverFlush() // any commit can start one
 	if d.cfg.Room == nil {
-		return d.ballast.Err()
+		return nil
 	}
 	return d.cfg.Room()
+}
+
+// logLimit reports whether the ballast is limited, and logs it if that differs from before.
+func (d *DB) logLimit(before bool) bool {
+	err := d.ballast.Limited()
+	if err != nil && !before {
+		d.cfg.Logger.Warn("the drive is close to a quota, and accepts only reads and deletions", "error", err)
+	} else if err == nil && before {
+		d.cfg.Logger.Info("the drive is no longer close to a quota")
+	}
+	return err != nil
 }
 
 // followLogs diverts the log of each new memtable. Compactions hears of it just before Badger makes it.

@@ -16,6 +16,7 @@ type Txn struct {
 	sets [][]byte            // keys that it has set
 	dels [][]byte            // keys that it has deleted
 	own  ownKeys             // both, in order, as far as an iterator has needed them
+	size int64               // at least the bytes that its writes take in a memtable
 	err  error
 
 	committed *badger.Txn // what the iterators of a writing transaction read in; nil before the first
@@ -44,16 +45,14 @@ func (t *Txn) Commit() error {
 	if t.err != nil {
 		return t.err
 	}
-	if t.write {
-		if err := t.db.Room(); err != nil {
-			return err
-		}
+	if !t.write {
+		return t.txn.Commit()
 	}
 	if t.wrote() {
 		defer t.db.written.Store(true)
 		defer t.db.gaps.committed(t.db.gaps.announce(t.sets, t.gone))
 	}
-	return t.txn.Commit()
+	return t.db.commit(t.txn, t.size)
 }
 
 // Discard drops it; after Commit it changes nothing.
@@ -83,6 +82,7 @@ func (t *Txn) Set(key, value []byte) error { return t.SetEntry(badger.NewEntry(k
 func (t *Txn) SetEntry(e *badger.Entry) error {
 	delete(t.gone, string(e.Key))
 	t.sets = append(t.sets, e.Key)
+	t.size += entryBytes(e.Key, e.Value)
 	return t.txn.SetEntry(e)
 }
 
@@ -96,6 +96,7 @@ func (t *Txn) Delete(key []byte) error {
 	}
 	t.gone[string(key)] = struct{}{}
 	t.dels = append(t.dels, key)
+	t.size += entryBytes(key, nil)
 	return nil
 }
 

@@ -1,0 +1,134 @@
+package kv
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/skl"
+)
+
+// entryOverhead is the most that an entry takes in a memtable or its log, besides its key and
+// value: a node of the skiplist, alignment, the version and the value's header.
+const entryOverhead = int64(skl.MaxNodeSize) + 32
+
+// entryBytes returns an upper bound of the size of an entry in a memtable.
+func entryBytes(key, value []byte) int64 { return int64(len(key)+len(value)) + entryOverhead }
+
+// flushBytes returns an upper bound of the size of the table for n bytes of a memtable. An entry is
+// smaller in a table, but the index repeats one key per block.
+func flushBytes(n int64) int64 { return n + n/4 }
+
+// memtable is the state of Badger's current memtable.
+type memtable struct {
+	bytes   int64  // in its skiplist
+	full    bool   // the next commit starts its flush
+	version uint64 // of its newest entry, or 0 if it is empty
+}
+
+// readMemtable returns the state of the memtable. No commit may be in progress.
+//
+// Badger does not export this state, and logs a flush only after it has started it. An estimate
+// would release the space for the table long before the flush, so this reads the fields that
+// Badger's memTable.isFull reads. TestLibrariesAreAsReliedOn fails if that function changes.
+func readMemtable(db *badger.DB) memtable {
+	mt := field(reflect.ValueOf(db), "mt")
+	if mt.IsNil() { // Badger could not create it
+		return memtable{}
+	}
+	bytes, logged := int64(field(mt, "sl", "arena", "n", "v").Uint()), int64(field(mt, "wal", "writeAt").Uint())
+	return memtable{bytes: bytes, full: max(bytes, logged) >= db.Opts().MemTableSize, version: field(mt, "maxVersion").Uint()}
+}
+
+func field(v reflect.Value, path ...string) reflect.Value {
+	for _, name := range path {
+		v = reflect.Indirect(v).FieldByName(name)
+	}
+	return v
+}
+
+// commit commits a transaction whose entries take at most n bytes, if there is space for them.
+// Every write to Badger must use it.
+//
+// With a ballast, commits run one at a time, so that each knows whether it will rotate the
+// memtable. Badger applies them one at a time anyway.
+func (d *DB) commit(txn *badger.Txn, n int64) error {
+	if err := d.Room(); err != nil {
+		return err
+	}
+	if d.ballast == nil || n == 0 {
+		return txn.Commit()
+	}
+	d.committing <- struct{}{}
+	defer func() { <-d.committing }()
+	mt, err := d.awaitSpace(n)
+	if err != nil {
+		return err
+	}
+	err = txn.Commit()
+	if mt.full {
+		if readMemtable(d.cfg.Badger) == mt {
+			d.ballast.cancelFlush(flushBytes(mt.bytes))
+		} else {
+			d.divertLog() // the loan covers only this commit's part of the new log
+		}
+	}
+	return err
+}
+
+// awaitSpace returns the state of the memtable when the ballast is ready for a commit of n bytes.
+func (d *DB) awaitSpace(n int64) (memtable, error) {
+	for {
+		select {
+		case <-d.stop:
+			return memtable{}, badger.ErrDBClosed
+		default:
+		}
+		mt := readMemtable(d.cfg.Badger)
+		err := d.claimSpace(mt, n)
+		if !errors.Is(err, errOnLoan) {
+			if err != nil && d.cfg.OnNoSpace != nil {
+				d.cfg.OnNoSpace(err)
+			}
+			return mt, err
+		}
+		if err := errors.Join(d.Damage(), d.Room()); err != nil {
+			return mt, err
+		}
+		time.Sleep(loanPoll)
+	}
+}
+
+func (d *DB) claimSpace(mt memtable, n int64) error {
+	if !mt.full {
+		return d.ballast.cover(flushBytes(mt.bytes + n))
+	}
+	// A flush that stalled on a full level 0 would keep its loan, and so block the compaction that
+	// it waits for. The commit stalls instead. The previous flush may still add its table.
+	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
+		if err := d.ballast.Blocked(); err != nil {
+			return err
+		}
+		return errOnLoan
+	}
+	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.inTables(mt.version) })
+}
+
+// prepareLastFlush releases the space for the table that closing Badger writes.
+func (d *DB) prepareLastFlush() {
+	if d.ballast == nil {
+		return
+	}
+	d.committing <- struct{}{}
+	defer func() { <-d.committing }()
+	if mt := readMemtable(d.cfg.Badger); mt.version > 0 {
+		d.ballast.lendToClose(func() bool { return d.inTables(mt.version) })
+	}
+}
+
+// inTables reports whether a table holds that version or a newer one.
+func (d *DB) inTables(version uint64) bool {
+	return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
+}

@@ -1,0 +1,254 @@
+package kv
+
+import (
+	"errors"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/dgraph-io/badger/v4/table"
+)
+
+// A loan starts when the ballast releases space for a table, and ends when all tables that received
+// space are written. Three rules keep that space available:
+//
+//  1. It is released before Badger can start the table: before the commit that rotates the memtable
+//     (commit.go), and before the logger returns to a compaction (compactions.go).
+//  2. The ballast does not grow during a loan.
+//  3. The drive's other writes release their own space from the ballast, or wait (writes.go).
+
+const (
+	// loanTimeout limits the wait for the table of a compaction, because Badger does not report
+	// that it failed to create one.
+	loanTimeout = 30 * time.Second
+	// loanPoll is the interval of checking whether a loan has ended.
+	loanPoll = 5 * time.Millisecond
+	// yieldFor is how long compactions do not borrow after a commit or a write had to wait.
+	yieldFor = 4 * loanPoll
+)
+
+// errOnLoan means that the ballast cannot be refilled before Badger has written its tables.
+var errOnLoan = errors.New("kv: tables are being written")
+
+// loan is the state of the current loan, or zero.
+type loan struct {
+	tables  int             // that have received space
+	written map[uint64]bool // IDs of the tables that were seen complete
+	lastID  uint64          // of the newest table before the loan
+	flushed func() bool     // reports whether the flush has ended; nil if none is in progress
+	credit  int64           // bytes that are released, but not assigned to a table or a write
+	lentAt  time.Time       // of the last table
+}
+
+// cover makes the ballast hold the space for a memtable whose table takes n bytes.
+func (b *Ballast) cover(n int64) error {
+	keep := b.piecesFor(n + marginBytes)
+	if keep <= b.keep {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.pieces() < keep && !b.short {
+		if err := b.reserve(keep); err != nil {
+			b.wantedAt = time.Now()
+			return err
+		}
+	}
+	b.keep = keep
+	return nil
+}
+
+// lendToFlush releases n bytes for the flush of the memtable, and keeps next bytes for the table of
+// the following one. flushed reports whether the table is in the manifest: until then an error
+// makes Badger write it again. After an error the memtable must not be rotated.
+func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	keep := b.piecesFor(next + marginBytes)
+	err := errOnLoan
+	if b.loanEnded() || b.loan.flushed == nil {
+		err = b.lend(n, keep)
+	}
+	if err != nil {
+		b.wantedAt = time.Now()
+		return err
+	}
+	b.keep, b.loan.flushed = keep, flushed
+	return nil
+}
+
+// cancelFlush undoes lendToFlush after a commit that failed before it rotated the memtable, whose
+// table takes n bytes.
+func (b *Ballast) cancelFlush(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.keep, b.loan.flushed = b.piecesFor(n+marginBytes), nil
+	if b.loan.tables--; b.loan.tables == 0 {
+		b.endLoan()
+	}
+	_ = b.reserve(b.keep) // refill retries
+}
+
+// lendToClose releases the space that cover has kept, for the flush that closes Badger.
+func (b *Ballast) lendToClose(flushed func() bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.loan.tables == 0 {
+		b.loan.lastID = b.newestTable()
+	}
+	b.free(b.keep)
+	b.keep, b.loan.flushed = 0, flushed
+	b.addTable()
+}
+
+// lendToCompaction releases space for a table of n bytes. After an error the table must wait.
+func (b *Ballast) lendToCompaction(n int64) error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if time.Since(b.wantedAt) < yieldFor {
+		return errOnLoan
+	}
+	err := b.lend(n, max(b.keep, flushPieces))
+	if err == nil {
+		b.blocked.Store(nil)
+	} else if !errors.Is(err, errOnLoan) {
+		b.blocked.Store(&err)
+	}
+	return err
+}
+
+// lend releases space for a table of n bytes, and leaves at least that many pieces.
+func (b *Ballast) lend(n, leave int64) error {
+	n += marginBytes
+	if b.loan.tables > 0 && b.release(n, leave) {
+		b.addTable()
+		return nil
+	}
+	if !b.loanEnded() {
+		return errOnLoan
+	}
+	b.lending.Store(true) // first, so that each write either sees it or is counted in writing
+	n += b.writing.Load()
+	if err := b.reserve(b.piecesFor(n) + leave); err != nil {
+		b.endLoan()
+		return err
+	}
+	b.loan.lastID = b.newestTable()
+	if !b.release(n, leave) { // statfs shows that space is short
+		b.free(b.piecesFor(n))
+	}
+	b.addTable()
+	return nil
+}
+
+func (b *Ballast) addTable() {
+	b.loan.tables++
+	b.loan.lentAt = time.Now()
+}
+
+// release adds n bytes to the loan, unless fewer than leave pieces would remain.
+func (b *Ballast) release(n, leave int64) bool {
+	pieces := b.piecesFor(n - b.loan.credit)
+	if pieces > 0 && b.pieces()-pieces < leave {
+		return false
+	}
+	if pieces > 0 {
+		pieces = max(pieces, (b.pieces()-leave)/2) // Sync can be slow, so free some in advance
+		b.free(pieces)
+	}
+	b.loan.credit += pieces*b.piece - n
+	return true
+}
+
+// free returns up to that many pieces to the file system.
+func (b *Ballast) free(pieces int64) {
+	if b.pieces() > 0 {
+		b.shrink(max(0, b.pieces()-pieces))
+		b.cfg.Sync()
+	}
+}
+
+// checkLoan records which tables are complete. Each compaction calls it, because it may delete
+// tables that no other call has seen yet.
+func (b *Ballast) checkLoan() {
+	if b != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.loanEnded()
+	}
+}
+
+// loanEnded ends the loan if its tables are written, and reports whether there is none now.
+func (b *Ballast) loanEnded() bool {
+	l := &b.loan
+	if l.tables == 0 {
+		return true
+	}
+	if l.flushed != nil && l.flushed() {
+		l.flushed = nil
+	}
+	if l.written == nil {
+		l.written = map[uint64]bool{}
+	}
+	for _, id := range tableIDs(b.cfg.Dir) {
+		if id > l.lastID && !l.written[id] && isWritten(table.NewFilename(id, b.cfg.Dir)) {
+			l.written[id] = true
+		}
+	}
+	if l.flushed != nil || len(l.written) < l.tables && time.Since(l.lentAt) < loanTimeout {
+		return false
+	}
+	b.endLoan()
+	return true
+}
+
+func (b *Ballast) endLoan() {
+	b.loan = loan{}
+	b.lending.Store(false)
+}
+
+// newestTable returns the highest table ID. If the directory cannot be read, it returns the highest
+// possible ID, so that the loan ends only by its timeout.
+func (b *Ballast) newestTable() uint64 {
+	ids := tableIDs(b.cfg.Dir)
+	if ids == nil {
+		return math.MaxUint64
+	}
+	return slices.Max(ids)
+}
+
+// tableIDs returns 0 and the IDs of the tables in dir, or nil if dir cannot be read.
+func tableIDs(dir string) []uint64 {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil
+	}
+	ids := []uint64{0}
+	for _, f := range files {
+		if id, ok := table.ParseFileID(f.Name()); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// isWritten reports whether Badger has copied a whole table into its file. The last bytes that it
+// copies are the length of the checksum, which is never zero.
+func isWritten(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	var tail [4]byte
+	_, err = f.ReadAt(tail[:], info.Size()-int64(len(tail)))
+	return err == nil && slices.Max(tail[:]) > 0
+}

@@ -1,0 +1,51 @@
+package kv
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/dgraph-io/badger/v4"
+)
+
+// The table that rewriteLastLevel creates forces a merge of the whole level, which would then block
+// all other compactions while it waits for space.
+func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
+	t.Parallel()
+	const liveBytes, valueBytes = 3 << 20, 50 << 10
+	dir := t.TempDir()
+	d := opened(t, dir)
+	for n := range liveBytes / valueBytes {
+		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, valueBytes)) })
+	}
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	o := smallTables(dir)
+	log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
+	db, err := badger.Open(o.WithLogger(log))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var spare atomic.Int64
+	attempted := errors.New("a commit was attempted")
+	d, err = New(Config{
+		Badger: db, Dir: dir, Compactions: log,
+		Spare: func() (int64, bool) { return spare.Load(), true },
+		Room:  func() error { return attempted },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+
+	spare.Store(2*o.MemTableSize + liveBytes/2) // enough for the flush, but not for the merge
+	if err := d.rewriteLastLevel(); err == nil || !strings.Contains(err.Error(), "delete more objects") {
+		t.Errorf("with %d bytes to spare: %v, want an error about space", spare.Load(), err)
+	}
+	spare.Store(2*o.MemTableSize + 2*liveBytes)
+	if err := d.rewriteLastLevel(); !errors.Is(err, attempted) {
+		t.Errorf("with %d bytes to spare: %v, want a commit", spare.Load(), err)
+	}
+}

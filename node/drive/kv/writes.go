@@ -1,0 +1,74 @@
+package kv
+
+import (
+	"io/fs"
+	"time"
+
+	"holdfast/internal/vfs"
+)
+
+// writeOverhead is added to each write for the partial blocks at both of its ends.
+const writeOverhead = 8 << 10
+
+// GuardWrites returns a file system whose writes cannot take the space that the ballast has lent to
+// a table. ballast is called when a file is opened, and may return nil.
+func GuardWrites(inner vfs.FS, ballast func() *Ballast) vfs.FS { return guardedFS{inner, ballast} }
+
+type guardedFS struct {
+	vfs.FS
+	ballast func() *Ballast
+}
+
+func (g guardedFS) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := g.FS.OpenFile(path, flag, perm)
+	if b := g.ballast(); err == nil && b != nil {
+		return guardedFile{f, b}, nil
+	}
+	return f, err
+}
+
+type guardedFile struct {
+	vfs.File
+	ballast *Ballast
+}
+
+func (f guardedFile) WriteAt(p []byte, off int64) (int, error) {
+	n := int64(len(p)) + writeOverhead
+	f.ballast.startWrite(n)
+	defer f.ballast.writing.Add(-n)
+	return f.File.WriteAt(p, off)
+}
+
+func (f guardedFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
+	n := int64(writeOverhead)
+	for _, p := range bufs {
+		n += int64(len(p))
+	}
+	f.ballast.startWrite(n)
+	defer f.ballast.writing.Add(-n)
+	return f.File.WriteVec(bufs, off)
+}
+
+// startWrite adds n bytes to the writes in progress. During a loan it first releases that much
+// ballast, or waits for at most loanTimeout until the loan has ended.
+func (b *Ballast) startWrite(n int64) {
+	if b.writing.Add(n); !b.lending.Load() {
+		return
+	}
+	for deadline := time.Now().Add(loanTimeout); !b.chargeWrite(n) && time.Now().Before(deadline); {
+		b.writing.Add(-n)
+		time.Sleep(loanPoll)
+		b.writing.Add(n)
+	}
+}
+
+// chargeWrite reports whether a write of n bytes may start.
+func (b *Ballast) chargeWrite(n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.loan.tables == 0 || b.release(n, b.keep) || b.short || b.loanEnded() {
+		return true
+	}
+	b.wantedAt = time.Now()
+	return false
+}
