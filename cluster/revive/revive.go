@@ -66,8 +66,9 @@ type Losses struct {
 	Code string `json:"code,omitempty"`
 
 	// forced lists the replicas that already vote for lost members. Their status does not show
-	// whether that decision is durable. forcedLeaders lists those of them that lead their group.
-	forced, forcedLeaders []Group
+	// whether that decision is durable. forcedLeaders lists those of them that lead their group,
+	// and forcedCandidates those whose group is electing a leader.
+	forced, forcedLeaders, forcedCandidates []Group
 }
 
 // Group is one that has lost most of its replicas.
@@ -139,16 +140,18 @@ func (r *Reviver) look(ctx context.Context) *Losses {
 		if st.Groups[i].Leader.IsZero() {
 			l.Leaderless++
 		}
+		g, lost := lossOf(&st.Groups[i])
 		for _, one := range st.Groups[i].Replicas {
 			if len(one.VotesFor) == 0 {
 				continue
 			}
-			g := Group{Number: st.Groups[i].Group, From: one.Drive, Gone: one.VotesFor}
-			if l.forced = append(l.forced, g); one.Drive == st.Groups[i].Leader {
-				l.forcedLeaders = append(l.forcedLeaders, g)
+			f := Group{Number: st.Groups[i].Group, From: one.Drive, Gone: one.VotesFor}
+			if l.forced = append(l.forced, f); one.Drive == st.Groups[i].Leader {
+				l.forcedLeaders = append(l.forcedLeaders, f)
+			} else if st.Groups[i].Leader.IsZero() && !lost {
+				l.forcedCandidates = append(l.forcedCandidates, f)
 			}
 		}
-		g, lost := lossOf(&st.Groups[i])
 		if !lost {
 			continue
 		}
@@ -245,10 +248,7 @@ func (r *Reviver) named(d id.Drive) Drive {
 func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	lost := r.look(ctx)
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
-		if _, err := r.order(ctx, lost.forcedLeaders, lost, map[uint32]bool{}); err != nil {
-			return lost, err
-		}
-		return lost, r.cfg.Forgive(ctx)
+		return r.recoverGroups(ctx, nil)
 	}
 	if code == "" || code != lost.Code {
 		return nil, errOthers
@@ -260,6 +260,12 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	if err != nil {
 		return nil, err
 	}
+	return r.recoverGroups(ctx, confirmed)
+}
+
+// recoverGroups forces a quorum in the confirmed groups. It waits until these decisions, and those
+// of earlier attempts, are durable.
+func (r *Reviver) recoverGroups(ctx context.Context, confirmed []Group) (*Losses, error) {
 	stored := map[uint32]bool{}
 	for end, forgave := time.Now().Add(reviveTime), false; ; {
 		now := r.look(ctx)
@@ -301,8 +307,15 @@ func confirm(shown, now []Group) ([]Group, error) {
 // order has the best replica of each group that is still lost speak for those that the operator gave up. able is false if there is none.
 // It also repeats a call that took effect but failed, because the decision may not be durable.
 // stored holds the groups whose last call succeeded.
+//
+// The decision of an earlier attempt is repeated only once its replica leads, because the call then
+// does nothing but flush. Until then, able is true.
 func (r *Reviver) order(ctx context.Context, confirmed []Group, now *Losses, stored map[uint32]bool) (able bool, failed error) {
-	for _, g := range confirmed {
+	able = slices.ContainsFunc(now.forcedCandidates, func(g Group) bool { return !stored[g.Number] })
+	earlier := slices.DeleteFunc(slices.Clone(now.forcedLeaders), func(g Group) bool {
+		return slices.ContainsFunc(confirmed, func(c Group) bool { return c.Number == g.Number })
+	})
+	for _, g := range slices.Concat(confirmed, earlier) {
 		lost := slices.ContainsFunc(now.Lost, func(n Group) bool { return n.Number == g.Number })
 		forced := slices.ContainsFunc(now.forced, func(n Group) bool { return n.Number == g.Number && n.From == g.From })
 		if g.From.IsZero() || !lost && (!forced || stored[g.Number]) {
