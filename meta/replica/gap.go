@@ -27,6 +27,7 @@ type logGap struct {
 	floor    entryID            // the newest such entry
 	reported map[uint64]entryID // the last entries of other members, by raft ID
 	ledSince uint64             // the tick since which the group has a leader; 0 if it has none
+	warned   bool               // that the gap pins an oversized log
 }
 
 // gapFillTicks is how long a leader has to fill a gap that pins an oversized log.
@@ -123,6 +124,11 @@ func (l *loop) gapPinsLog() (pins bool) {
 		switch {
 		case r.lead == raft.None:
 			r.gap.ledSince = 0
+			if l.trim.over && !r.gap.warned {
+				r.gap.warned = true
+				l.cfg.Logger.Warn("cannot truncate the raft log of a drive, which keeps growing: a metadata replica has a gap "+
+					"and its group has no leader; bring the other replicas of the group online", "drive", l.drive.ID, "group", r.group)
+			}
 		case r.gap.ledSince == 0:
 			r.gap.ledSince = l.tick
 		case l.trim.over && l.tick-r.gap.ledSince >= gapFillTicks:
