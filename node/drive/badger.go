@@ -119,6 +119,9 @@ func marked(dir string) error {
 }
 
 func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
+	if err := prepareBadgerFiles(dir); err != nil {
+		return nil, err
+	}
 	tables, err := openTables(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -131,7 +134,7 @@ func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
 		tables.Close()
 		return nil, err
 	}
-	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.Fail, &complaints{}}, d.compactionRoom, d.ballast)
+	d.compactions = kv.NewCompactions(badgerLogger{d.log.With("part", "badger"), d.failInBadger, &complaints{}}, d.compactionRoom, d.ballast)
 	db, err := badger.Open(options.WithLogger(d.compactions))
 	if err != nil {
 		tables.Close()
@@ -254,14 +257,14 @@ func (l badgerLogger) tell(level slog.Level, f string, a []any) {
 	l.judge(a)
 }
 
-// judge looks for errors of the device. Badger makes text of an error that it wraps.
+// judge looks for errors of the device, and for failed updates of the manifest. Badger makes text of an error that it wraps.
 func (l badgerLogger) judge(args []any) {
 	for _, a := range args {
 		err, ok := a.(error)
 		if !ok {
 			continue
 		}
-		if saysBroken(err.Error()) {
+		if saysBroken(err.Error()) || isManifestFull(err) {
 			l.fail(fmt.Errorf("drive: database: %w", err))
 		}
 	}

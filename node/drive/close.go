@@ -77,9 +77,9 @@ func (d *Drive) close() error {
 	d.space.forget()
 	// Badger is about to write its memory out. If the process ends instead, the next Open replays the logs.
 	if err := d.closingRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
-		return errors.Join(ErrStillOpen, err, d.condemn())
+		return errors.Join(ErrStillOpen, err, d.condemn(), d.markManifest())
 	}
-	errs := append(d.closeParts(), d.condemn())
+	errs := append(d.closeParts(), d.condemn(), d.markManifest())
 	if errors.Join(errs...) == nil && d.Failed() == nil {
 		if err := d.writeFile(cleanName, d.rests().encode()); err != nil {
 			errs = append(errs, err)

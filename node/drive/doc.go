@@ -17,6 +17,7 @@
 //	raft/        the log of the group replicas on this drive (package log)
 //	badger/      the shard index (package index), and what the group replicas applied; with a file
 //	             DAMAGED in it when it was found damaged while in use: it is not opened again
+//	             MANIFEST-FAILED in it after a failed update of the manifest: the next open removes that update
 //	lost-shards  there once a part of the shard log was lost. Empty: no scrub has found out yet which shards were in it. Else
 //	             SEGMENT:OFFSET, the end of the last part for which one has
 //	*.damaged    what was moved aside because it did not open

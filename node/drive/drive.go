@@ -172,6 +172,8 @@ type Drive struct {
 	closing     chan struct{} // holds one while a Close is under way, and after the last
 	closeEnds   chan error    // has the end of an attempt that outlasted its Close
 	closeErr    error
+
+	manifestFailed atomic.Bool // see markManifest
 }
 
 var _ node.Drive = (*Drive)(nil)

@@ -1,10 +1,8 @@
 package kv
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -216,16 +214,16 @@ func (m *manifest) follow() (anew bool, err error) {
 		return false, err
 	}
 	for b = b[:n]; len(b) >= changeHead; {
-		length, sum := int(binary.BigEndian.Uint32(b)), binary.BigEndian.Uint32(b[4:])
-		if length > len(b)-changeHead || crc32.Checksum(b[changeHead:changeHead+length], crc32.MakeTable(crc32.Castagnoli)) != sum {
+		payload, ok := changesAt(b)
+		if !ok {
 			break // it is being written
 		}
 		changes := &pb.ManifestChangeSet{}
-		if err := proto.Unmarshal(b[changeHead:changeHead+length], changes); err != nil {
+		if err := proto.Unmarshal(payload, changes); err != nil {
 			return anew, err
 		}
 		m.made += compacted(changes)
-		b, m.at = b[changeHead+length:], m.at+int64(changeHead+length)
+		b, m.at = b[changeHead+len(payload):], m.at+int64(changeHead+len(payload))
 	}
 	return anew, nil
 }

@@ -1,0 +1,119 @@
+package drive
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/vfs/vfstest"
+)
+
+// Badger leaves an empty value log if it cannot extend a new one, or cannot remove an old one.
+func TestEmptyValueLogIsNotDamage(t *testing.T) {
+	t.Parallel()
+	cfg := config(vfstest.MemoryDir(t))
+	closeDrive(t, open(t, cfg))
+	check(t, os.WriteFile(filepath.Join(cfg.Path, badgerName, "000009.vlog"), nil, 0o600))
+	d := open(t, cfg)
+	defer closeDrive(t, d)
+	if d.Fresh() {
+		t.Error("the database was replaced")
+	}
+}
+
+// Badger exits the process if it cannot create this file.
+func TestOpenReturnsErrorIfDiscardFileCannotBeCreated(t *testing.T) {
+	t.Parallel()
+	cfg := config(vfstest.MemoryDir(t))
+	closeDrive(t, open(t, cfg))
+	path := filepath.Join(cfg.Path, badgerName, "DISCARD")
+	check(t, os.Remove(path))
+	check(t, os.Mkdir(path, 0o700))
+	if d, err := Open(t.Context(), cfg); err == nil {
+		closeDrive(t, d)
+		t.Fatal("the drive was opened")
+	}
+	check(t, os.Remove(path))
+	d := open(t, cfg)
+	defer closeDrive(t, d)
+	if d.Fresh() {
+		t.Error("the database was replaced")
+	}
+}
+
+// manifestRecord encodes changes as Badger appends them to its manifest.
+func manifestRecord(t *testing.T, changes ...*pb.ManifestChange) []byte {
+	b, err := proto.Marshal(&pb.ManifestChangeSet{Changes: changes})
+	check(t, err)
+	head := binary.BigEndian.AppendUint32(nil, uint32(len(b)))
+	return append(binary.BigEndian.AppendUint32(head, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), b...)
+}
+
+// If Badger cannot write or sync a manifest record, it deletes the new tables but leaves the record.
+func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
+	t.Parallel()
+	missing := &pb.ManifestChange{Id: 99, Op: pb.ManifestChange_CREATE}
+	flush := manifestRecord(t, missing)
+	compaction := manifestRecord(t, missing, &pb.ManifestChange{Id: 1, Op: pb.ManifestChange_DELETE})
+	for name, tc := range map[string]struct {
+		left   []byte // in the manifest
+		failed bool   // Badger reported an error
+	}{
+		"sync after a flush":      {flush, true},
+		"sync after a compaction": {compaction, true},
+		"partial write":           {flush[:len(flush)-1], true},
+		"lost table":              {flush, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := config(vfstest.MemoryDir(t))
+			path := filepath.Join(cfg.Path, badgerName, badger.ManifestFilename)
+			set := func(d *Drive, key string) {
+				check(t, d.db.Badger().Update(func(txn *badger.Txn) error { return txn.Set([]byte(key), nil) }))
+			}
+			d := open(t, cfg)
+			set(d, "zbefore")
+			closeDrive(t, d) // writes table 1
+
+			d = open(t, cfg)
+			before, err := os.ReadFile(path)
+			check(t, err)
+			set(d, "zafter")
+			if tc.failed {
+				d.db.Badger().Opts().Logger.Errorf("error flushing memtable to disk: %v, retrying",
+					&fs.PathError{Op: "sync", Path: path, Err: syscall.EDQUOT})
+			}
+			if d.Recoverable() != tc.failed {
+				t.Errorf("the drive waits to be reopened: %t, want %t", d.Recoverable(), tc.failed)
+			}
+			closeDrive(t, d) // writes table 2, as the retry would
+			after, err := os.ReadFile(path)
+			check(t, err)
+			check(t, os.WriteFile(path, slices.Concat(before, tc.left, after[len(before):]), 0o600))
+
+			d = open(t, cfg)
+			defer closeDrive(t, d)
+			if d.Fresh() == tc.failed {
+				t.Fatalf("the database was replaced: %t, want %t", d.Fresh(), !tc.failed)
+			}
+			txn := d.db.Badger().NewTransaction(false)
+			defer txn.Discard()
+			for _, key := range []string{"zbefore", "zafter"} {
+				if _, err := txn.Get([]byte(key)); tc.failed && err != nil {
+					t.Errorf("get %s: %v", key, err)
+				}
+			}
+			if marks, _ := filepath.Glob(path + "-*"); len(marks) > 0 {
+				t.Errorf("files are left: %v", marks)
+			}
+		})
+	}
+}

@@ -1,0 +1,111 @@
+package kv
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/table"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/internal/vfs"
+)
+
+// If Badger cannot write or sync a record of its manifest, it deletes the new tables and retries
+// the flush or compaction. No data is lost, but the record or a part of it stays in the file, and
+// the database never opens again. A table that was really lost looks the same, so such records are
+// removed only if the failure was observed and marked.
+
+// failedManifestMark is the name of the empty file that marks the failure.
+const failedManifestMark = "MANIFEST-FAILED"
+
+// MarkManifestFailed records that an update of the manifest in dir has failed.
+func MarkManifestFailed(dir string) error {
+	if err := os.WriteFile(filepath.Join(dir, failedManifestMark), nil, 0o600); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncDir(dir)
+}
+
+// RepairManifest removes the records of failed updates from the manifest in dir, if
+// MarkManifestFailed was called. The database must be closed.
+func RepairManifest(dir string) error {
+	mark := filepath.Join(dir, failedManifestMark)
+	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	b, err := os.ReadFile(filepath.Join(dir, badger.ManifestFilename))
+	if err == nil && len(b) > manifestHead {
+		if b, err = withoutFailedRecords(dir, b); err == nil {
+			err = vfs.ReplaceFile(vfs.OS{}, dir, badger.ManifestFilename, b)
+		}
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("kv: repair the manifest in %s: %w", dir, err)
+	}
+	if err := os.Remove(mark); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncDir(dir)
+}
+
+// withoutFailedRecords returns a manifest without incomplete records, and without those whose new
+// tables have all vanished although no record deletes them.
+func withoutFailedRecords(dir string, manifest []byte) ([]byte, error) {
+	type record struct {
+		raw     []byte
+		created []uint64
+	}
+	var records []record
+	deleted := map[uint64]bool{}
+	for b := manifest[manifestHead:]; len(b) > 0; {
+		payload, ok := changesAt(b)
+		var set pb.ManifestChangeSet
+		if !ok || len(payload) == 0 || proto.Unmarshal(payload, &set) != nil {
+			b = b[1:] // search for the record after a partial write
+			continue
+		}
+		r := record{raw: b[:changeHead+len(payload)]}
+		for _, c := range set.GetChanges() {
+			if c.GetOp() == pb.ManifestChange_DELETE {
+				deleted[c.GetId()] = true
+			} else {
+				r.created = append(r.created, c.GetId())
+			}
+		}
+		records, b = append(records, r), b[len(r.raw):]
+	}
+	kept := slices.Clone(manifest[:manifestHead])
+	for _, r := range records {
+		applied := len(r.created) == 0
+		for _, id := range r.created {
+			info, err := os.Stat(table.NewFilename(id, dir))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return nil, err
+			}
+			applied = applied || deleted[id] || err == nil && info.Size() > 0 // Badger truncates, then removes
+		}
+		if applied {
+			kept = append(kept, r.raw...)
+		}
+	}
+	return kept, nil
+}
+
+// changesAt returns the payload of the manifest record at the start of b, if it is complete.
+func changesAt(b []byte) (payload []byte, ok bool) {
+	if len(b) < changeHead || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-changeHead) {
+		return nil, false
+	}
+	payload = b[changeHead:][:binary.BigEndian.Uint32(b)]
+	return payload, crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)) == binary.BigEndian.Uint32(b[4:])
+}
