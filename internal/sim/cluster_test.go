@@ -17,6 +17,7 @@ import (
 
 	"holdfast/cluster/operate"
 	"holdfast/internal/secret"
+	"holdfast/internal/vfs"
 	"holdfast/node/drive"
 	"holdfast/object"
 	"holdfast/server"
@@ -73,6 +74,8 @@ type node struct {
 	lives int          // that have ended
 	data  []string     // names of the drives' directories below home
 	skew  atomic.Int64 // by which its clock is wrong, in nanoseconds
+
+	rejection atomic.Pointer[rejection] // nil unless a file system call is about to fail
 
 	mu   sync.Mutex
 	life *life // nil while it is down
@@ -251,7 +254,7 @@ func (n *node) start() {
 		Data: n.drives(), Address: n.ip + ":9000", CertsDir: filepath.Join(n.home, "certs"), Secret: c.secret, Root: c.root, Region: region,
 		ReclaimAfter: time.Second, ScrubInterval: -1, Drain: 5 * time.Second, OneDisk: true, MemoryLimit: memoryLimit,
 		Logger:  slog.New(slog.NewTextHandler(c.history, &slog.HandlerOptions{Level: &c.level})).With("node", n.name),
-		Drive:   drive.Config{FS: l.disk, MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
+		Drive:   drive.Config{FS: vfs.NewFaulty(l.disk, n.decide), MemTableBytes: 2 << 20, BlobBytes: 8 << 10},
 		Sockets: server.Sockets{Listen: l.host.Listen, Dial: l.host.Dial, Gossip: gossip},
 		Now:     func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	}

@@ -7,4 +7,7 @@
 // Each process of a node works on a copy of the files that the one before it left. So a crash takes no time, and what is left of the crashed
 // process may end where nobody sees it. A crash comes when no goroutine can run: while messages and fsyncs are on their way. Of what was written and
 // not synced, it takes whatever the seed picks.
+//
+// Among the faults is a single write, sync, create or rename that fails with ENOSPC or EDQUOT (see
+// nospace_test.go). Badger's own files are not affected; the walk in scripts/faults covers them.
 package sim

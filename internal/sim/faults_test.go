@@ -44,6 +44,7 @@ func faults() []fault {
 		{"drive unplugged", unplug},
 		{"I/O errors", ioErrors},
 		{"full disk", fullDisk},
+		{"enospc", noSpaceOnce},
 		{"hanging disk", hangingDisk},
 		{"clock", jumpClock},
 		{"node exchanged", exchangeNode},

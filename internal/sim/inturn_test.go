@@ -37,6 +37,7 @@ func singles() (all []single) {
 		{"logs", corruptLogs, 1},
 		{"dead", corruptBesideDead, 1},
 		{"full", corruptBesideFull, 1},
+		{"enospc", noSpaceAlone, 2},
 		{"majority", majorityReturns, 1},
 		{"tables", tablesMetByReads, 1},
 	} {
