@@ -12,7 +12,7 @@
 //	                                             five ways, and compare what the server says of them with what they have
 //	go run ./scripts/faults lost   --rounds 1    lose one of two sites that replicate to each other, and bring it back from
 //	                                             the other one as the manual says
-//	go run ./scripts/faults walk                 cut the power before each step of each operation. --short: a sample
+//	go run ./scripts/faults walk                 cut the power at each step of each operation, then fail steps with ENOSPC. --short: a sample
 //
 //	go run ./scripts/faults cluster              six nodes and a front in network namespaces: each
 //	                                             killed, paused, cut off, wiped; one added, one damaged, one

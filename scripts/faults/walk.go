@@ -38,9 +38,11 @@ const (
 )
 
 // walk is a run that ends the server before each step of each operation, and cuts the power of its drives there.
+// It then fails single steps for lack of space; see walkspace.go.
 type walk struct {
 	short bool
 	only  string
+	fault string // "power", "enospc", or "" for both
 	page  *report.Page
 	srv   *server
 	watch *steps.Watch
@@ -52,6 +54,8 @@ type walk struct {
 
 	starting int // how many steps a start takes, as the last one did
 	startAt  int // the step of the next start before which the power goes; 0: none
+
+	startFailure steps.Failure // the step of the next start that fails
 }
 
 // walkMain walks in namespaces of its own.
@@ -61,6 +65,7 @@ func walkMain(args []string) error {
 	fs := flag.NewFlagSet("walk", flag.ExitOnError)
 	fs.BoolVar(&w.short, "short", false, "points by chance for a minute instead of all")
 	fs.StringVar(&w.only, "only", "", "operations whose names contain one of these words, separated by commas")
+	fs.StringVar(&w.fault, "fault", "", "power or enospc; default: both")
 	fs.Uint64Var(&e.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
 	fs.StringVar(&e.binary, "holdfast", "", "holdfast binary; default: build it")
 	fs.BoolVar(&e.keep, "keep", false, "keep the directory with the drives' images and the log of a run that failed")
@@ -68,13 +73,16 @@ func walkMain(args []string) error {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	return enclosed("walk: the power goes before each step of an operation", e, func(ctx context.Context, dir string) error {
+	if !slices.Contains([]string{"", "power", "enospc"}, w.fault) {
+		return fmt.Errorf("--fault must be power or enospc, got %q", w.fault)
+	}
+	return enclosed("walk: a power cut or a lack of space at each step of an operation", e, func(ctx context.Context, dir string) error {
 		w.page = report.New(e.kind, e.seed, walkLeast)
 		w.rand = rand.New(rand.NewPCG(e.seed, 0))
 		begin := time.Now()
 		err := w.perform(ctx, dir, e.binary)
-		if err != nil {
-			fmt.Fprintln(os.Stderr, tail(filepath.Join(dir, "holdfast.log"), 4000))
+		if err != nil && w.srv != nil {
+			fmt.Fprintln(os.Stderr, tail(filepath.Join(w.srv.dir, "holdfast.log"), 4000))
 		}
 		w.done.Under = time.Since(begin)
 		w.page.Done(w.done)
@@ -88,11 +96,34 @@ func (w *walk) perform(ctx context.Context, dir, binary string) error {
 	if _, err := netns.New(ctx); err != nil {
 		return err
 	}
+	if w.fault != "enospc" {
+		if err := w.withServer(ctx, filepath.Join(dir, "power"), binary, walkDrives, w.cutAtSteps); err != nil {
+			return err
+		}
+	}
+	if w.fault == "power" {
+		return nil
+	}
+	// One drive is the strictest case, because no other can take its place.
+	for _, drives := range []int{1, walkDrives} {
+		deadline := time.Now().Add(spaceShort)
+		err := w.withServer(ctx, filepath.Join(dir, fmt.Sprint("enospc", drives)), binary, drives,
+			func(ctx context.Context) error { return w.failSteps(ctx, deadline) })
+		if err != nil || w.short {
+			return err
+		}
+	}
+	return nil
+}
+
+// withServer starts a server on new drives, calls inject, and verifies all data.
+func (w *walk) withServer(ctx context.Context, dir, binary string, drives int, inject func(context.Context) error) error {
+	w.disks, w.deeds, w.startAt = nil, nil, 0
 	var err error
 	if w.srv, err = newServer(ctx, dir, binary); err != nil {
 		return err
 	}
-	for n := range walkDrives {
+	for n := range drives {
 		d, err := disk.Make(w.srv.drive(n+1), walkDiskBytes)
 		if err != nil {
 			return err
@@ -102,9 +133,13 @@ func (w *walk) perform(ctx context.Context, dir, binary string) error {
 			return err
 		}
 	}
-	w.srv.args = []string{"--drives", fmt.Sprint(walkDrives)}
+	w.srv.args = []string{"--drives", fmt.Sprint(drives)}
 	w.srv.run = func(cmd *exec.Cmd) (err error) {
-		w.watch, err = steps.Start(cmd, w.startAt)
+		if w.startFailure.Kind != "" {
+			w.watch, err = steps.StartFailing(cmd, w.startFailure)
+		} else {
+			w.watch, err = steps.Start(cmd, w.startAt)
+		}
 		return err
 	}
 	defer w.srv.kill()
@@ -114,14 +149,23 @@ func (w *walk) perform(ctx context.Context, dir, binary string) error {
 	if err := w.buckets(ctx); err != nil {
 		return err
 	}
+	if err := inject(ctx); err != nil {
+		return err
+	}
+	return w.finale(ctx)
+}
+
+func (w *walk) cutAtSteps(ctx context.Context) error {
 	points, err := w.points(ctx)
 	if err != nil {
 		return err
 	}
-	if err := w.all(ctx, points); err != nil {
-		return err
-	}
-	return w.finale(ctx)
+	return w.all(ctx, points)
+}
+
+// selected reports whether --only includes an operation.
+func (w *walk) selected(name string) bool {
+	return w.only == "" || containsAny(name, strings.Split(w.only, ","))
 }
 
 // The buckets: one keeps versions.
@@ -153,7 +197,7 @@ func (w *walk) points(ctx context.Context) ([]point, error) {
 	var of [][]point
 	total, most := 0, 0
 	for _, o := range operations {
-		if w.only != "" && !containsAny(o.name, strings.Split(w.only, ",")) {
+		if !w.selected(o.name) {
 			continue
 		}
 		d, err := o.prepare(ctx, w)
@@ -266,8 +310,7 @@ func (w *walk) recover(ctx context.Context) error {
 		w.startAt = 1 + w.rand.IntN(w.starting)
 	}
 	for {
-		w.srv.kill()
-		if err := w.cut(); err != nil {
+		if err := w.powerOff(); err != nil {
 			return err
 		}
 		err := w.srv.start(ctx)

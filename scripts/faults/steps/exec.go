@@ -21,6 +21,7 @@ var calls = map[uint32]string{
 	unix.SYS_PWRITE64: "pwrite", unix.SYS_PWRITEV: "pwritev", unix.SYS_PWRITEV2: "pwritev2", unix.SYS_FSYNC: "fsync", unix.SYS_FDATASYNC: "fdatasync", unix.SYS_MSYNC: "msync",
 	unix.SYS_SYNC_FILE_RANGE: "sync_file_range", unix.SYS_FTRUNCATE: "ftruncate", unix.SYS_FALLOCATE: "fallocate",
 	unix.SYS_RENAMEAT: "rename", unix.SYS_RENAMEAT2: "rename", unix.SYS_LINKAT: "link", unix.SYS_UNLINKAT: "unlink", unix.SYS_MKDIRAT: "mkdir",
+	unix.SYS_OPENAT: "create", unix.SYS_WRITE: "write",
 }
 
 // Exec becomes the program args[0], with a filter that has each of its steps wait for who started this process.
@@ -42,16 +43,12 @@ func Exec(args []string) error {
 
 // filter installs the filter on this thread: the calls of the table are told to the listener, all others go on.
 func filter() (listener int, err error) {
-	load := func(k uint32) unix.SockFilter {
-		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: k}
-	}
 	code := []unix.SockFilter{load(0)} // struct seccomp_data begins with the call's number
 	for nr := range calls {
-		code = append(code,
-			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: nr},
-			unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_USER_NOTIF})
+		rule := ruleFor(nr)
+		code = append(append(code, jump(unix.BPF_JEQ, nr, 0, uint8(len(rule)))), rule...)
 	}
-	code = append(code, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW})
+	code = append(code, ret(unix.SECCOMP_RET_ALLOW))
 	prog := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV // signals of Go's scheduler do not break a step off
 	fd, _, errno := unix.RawSyscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
@@ -60,4 +57,39 @@ func filter() (listener int, err error) {
 		return 0, fmt.Errorf("steps: the kernel does not tell of system calls (seccomp): %w", errno)
 	}
 	return int(fd), nil
+}
+
+// ruleFor returns the instructions that decide whether a call is reported to the listener.
+func ruleFor(nr uint32) []unix.SockFilter {
+	notify, allow := ret(unix.SECCOMP_RET_USER_NOTIF), ret(unix.SECCOMP_RET_ALLOW)
+	switch nr {
+	case unix.SYS_OPENAT:
+		const creates = unix.O_CREAT | unix.O_TMPFILE&^unix.O_DIRECTORY
+		return []unix.SockFilter{loadArg(2), jump(unix.BPF_JSET, creates, 0, 1), notify, allow}
+	case unix.SYS_WRITE:
+		// Go's runtime wakes its poller by writing 8 bytes. That must not block before the listener
+		// has been handed over, and neither must an error message.
+		const stderr, wakeUpBytes = 2, 8
+		return []unix.SockFilter{
+			loadArg(0), jump(unix.BPF_JGT, stderr, 0, 3),
+			loadArg(2), jump(unix.BPF_JEQ, wakeUpBytes, 1, 0), notify, allow,
+		}
+	}
+	return []unix.SockFilter{notify}
+}
+
+func load(offset uint32) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+}
+
+// loadArg loads the low half of a call's n-th argument on a little-endian machine.
+func loadArg(n uint32) unix.SockFilter { return load(16 + 8*n) }
+
+// jump compares the loaded value with k, and skips the given number of instructions.
+func jump(test uint16, k uint32, ifTrue, ifFalse uint8) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_JMP | test | unix.BPF_K, Jt: ifTrue, Jf: ifFalse, K: k}
+}
+
+func ret(action uint32) unix.SockFilter {
+	return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action}
 }

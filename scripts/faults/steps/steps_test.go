@@ -21,6 +21,9 @@ func TestMain(m *testing.M) {
 	case len(os.Args) > 1 && os.Args[1] == Verb:
 		fmt.Fprintln(os.Stderr, Exec(os.Args[2:]))
 		os.Exit(1)
+	case os.Getenv("STEPS_TEST_DIR") != "":
+		replaceTwice(os.Getenv("STEPS_TEST_DIR"))
+		os.Exit(0)
 	case os.Getenv("STEPS_TEST_FILE") != "":
 		if err := write(os.Getenv("STEPS_TEST_FILE")); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -33,7 +36,7 @@ func TestMain(m *testing.M) {
 
 // write writes a byte at a time, by several threads, each where nobody else does.
 func write(path string) error {
-	f, err := os.Create(path)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -55,6 +58,9 @@ func write(path string) error {
 func TestAProgramEndsBeforeTheStepThatWasNamed(t *testing.T) {
 	for _, at := range []int{0, 1, 7, threads * writesPerThread} {
 		path := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), "STEPS_TEST_FILE="+path)
 		cmd.Stderr = os.Stderr

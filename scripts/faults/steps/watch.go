@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 	"unsafe"
@@ -23,11 +23,19 @@ type Watch struct {
 	last   time.Time
 	at     int // the step that is not taken any more; 0: none
 	struck string
+
+	kinds   map[string]int // since Arm or Fail
+	failure Failure
+	failed  string         // the step that failed
+	failing sync.WaitGroup // until the program has received the error
 }
 
 // Start starts a program under watch, and ends it before its n-th step; 0 lets it go on. cmd must not have files of its
 // own to pass on.
-func Start(cmd *exec.Cmd, n int) (*Watch, error) {
+func Start(cmd *exec.Cmd, n int) (*Watch, error) { return start(&Watch{cmd: cmd, at: n}) }
+
+func start(w *Watch) (*Watch, error) {
+	cmd := w.cmd
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("steps: find this program: %w", err)
@@ -45,7 +53,6 @@ func Start(cmd *exec.Cmd, n int) (*Watch, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Watch{cmd: cmd, at: n}
 	if w.listener, err = receive(pair[0]); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill())
 	}
@@ -92,6 +99,7 @@ type (
 // serve lets one step after the other go on, until the process has ended.
 func (w *Watch) serve() {
 	defer unix.Close(w.listener)
+	defer w.failing.Wait()
 	ready := []unix.PollFd{{Fd: int32(w.listener), Events: unix.POLLIN}}
 	for {
 		if _, err := unix.Poll(ready, -1); err != nil && !errors.Is(err, unix.EINTR) {
@@ -107,44 +115,47 @@ func (w *Watch) serve() {
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno != 0 {
 			continue // it ended meanwhile
 		}
-		if !w.pass(&n) {
-			continue // it waits until it is dead
+		if w.pass(&n) { // otherwise it waits until it is killed or fails
+			w.respond(response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})
 		}
-		r := response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-		_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // it may have ended
 	}
+}
+
+func (w *Watch) respond(r response) {
+	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // it may have ended
 }
 
 // pass counts a step, and ends the program instead if it is the one. What other threads were allowed to do just before
 // may be cut short by that, as by any death.
 func (w *Watch) pass(n *notification) bool {
+	call, path := calls[uint32(n.nr)], pathOf(n)
+	if n.nr == unix.SYS_WRITE && path == "" { // not a file
+		return true
+	}
+	if n.nr == unix.SYS_OPENAT && isFile(path) { // nothing is created
+		return true
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count, w.last = w.count+1, time.Now()
 	if w.at == 0 || w.count < w.at {
-		return true
+		return !w.fails(n.id, call, path)
 	}
 	if w.struck == "" {
 		_ = w.cmd.Process.Kill() // it may have ended
-		w.struck = describe(n)
+		w.struck = strings.TrimSpace(call + " " + path)
 	}
 	return false
 }
 
-// describe says what a step was about to do, and to which file where that is told by its number.
-func describe(n *notification) string {
-	name := calls[uint32(n.nr)]
-	if path, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", n.pid, n.args[0])); err == nil && filepath.IsAbs(path) {
-		name += " " + path
-	}
-	return name
-}
-
 // Arm counts from now on, and ends the program before the n-th step; 0 lets it go on.
-func (w *Watch) Arm(n int) {
+func (w *Watch) Arm(n int) { w.arm(n, Failure{}) }
+
+func (w *Watch) arm(n int, f Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.count, w.at, w.last = 0, n, time.Now()
+	w.kinds, w.failure = nil, f
 }
 
 // Count is how many steps there were since Arm, and how long ago the last was.

@@ -1,0 +1,116 @@
+package steps
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+
+	"golang.org/x/sys/unix"
+)
+
+// Failure makes one step return an error instead of being executed. The program continues.
+//
+// The step is selected by its kind and not by its overall position, which varies between runs
+// because threads interleave. The zero Failure selects no step.
+type Failure struct {
+	Kind  string // a key of the result of Kinds
+	N     int    // which step of that kind, from 1
+	Errno unix.Errno
+	// Before, if set, runs while the step is blocked. Other steps continue meanwhile.
+	Before func()
+}
+
+// StartFailing is like Start, but fails a step instead of killing the program.
+func StartFailing(cmd *exec.Cmd, f Failure) (*Watch, error) {
+	return start(&Watch{cmd: cmd, failure: f})
+}
+
+// Fail restarts the counts and arms f.
+func (w *Watch) Fail(f Failure) { w.arm(0, f) }
+
+// Disarm cancels the failure if it has not occurred. Otherwise it waits until the program has
+// received the error, and returns a description of the step.
+func (w *Watch) Disarm() (failed string) {
+	w.mu.Lock()
+	failed, w.failed, w.failure = w.failed, "", Failure{}
+	w.mu.Unlock()
+	w.failing.Wait()
+	return failed
+}
+
+// Kinds returns the number of steps of each kind since the counts were restarted. A kind consists
+// of the call, the parent directory and the file, with N for any number: "pwrite raft/N.log".
+func (w *Watch) Kinds() map[string]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.kinds)
+}
+
+// fails counts a step by its kind, and reports whether it fails. The caller holds mu.
+func (w *Watch) fails(id uint64, call, path string) bool {
+	kind := kindOf(call, path)
+	if w.kinds == nil {
+		w.kinds = map[string]int{}
+	}
+	w.kinds[kind]++
+	f := w.failure
+	if kind != f.Kind || w.kinds[kind] != f.N {
+		return false
+	}
+	w.failed = call + " " + path
+	w.failing.Go(func() {
+		if f.Before != nil {
+			f.Before()
+		}
+		w.respond(response{id: id, errno: -int32(f.Errno)})
+	})
+	return true
+}
+
+// numbers matches decimal numbers, and hexadecimal ones that are a whole word.
+var numbers = regexp.MustCompile(`\b[0-9a-f]{2,}\b|[0-9]+`)
+
+func kindOf(call, path string) string {
+	if path == "" {
+		return call
+	}
+	name := filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path))
+	return call + " " + numbers.ReplaceAllString(name, "N")
+}
+
+// pathOf returns the file that a call operates on, or "" if it has none or is given an address.
+func pathOf(n *notification) string {
+	switch n.nr {
+	case unix.SYS_MSYNC:
+		return ""
+	case unix.SYS_OPENAT, unix.SYS_MKDIRAT, unix.SYS_UNLINKAT, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_LINKAT:
+		return readString(n.pid, n.args[1])
+	}
+	path, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", n.pid, n.args[0]))
+	if err != nil || !filepath.IsAbs(path) { // a socket or a pipe
+		return ""
+	}
+	return path
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// readString returns the path at an address in the watched program, or "" if it has exited.
+func readString(pid uint32, address uint64) string {
+	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
+	if err != nil {
+		return ""
+	}
+	defer memory.Close()
+	b := make([]byte, unix.PathMax)
+	n, _ := memory.ReadAt(b, int64(address)) // the mapping may end after the string
+	s, _, _ := bytes.Cut(b[:n], []byte{0})
+	return string(s)
+}

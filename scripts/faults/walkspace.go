@@ -1,0 +1,349 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"holdfast/scripts/faults/steps"
+)
+
+// The second part of the walk fails one step at a time with ENOSPC or EDQUOT, as a copy-on-write
+// file system or a quota can while statfs reports free space.
+
+const (
+	// spaceShort is the time after which the short form starts no further step, setup included.
+	spaceShort = 14 * time.Second
+	// spaceShortOperations is the number of operations that the short form chooses.
+	spaceShortOperations = 4
+	// spaceRepeats is the maximum number of steps of one kind that fail in an activity.
+	spaceRepeats = 8
+	// rejectTime is how long a step takes to fail. Later records queue up behind it meanwhile.
+	rejectTime = 150 * time.Millisecond
+	// burstWrites is the number of small objects that are written in that time. With so many, the
+	// metadata group of a rejected record almost always has another one behind it.
+	burstWrites = 48
+	// raftWrite is the kind of step that appends to the Raft log.
+	raftWrite = "pwrite raft/N.log"
+	// gapMessage is logged by a server that finds a gap in a Raft log. It recovers from the gap, so
+	// clients cannot detect it.
+	gapMessage = "the raft log has a gap"
+	// replacedMessage is logged by a server that discards a metadata database. Clients cannot detect
+	// that either, as long as the Raft log has not been truncated.
+	replacedMessage = "metadata on the drive cannot be opened"
+	// lostTableMessage is the one accepted reason for that: Badger ignores a failure to write a table
+	// in a compaction. See docs/decisions/badger.md.
+	lostTableMessage = "were to make"
+)
+
+// activity is an operation, a stop or a start of the server.
+type activity struct {
+	name string
+	// run arms f and performs the activity. It returns the operation to verify.
+	run    func(ctx context.Context, f steps.Failure) (*deed, error)
+	serves bool // the server accepts requests meanwhile
+}
+
+// spacePoint is the n-th step of a kind in an activity.
+type spacePoint struct {
+	activity activity
+	kind     string
+	n        int
+}
+
+func (w *walk) activities() (all []activity) {
+	for _, o := range operations {
+		all = append(all, activity{name: o.name, serves: true, run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+			d, err := o.prepare(ctx, w)
+			if err != nil {
+				return nil, fmt.Errorf("prepare: %w", err)
+			}
+			if err := w.quiet(ctx); err != nil {
+				return nil, err
+			}
+			w.watch.Fail(f)
+			if err := d.do(ctx); err != nil && f.Kind == "" {
+				return nil, err
+			}
+			return d, w.quiet(ctx)
+		}})
+	}
+	if w.short && w.only == "" { // stops and starts have too many kinds of steps for a sample
+		w.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+		return all[:spaceShortOperations]
+	}
+	all = append(all,
+		activity{name: "stop", run: w.failInStop},
+		activity{name: "start", run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+			return w.failInStart(ctx, f, w.srv.stop)
+		}},
+		activity{name: "start after a power cut", run: func(ctx context.Context, f steps.Failure) (*deed, error) {
+			return w.failInStart(ctx, f, w.powerOff)
+		}})
+	return slices.DeleteFunc(all, func(a activity) bool { return !w.selected(a.name) })
+}
+
+// written returns an acknowledged write.
+func (w *walk) written(ctx context.Context) (*deed, error) {
+	d, err := w.putting(ctx, plainBucket, nil, middleBody)
+	if err != nil {
+		return nil, err
+	}
+	return d, d.do(ctx)
+}
+
+// failInStop leaves the server stopped. It may report the error, but must not crash.
+func (w *walk) failInStop(ctx context.Context, f steps.Failure) (*deed, error) {
+	d, err := w.written(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w.watch.Fail(f)
+	if err := w.srv.stop(); err != nil && (f.Kind == "" || w.srv.cmd.ProcessState.ExitCode() != 1) {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (w *walk) failInStart(ctx context.Context, f steps.Failure, stop func() error) (*deed, error) {
+	d, err := w.written(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := stop(); err != nil {
+		return nil, err
+	}
+	w.startFailure = f
+	defer func() { w.startFailure = steps.Failure{} }()
+	if err := w.srv.start(ctx); err != nil {
+		return nil, err
+	}
+	return d, w.quiet(ctx)
+}
+
+func (w *walk) powerOff() error {
+	w.srv.kill()
+	return w.cut()
+}
+
+// running reports whether the server's process exists.
+func (s *server) running() bool {
+	select {
+	case <-s.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// spacePoints performs each activity once and returns its steps in random order, except that each
+// kind occurs once before any is repeated, and that a write to the Raft log comes first.
+func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
+	byKind := map[string][]spacePoint{}
+	activities := w.activities()
+	for _, a := range activities {
+		d, err := a.run(ctx, steps.Failure{})
+		kinds := w.watch.Kinds()
+		if err == nil && !w.srv.running() {
+			err = w.srv.start(ctx)
+		}
+		if err == nil {
+			_, err = w.judge(ctx, d, true)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", a.name, err)
+		}
+		if a.serves && kinds[raftWrite] == 0 {
+			return nil, fmt.Errorf("%s has no step %q, only %v; update raftWrite", a.name, raftWrite, kinds)
+		}
+		for kind, count := range kinds {
+			for n := range min(count, spaceRepeats) {
+				byKind[kind] = append(byKind[kind], spacePoint{a, kind, 1 + n*count/min(count, spaceRepeats)})
+			}
+		}
+	}
+	kinds := slices.Sorted(maps.Keys(byKind))
+	w.rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
+	var points []spacePoint
+	for len(byKind) > 0 {
+		for _, kind := range kinds {
+			if left := byKind[kind]; len(left) > 0 {
+				i := w.rand.IntN(len(left))
+				points, byKind[kind] = append(points, left[i]), slices.Concat(left[:i], left[i+1:])
+			} else {
+				delete(byKind, kind)
+			}
+		}
+	}
+	if i := slices.IndexFunc(points, func(p spacePoint) bool { return p.activity.serves && p.kind == raftWrite && p.n == 1 }); i > 0 {
+		points[0], points[i] = points[i], points[0]
+	}
+	w.page.Say("%d activities have %d steps of %d kinds that can fail", len(activities), len(points), len(kinds))
+	return points, nil
+}
+
+// failSteps fails one step after the other. The short form stops at the deadline.
+func (w *walk) failSteps(ctx context.Context, deadline time.Time) error {
+	points, err := w.spacePoints(ctx)
+	if err != nil {
+		return err
+	}
+	tried, failed := 0, 0
+	for _, p := range points {
+		if w.short && failed > 0 && time.Now().After(deadline) {
+			break
+		}
+		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[w.rand.IntN(2)]
+		occurred, err := w.failStep(ctx, p, errno)
+		if err != nil {
+			return fmt.Errorf("%s, %q at step %d of the kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
+		}
+		if tried++; occurred {
+			failed++
+			w.page.Struck("no space in " + p.activity.name)
+		}
+	}
+	if failed == 0 && len(points) > 0 {
+		return errors.New("no step could be made to fail")
+	}
+	w.page.Checked("%d of %d steps failed once with ENOSPC or EDQUOT, and the server recovered; %d did not occur again; drives: %d",
+		failed, len(points), tried-failed, len(w.disks))
+	return nil
+}
+
+// failStep fails one step. The server must become writable without a restart. After a power cut
+// its drives must open, with everything that was acknowledged.
+func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) (occurred bool, err error) {
+	f := steps.Failure{Kind: p.kind, N: p.n, Errno: errno}
+	b := &writeBurst{core: w.core, prefix: fmt.Sprintf("burst%06d/", len(w.deeds)), body: w.body(smallBody)}
+	if p.activity.serves {
+		f.Before = func() { b.start(ctx) }
+	}
+	d, err := p.activity.run(ctx, f)
+	occurred = w.watch.Disarm() != ""
+	b.all.Wait()
+	switch {
+	case err != nil:
+		return occurred, err
+	case !d.acknowledged && !occurred:
+		return false, errors.New("the operation failed although no step did")
+	case !d.acknowledged:
+		w.done.Doubtful++
+	}
+	if w.srv.running() {
+		if err := w.awaitWritable(ctx, d); err != nil {
+			return occurred, fmt.Errorf("without a restart: %w", err)
+		}
+	}
+	if err := w.powerOff(); err != nil {
+		return occurred, err
+	}
+	if err := w.srv.start(ctx); err != nil {
+		return occurred, fmt.Errorf("after a restart: %w", err)
+	}
+	if err := w.awaitWritable(ctx, d); err != nil {
+		return occurred, fmt.Errorf("after a restart: %w", err)
+	}
+	if _, err := w.judge(ctx, d, d.acknowledged); err != nil {
+		return occurred, err
+	}
+	if err := b.verify(ctx); err != nil {
+		return occurred, err
+	}
+	return occurred, w.checkLog()
+}
+
+// checkLog returns an error if the server has logged damage that it concealed from clients.
+func (w *walk) checkLog() error {
+	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
+	for line := range strings.Lines(string(log)) {
+		// The short form fails none of the database's steps.
+		replaced := !w.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
+		if replaced || strings.Contains(line, gapMessage) {
+			return fmt.Errorf("the failure caused damage: %s", strings.TrimSpace(line))
+		}
+	}
+	return err
+}
+
+// awaitWritable waits until the server is ready with all drives, stores an object, and can read
+// the key of d.
+func (w *walk) awaitWritable(ctx context.Context, d *deed) error {
+	probe, body := &deed{bucket: plainBucket, key: "probe"}, w.body(middleBody)
+	var got []string
+	var last error
+	err := w.srv.await(ctx, "writable", readyTimeout, func() bool {
+		if w.srv.status("/-/ready") != http.StatusOK {
+			last = errors.New("the server is not ready")
+		} else if up := w.srv.metric("holdfast_drive_up"); int(up) != len(w.disks) {
+			last = fmt.Errorf("%g of %d drives are online", up, len(w.disks))
+		} else if last = w.put(ctx, probe, body); last == nil {
+			got, last = w.look(ctx, d)
+		}
+		return last == nil
+	})
+	if err != nil {
+		return errors.Join(err, last)
+	}
+	if d.acknowledged && !slices.Equal(got, d.after) {
+		w.done.Wrong++
+		return fmt.Errorf("LOST or WRONG: %s/%s has the versions %v, want %v", d.bucket, d.key, got, d.after)
+	}
+	return nil
+}
+
+// writeBurst writes small objects concurrently while a step is about to fail.
+type writeBurst struct {
+	core   *minio.Core
+	prefix string
+	body   []byte
+	all    sync.WaitGroup
+	acked  [burstWrites]bool
+}
+
+// start starts the writes, and returns after rejectTime.
+func (b *writeBurst) start(ctx context.Context) {
+	for i := range burstWrites {
+		b.all.Go(func() {
+			_, err := b.core.PutObject(ctx, plainBucket, fmt.Sprint(b.prefix, i), bytes.NewReader(b.body), int64(len(b.body)), "", "",
+				minio.PutObjectOptions{DisableContentSha256: true})
+			b.acked[i] = err == nil
+		})
+	}
+	time.Sleep(rejectTime)
+}
+
+// verify reads the objects whose writes were acknowledged.
+func (b *writeBurst) verify(ctx context.Context) error {
+	for i, acked := range b.acked {
+		if !acked {
+			continue
+		}
+		key := fmt.Sprint(b.prefix, i)
+		r, _, _, err := b.core.GetObject(ctx, plainBucket, key, minio.GetObjectOptions{})
+		if err != nil {
+			return fmt.Errorf("read the acknowledged object %s: %w", key, err)
+		}
+		got, err := io.ReadAll(r)
+		if err := errors.Join(err, r.Close()); err != nil {
+			return fmt.Errorf("read the acknowledged object %s: %w", key, err)
+		}
+		if !bytes.Equal(got, b.body) {
+			return fmt.Errorf("LOST or WRONG: %s has different content", key)
+		}
+	}
+	return nil
+}
