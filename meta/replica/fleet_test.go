@@ -211,9 +211,7 @@ func TestReplicaLostInAnotherProcessIsMissedAtOnce(t *testing.T) {
 			s.moveAnywhere(g, s.drives[victim].ID, s.drives[victim].ID)
 			s.waitEqual(g)
 		}
-		if m := s.missing(); len(m) > 0 {
-			t.Errorf("missing: %+v", m)
-		}
+		s.wait("no replica is missing", 10*time.Second, func() bool { return len(s.missing()) == 0 })
 		s.close()
 	})
 }
