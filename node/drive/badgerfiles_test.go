@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -14,7 +15,10 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/internal/vfs/vfstest"
+	"holdfast/node/drive/kv"
 )
 
 // Badger leaves an empty value log if it cannot extend a new one, or cannot remove an old one.
@@ -115,5 +119,45 @@ func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 				t.Errorf("files are left: %v", marks)
 			}
 		})
+	}
+}
+
+// The record of a failed compaction lists its input as deleted, although only the input exists.
+func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
+	t.Parallel()
+	cfg := config(vfstest.MemoryDir(t))
+	faulty := vfs.NewFaulty(vfs.OS{}, nil)
+	cfg.FS = faulty
+	d := open(t, cfg)
+	check(t, d.db.Badger().Update(func(txn *badger.Txn) error { return txn.Set([]byte("zkept"), nil) }))
+	closeDrive(t, d) // writes table 1
+
+	dir := filepath.Join(cfg.Path, badgerName)
+	path := filepath.Join(dir, badger.ManifestFilename)
+	before, err := os.ReadFile(path)
+	check(t, err)
+	failed := manifestRecord(t,
+		&pb.ManifestChange{Id: 2, Op: pb.ManifestChange_CREATE}, &pb.ManifestChange{Id: 1, Op: pb.ManifestChange_DELETE})
+	check(t, os.WriteFile(path, slices.Concat(before, failed), 0o600))
+	check(t, kv.MarkManifestFailed(dir))
+
+	var full atomic.Bool
+	full.Store(true)
+	faulty.Decide(func(call vfs.Call) vfs.Fault {
+		if call.Op == vfs.OpSpace && full.Load() {
+			return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
+		}
+		return vfs.Fault{}
+	})
+	if _, err := Open(t.Context(), cfg); !kind.Is(err, kind.Full) {
+		t.Fatalf("Open without space = %v, want kind.Full", err)
+	}
+	full.Store(false)
+	d = open(t, cfg)
+	defer closeDrive(t, d)
+	txn := d.db.Badger().NewTransaction(false)
+	defer txn.Discard()
+	if _, err := txn.Get([]byte("zkept")); err != nil || d.Fresh() {
+		t.Errorf("get: %v; the database was replaced: %t", err, d.Fresh())
 	}
 }

@@ -120,6 +120,9 @@ func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
 // removeUnusedTables deletes the table files that the manifest of a closed database does not list,
 // as Badger does when it opens. It reports whether it deleted any.
 func removeUnusedTables(dir string) (removed bool) {
+	if kv.RepairManifest(dir) != nil { // the record of a failed compaction unlists tables in use
+		return false
+	}
 	used, err := tablesOf(dir)
 	if err != nil || len(used) == 0 || marked(dir) != nil {
 		return false // the files of a damaged database are kept

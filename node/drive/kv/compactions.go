@@ -13,7 +13,6 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
-	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/beat"
 	"holdfast/internal/kind"
@@ -214,16 +213,12 @@ func (m *manifest) follow() (anew bool, err error) {
 		return false, err
 	}
 	for b = b[:n]; len(b) >= changeHead; {
-		payload, ok := changesAt(b)
-		if !ok {
+		changes, _, end := nextRecord(b)
+		if changes == nil {
 			break // it is being written
 		}
-		changes := &pb.ManifestChangeSet{}
-		if err := proto.Unmarshal(payload, changes); err != nil {
-			return anew, err
-		}
 		m.made += compacted(changes)
-		b, m.at = b[changeHead+len(payload):], m.at+int64(changeHead+len(payload))
+		b, m.at = b[end:], m.at+int64(end)
 	}
 	return anew, nil
 }

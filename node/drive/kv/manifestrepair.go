@@ -59,46 +59,57 @@ func RepairManifest(dir string) error {
 }
 
 // withoutFailedRecords returns a manifest without incomplete records, and without those whose new
-// tables have all vanished although no record deletes them.
+// tables have all vanished although no later record deletes them.
 func withoutFailedRecords(dir string, manifest []byte) ([]byte, error) {
 	type record struct {
 		raw     []byte
 		created []uint64
 	}
 	var records []record
-	deleted := map[uint64]bool{}
-	for b := manifest[manifestHead:]; len(b) > 0; {
-		payload, ok := changesAt(b)
-		var set pb.ManifestChangeSet
-		if !ok || len(payload) == 0 || proto.Unmarshal(payload, &set) != nil {
-			b = b[1:] // search for the record after a partial write
-			continue
+	deletedBy := map[uint64]int{} // the last such record; Badger reuses IDs after it opens
+	for b := manifest[manifestHead:]; ; {
+		set, start, end := nextRecord(b)
+		if set == nil {
+			break
 		}
-		r := record{raw: b[:changeHead+len(payload)]}
+		r := record{raw: b[start:end]}
 		for _, c := range set.GetChanges() {
 			if c.GetOp() == pb.ManifestChange_DELETE {
-				deleted[c.GetId()] = true
+				deletedBy[c.GetId()] = len(records)
 			} else {
 				r.created = append(r.created, c.GetId())
 			}
 		}
-		records, b = append(records, r), b[len(r.raw):]
+		records, b = append(records, r), b[end:]
 	}
 	kept := slices.Clone(manifest[:manifestHead])
-	for _, r := range records {
+	for i, r := range records {
 		applied := len(r.created) == 0
 		for _, id := range r.created {
 			info, err := os.Stat(table.NewFilename(id, dir))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
 			}
-			applied = applied || deleted[id] || err == nil && info.Size() > 0 // Badger truncates, then removes
+			applied = applied || deletedBy[id] > i || err == nil && info.Size() > 0 // Badger truncates, then removes
 		}
 		if applied {
 			kept = append(kept, r.raw...)
 		}
 	}
 	return kept, nil
+}
+
+// nextRecord returns the first complete manifest record in b and its position, or nil if there is
+// none. It skips what partial writes have left.
+func nextRecord(b []byte) (set *pb.ManifestChangeSet, start, end int) {
+	for start := range b {
+		if payload, ok := changesAt(b[start:]); ok && len(payload) > 0 {
+			if set := new(pb.ManifestChangeSet); proto.Unmarshal(payload, set) == nil {
+				return set, start, start + changeHead + len(payload)
+			}
+		}
+	}
+	return nil, 0, 0
 }
 
 // changesAt returns the payload of the manifest record at the start of b, if it is complete.

@@ -1,0 +1,73 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/table"
+	"google.golang.org/protobuf/proto"
+)
+
+// manifestRecord encodes a record that creates one table and deletes others.
+func manifestRecord(t *testing.T, created uint64, deleted ...uint64) []byte {
+	t.Helper()
+	set := &pb.ManifestChangeSet{Changes: []*pb.ManifestChange{{Id: created, Op: pb.ManifestChange_CREATE}}}
+	for _, id := range deleted {
+		set.Changes = append(set.Changes, &pb.ManifestChange{Id: id, Op: pb.ManifestChange_DELETE})
+	}
+	b, err := proto.Marshal(set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head := binary.BigEndian.AppendUint32(nil, uint32(len(b)))
+	return append(binary.BigEndian.AppendUint32(head, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), b...)
+}
+
+// A full file system accepts the part of a record that fits into the last block. Badger then
+// retries the compaction, and appends its record after that part.
+func TestCompactionAfterPartialManifestRecordIsNotDamage(t *testing.T) {
+	t.Parallel()
+	failed, retry := manifestRecord(t, 2, 1), manifestRecord(t, 3, 1)
+	for written := range len(failed) {
+		dir := t.TempDir()
+		log := NewCompactions(quiet{}, func(int64) error { return nil }, nil)
+		d := &DB{cfg: Config{Dir: dir, Compactions: log}, history: manifestOf(dir)}
+		content := make([]byte, manifestHead)
+		appendAndCheck := func(b []byte, compactionEnds bool) {
+			content = append(content, b...)
+			if err := os.WriteFile(d.history.path, content, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if compactionEnds {
+				log.Debugf(saysTable, 0, uint64(1))
+				log.Debugf(saysDone, 0)
+			}
+			if err := d.balance(); err != nil {
+				t.Fatalf("after %d bytes of a record: %v", written, err)
+			}
+		}
+		appendAndCheck(manifestRecord(t, 1), false)
+		appendAndCheck(failed[:written], false)
+		appendAndCheck(retry[:len(retry)/2], false) // a read can overlap the write
+		appendAndCheck(retry[len(retry)/2:], true)
+	}
+}
+
+// Badger reuses the IDs above its newest table when it opens.
+func TestRepairRemovesFailedRecordWithReusedTableID(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.WriteFile(table.NewFilename(1, dir), []byte("a table"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := slices.Concat(make([]byte, manifestHead), manifestRecord(t, 2), manifestRecord(t, 1, 2))
+	got, err := withoutFailedRecords(dir, slices.Concat(want, manifestRecord(t, 2)))
+	if err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got the manifest %x, %v; want %x", got, err, want)
+	}
+}
