@@ -251,6 +251,7 @@ func TestMultipartImportCountsOnce(t *testing.T) {
 		multipart := func(n byte, size int) *Adoption {
 			a := adoption(n, make([]byte, size))
 			a.Key, a.Multipart, a.VerifyETag = fmt.Sprint(n), true, false
+			a.Modified = time.Now() // the default is in the future of the fake clock
 			return a
 		}
 		must(t, s.SetQuota(t.Context(), "b", 1000))
