@@ -53,12 +53,12 @@ type Found struct {
 
 // Search reads the files of this node, from the newest back, and then the archive.
 func (l *Log) Search(f Filter) (Found, error) {
+	f.Key = redact.Text(f.Key) // as in the entries
 	s := searcher{filter: f, hints: f.hints(), room: maxFoundBytes, found: Found{Lines: []json.RawMessage{}}}
 	if l == nil {
 		return s.found, nil
 	}
 	l.flush()
-	f.Key = redact.Text(f.Key) // as in the entries
 	if f.Limit <= 0 || f.Limit > MaxFound {
 		s.filter.Limit = MaxFound
 	}
