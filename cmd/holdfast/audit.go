@@ -79,11 +79,14 @@ func auditFiles(args []string) (files []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		archived, err := filepath.Glob(filepath.Join(path, audit.ArchiveDir, "audit-*.log"))
-		if err != nil {
-			return nil, err
+		for _, dir := range []string{audit.ArchiveDir, audit.SessionDir} {
+			archived, err := filepath.Glob(filepath.Join(path, dir, "audit-*.log"))
+			if err != nil {
+				return nil, err
+			}
+			some = append(some, archived...)
 		}
-		if some = append(some, archived...); len(some) == 0 {
+		if len(some) == 0 {
 			return nil, fmt.Errorf("%s has no files of an audit log", path)
 		}
 		files = append(files, some...)
@@ -95,7 +98,7 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 	for _, r := range reports {
 		name := printable(r.Node)
 		if r.Archive {
-			name += ", archive of changes"
+			name += ", archive of " + r.ArchiveName()
 		}
 		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
 		printStart(w, r)

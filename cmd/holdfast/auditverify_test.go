@@ -16,7 +16,7 @@ func TestAuditVerifyReportsLateStart(t *testing.T) {
 		"trimmed":        {audit.Report{First: 11, TrimmedThrough: 10}, "The node deleted them"},
 		"removed":        {audit.Report{First: 11}, "no record that the node deleted the numbers 1 to 10"},
 		"partly trimmed": {audit.Report{First: 11, TrimmedThrough: 4}, "no record that the node deleted the numbers 5 to 10"},
-		"archive":        {audit.Report{First: 11, Archive: true}, "archive of changes"},
+		"archive":        {audit.Report{First: 11, Archive: true, LogID: "ID-changes"}, "archive of changes"},
 	} {
 		var out strings.Builder
 		if err := printReports(&out, []*audit.Report{&c.report}); err != nil {

@@ -15,37 +15,48 @@ import (
 const (
 	// ArchiveDir is the subdirectory that holds the protected lines of deleted log files.
 	ArchiveDir = "changes"
-	// archiveIDSuffix turns the ID of a log into the ID of its archive.
-	archiveIDSuffix = "-changes"
 	// originalKey precedes the end that an archived line had in the log.
 	originalKey = `,"original":{`
 	// archiveBatch is the number of bytes that are appended to the archive in one write.
 	archiveBatch = 256 << 10
 )
 
-// archive is a second log, with its own numbers and chain, that receives the protected lines of a
-// log file before that file is deleted.
+// archiveKind describes which lines an archive keeps, and where.
+type archiveKind struct {
+	// dir is the subdirectory. The archive's ID is the log's ID, a hyphen and dir.
+	dir string
+	// keeps parses a line if it belongs in the archive.
+	keeps func(line []byte) (written, bool)
+}
+
+var changeArchive = archiveKind{ArchiveDir, parseProtected}
+
+func (k archiveKind) idSuffix() string { return "-" + k.dir }
+
+// archive is a separate log, with its own numbers and chain, that receives some lines of a log file
+// before that file is deleted.
 type archive struct {
-	cfg Config
-	w   writer
-	// at is the time for the header of the next file. The archive has all protected lines since then.
+	kind archiveKind
+	cfg  Config
+	w    writer
+	// at is the time for the header of the next file. The archive has all its lines since then.
 	at      time.Time
 	pending []byte
 }
 
-// archiveFile copies the protected lines of a log file to the archive and syncs them. next is the
+// archiveFile copies the lines that kind keeps from a log file and syncs them. next is the
 // file that follows it. It returns the entry that describes the deletion of the file.
 //
 // Lines get a new chain in the archive, which must not hide earlier tampering. So the file is
 // verified on the way, and a fault is recorded as a line that Verify reports.
-func archiveFile(cfg Config, logID, path, next string) (*Entry, error) {
+func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry, error) {
 	first := firstLine(path)
-	a := &archive{cfg: cfg, at: first.Time}
+	a := &archive{kind: kind, cfg: cfg, at: first.Time}
 	if a.at.IsZero() {
 		a.at = cfg.Now()
 	}
-	a.cfg.Dir, a.cfg.Now = filepath.Join(cfg.Dir, ArchiveDir), func() time.Time { return a.at }
-	a.w = writer{cfg: &a.cfg, id: logID + archiveIDSuffix, complete: first.Seq == 1}
+	a.cfg.Dir, a.cfg.Now = filepath.Join(cfg.Dir, kind.dir), func() time.Time { return a.at }
+	a.w = writer{cfg: &a.cfg, id: logID + kind.idSuffix(), complete: first.Seq == 1}
 	if err := os.MkdirAll(a.cfg.Dir, 0o750); err != nil {
 		return nil, err
 	}
@@ -56,7 +67,7 @@ func archiveFile(cfg Config, logID, path, next string) (*Entry, error) {
 	return trim, errors.Join(err, a.close())
 }
 
-// copy appends the protected lines of the file at path. first is its first line, and following is
+// copy appends the lines to keep from the file at path. first is its first line, and following is
 // the first line of the next file.
 func (a *archive) copy(path string, first, following written) (*Entry, error) {
 	skip, err := a.copiedBefore(path, first)
@@ -77,7 +88,7 @@ func (a *archive) copy(path string, first, following written) (*Entry, error) {
 			return true
 		}
 		chain, trim.Trimmed.Last = end.ChainSum, end.Seq
-		w, keep := parseProtected(line)
+		w, keep := a.kind.keeps(line)
 		if !keep {
 			trim.Trimmed.Dropped++
 			return true

@@ -45,6 +45,9 @@
 // lines. Its line 1 has "complete":true if it starts with line 1 of the log. A line with the event
 // "damage" records that a file did not verify when it was archived.
 //
+// Lines that have "newAccessKey" but not "changes" record a new session. They go to a separate
+// archive of the same format in the subdirectory sessions, whose ID ends in "-sessions".
+//
 // Anyone who can write to the files can also compute a new chain. So send the lines to a receiver on another machine: there they keep their numbers and chains.
 //
 // No line has a header, a query, a signature, a token or a key of SSE-C.

@@ -34,7 +34,8 @@ func (l *Log) waitForTrim() {
 // file in the archive.
 //
 // A file of the archive is deleted only while the archive exceeds half of the total size. Since
-// the archive holds only protected lines, no number of other lines can displace them.
+// the archive holds only protected lines, no number of other lines can displace them. The session
+// archive has a separate share, which comes out of the other half.
 func (l *Log) trim(logID string) error {
 	for {
 		select {
@@ -50,9 +51,12 @@ func (l *Log) trim(logID string) error {
 		if err != nil {
 			l.cfg.Logger.Error("cannot read the archive of the audit log", "error", err)
 		}
-		switch total := recentBytes + archivedBytes; {
+		sessions, sessionBytes, _ := usage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs it
+		switch total := recentBytes + archivedBytes + sessionBytes; {
 		case total <= l.cfg.TotalBytes-2*l.cfg.fileBytes:
 			return nil
+		case sessionBytes > l.cfg.TotalBytes/sessionShare && len(sessions) > 1:
+			err = os.Remove(sessions[0])
 		case archivedBytes > l.cfg.TotalBytes/2 && len(archived) > 1:
 			err = os.Remove(archived[0])
 		case len(recent) > 2:
@@ -69,7 +73,7 @@ func (l *Log) trim(logID string) error {
 // trimFile archives the protected lines of a file and deletes it. If they cannot be archived, it
 // deletes the file only if force is set: the log must not fill the disk.
 func (l *Log) trimFile(logID, path, next string, force bool) error {
-	e, err := archiveFile(l.cfg, logID, path, next)
+	e, err := archiveFile(l.cfg, changeArchive, logID, path, next)
 	if err != nil {
 		if !force {
 			return err
@@ -80,6 +84,8 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 		n := end - min(first, end)
 		e = &Entry{Event: EventTrim, Trigger: Own, Error: "ArchiveFailed", Trimmed: &Trimmed{First: first, Last: first + n - 1, Dropped: n}}
 	}
+	sessions := min(l.archiveSessions(logID, path, next), e.Trimmed.Dropped)
+	e.Trimmed.Kept, e.Trimmed.Dropped = e.Trimmed.Kept+sessions, e.Trimmed.Dropped-sessions
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -51,7 +52,7 @@ type Found struct {
 	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
-// Search reads the files of this node, from the newest back, and then the archive.
+// Search reads the files of this node, from the newest back, and then the archives.
 func (l *Log) Search(f Filter) (Found, error) {
 	f.Key = redact.Text(f.Key) // as in the entries
 	s := searcher{filter: f, hints: f.hints(), room: maxFoundBytes, found: Found{Lines: []json.RawMessage{}}}
@@ -64,10 +65,8 @@ func (l *Log) Search(f Filter) (Found, error) {
 	}
 	done, err := s.searchDir(l.cfg.Dir)
 	if err == nil && !done {
-		// The archive is listed only now, so it has the changes of any file that was just deleted.
-		if _, err = s.searchDir(filepath.Join(l.cfg.Dir, ArchiveDir)); errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
+		// The archives are listed only now, so they have the lines of any file that was just deleted.
+		err = s.searchArchives(filepath.Join(l.cfg.Dir, ArchiveDir), filepath.Join(l.cfg.Dir, SessionDir))
 	}
 	recent, archived := l.oldest()
 	s.found.Begins, s.found.ChangesBegin = recent.Time, archived.Time
@@ -82,6 +81,46 @@ type searcher struct {
 	found  Found
 	// oldest is the first line of the oldest file that was searched outside the archive.
 	oldest written
+}
+
+// add appends a line to the result. It returns false if the result is full.
+func (s *searcher) add(line []byte) bool {
+	if s.room -= len(line); len(s.found.Lines) == s.filter.Limit || s.room < 0 && len(s.found.Lines) > 0 {
+		s.found.More = true
+		return false
+	}
+	s.found.Lines = append(s.found.Lines, line)
+	return true
+}
+
+// searchArchives adds the matches of several archives, newest first. Their time ranges overlap.
+func (s *searcher) searchArchives(dirs ...string) error {
+	type match struct {
+		line []byte
+		time time.Time
+		seq  uint64
+		// cut is set if the archive has older matches that were not read. The result must end here.
+		cut bool
+	}
+	var matches []match
+	for _, dir := range dirs {
+		one := searcher{filter: s.filter, hints: s.hints, room: maxFoundBytes, oldest: s.oldest}
+		if _, err := one.searchDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		for i, line := range one.found.Lines {
+			w, _ := parse(line) // searchFile has parsed it
+			matches = append(matches, match{line, w.Time, w.Seq, one.found.More && i == len(one.found.Lines)-1})
+		}
+	}
+	slices.SortFunc(matches, func(a, b match) int { return cmp.Or(b.time.Compare(a.time), cmp.Compare(b.seq, a.seq)) })
+	for _, m := range matches {
+		if !s.add(m.line) || m.cut {
+			s.found.More = true
+			break
+		}
+	}
+	return nil
 }
 
 // searchDir searches the files in a directory, and reports whether older lines are not needed.
@@ -99,11 +138,9 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 			return false, err
 		}
 		for _, line := range slices.Backward(here) {
-			if s.room -= len(line); len(s.found.Lines) == s.filter.Limit || s.room < 0 && len(s.found.Lines) > 0 {
-				s.found.More = true
+			if !s.add(line) {
 				return true, nil
 			}
-			s.found.Lines = append(s.found.Lines, line)
 		}
 		if first.Seq == 0 { // empty or damaged
 			continue

@@ -15,7 +15,7 @@ import (
 type Report struct {
 	Node  string `json:"node"` // the name in the last line
 	LogID string `json:"logid,omitempty"`
-	// Archive is set for the archive of changes, whose lines have separate numbers.
+	// Archive is set for an archive, whose lines have separate numbers.
 	Archive bool      `json:"archive,omitempty"`
 	First   uint64    `json:"first"` // numbers of lines
 	Last    uint64    `json:"last"`
@@ -122,7 +122,20 @@ func (c *chains) find(line []byte, w *written) *verifier {
 	return v
 }
 
-func inArchive(w *written) bool { return strings.HasSuffix(w.LogID, archiveIDSuffix) }
+func inArchive(w *written) bool { return archiveName(w.LogID) != "" }
+
+// archiveName returns the directory name of the archive with the given ID, or "" for a log's ID.
+func archiveName(logID string) string {
+	for _, kind := range []archiveKind{changeArchive, sessionArchive} {
+		if strings.HasSuffix(logID, kind.idSuffix()) {
+			return kind.dir
+		}
+	}
+	return ""
+}
+
+// ArchiveName returns "changes" or "sessions" for the report of an archive, and otherwise "".
+func (r *Report) ArchiveName() string { return archiveName(r.LogID) }
 
 // part is a file, with the node, log ID, number and time of its first line.
 type part struct {

@@ -1,0 +1,50 @@
+package audit
+
+import (
+	"bytes"
+	"path/filepath"
+)
+
+const (
+	// SessionDir is the subdirectory that holds the session creations of deleted log files.
+	SessionDir = "sessions"
+	// sessionShare is the divisor of the total size that gives the session archive's share.
+	sessionShare = 8
+)
+
+// sessionArchive keeps the lines that record the creation of a session. Any holder of a key can
+// create sessions without a permission, so these lines must not share the archive of changes.
+var sessionArchive = archiveKind{SessionDir, parseSessionCreation}
+
+// parseSessionCreation parses a line if it records a new session. The creation of a permanent key
+// is a change.
+func parseSessionCreation(line []byte) (written, bool) {
+	if !bytes.Contains(line, []byte(`"newAccessKey":"`)) {
+		return written{}, false
+	}
+	w, err := parse(line)
+	return w, err == nil && w.NewAccessKey != "" && !w.Changes
+}
+
+// archiveSessions copies the session creations of a log file to their archive, and returns their
+// number. A failure is only logged, because it must not stop the archiving of changes.
+func (l *Log) archiveSessions(logID, path, next string) uint64 {
+	found := false
+	err := lines(path, func(line []byte) bool {
+		_, found = parseSessionCreation(line)
+		return !found
+	})
+	if err == nil && !found {
+		return 0
+	}
+	var e *Entry
+	if err == nil {
+		e, err = archiveFile(l.cfg, sessionArchive, logID, path, next)
+	}
+	if err != nil {
+		l.cfg.Logger.Error("cannot archive the session creations of an audit log file: repair the directory",
+			"file", path, "directory", filepath.Join(l.cfg.Dir, SessionDir), "error", err)
+		return 0
+	}
+	return e.Trimmed.Kept
+}
