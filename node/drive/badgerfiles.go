@@ -67,10 +67,10 @@ func createDiscardFile(dir string) error {
 	return errors.Join(err, f.Close())
 }
 
-// isManifestFull reports whether Badger failed to update its manifest for lack of space.
+// isManifestFull reports whether Badger failed to update or rewrite its manifest for lack of space.
 func isManifestFull(err error) bool {
 	text := err.Error()
-	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)+": ") &&
+	return strings.Contains(text, filepath.Join(badgerName, badger.ManifestFilename)) &&
 		says(text, func(e syscall.Errno) bool { return vfs.IsFull(e) })
 }
 

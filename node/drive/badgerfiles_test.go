@@ -161,3 +161,16 @@ func TestOpenWithoutSpaceKeepsInputOfFailedCompaction(t *testing.T) {
 		t.Errorf("get: %v; the database was replaced: %t", err, d.Fresh())
 	}
 }
+
+// Badger closes its manifest before it rewrites it, so after a failure no flush succeeds again.
+func TestFailedManifestRewriteTakesDriveOffline(t *testing.T) {
+	t.Parallel()
+	cfg := config(vfstest.MemoryDir(t))
+	d := open(t, cfg)
+	defer closeDrive(t, d)
+	d.db.Badger().Opts().Logger.Warningf("While running doCompact: %v\n",
+		&fs.PathError{Op: "write", Path: filepath.Join(cfg.Path, badgerName, "MANIFEST-REWRITE"), Err: syscall.ENOSPC})
+	if d.Failed() == nil {
+		t.Error("the drive is still online")
+	}
+}
