@@ -2,10 +2,14 @@ package gossip
 
 import (
 	"cmp"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
+	"time"
 )
 
 // Limits on gossip streams. A stream carries one message, which memberlist buffers completely
@@ -21,7 +25,24 @@ const (
 	maxStreams = 256
 	// maxRead is the maximum size of one read, and so of the bytes that are not yet charged.
 	maxRead = 32 << 10
+
+	// The buffers of a rejected message are garbage, so the rate of large messages is limited too.
+	// After the first unmeteredBytes of each stream, a host may send one byte per timePerByte, in
+	// bursts of maxBufferedBytes. That allows the largest member list once per pushPull.
+	unmeteredBytes = 32 << 10
+	timePerByte    = pushPull / maxStreamBytes
+	// maxMeteredHosts is the number of hosts with their own rate limit. All others share one.
+	maxMeteredHosts = 256
 )
+
+// An encrypted message starts with its type and its length (4 bytes, big-endian). memberlist rejects
+// all other streams without buffering them.
+const (
+	encryptedType = 10
+	headerBytes   = 5
+)
+
+var errStreamRate = errors.New("gossip: the host sends too many large messages")
 
 var errStreamTooLarge = fmt.Errorf("gossip: the message exceeds %d bytes", maxStreamBytes)
 
@@ -36,6 +57,8 @@ type streamLimiter struct {
 	mu       sync.Mutex
 	streams  []*stream // oldest first
 	buffered int       // the sum of stream.received
+	// refilledAt holds the time at which each host may send a full burst again.
+	refilledAt map[string]time.Time
 }
 
 // stream is a connection whose reads are charged to a streamLimiter until it is closed.
@@ -45,6 +68,7 @@ type stream struct {
 	host    string
 
 	// Guarded by limiter.mu.
+	header   [headerBytes]byte
 	received int
 	removed  bool
 }
@@ -97,18 +121,51 @@ func (l *streamLimiter) drop(victims []*stream) {
 	}
 }
 
-// charge accounts for n bytes that s has received, and returns an error if s must not use them.
-func (l *streamLimiter) charge(s *stream, n int) (victims []*stream, err error) {
+// allow reports whether the rate limit of host permits n more bytes, and deducts them if it does.
+// l.mu must be held.
+func (l *streamLimiter) allow(host string, n int) bool {
+	now := time.Now()
+	if l.refilledAt == nil {
+		l.refilledAt = map[string]time.Time{}
+	}
+	if _, ok := l.refilledAt[host]; !ok {
+		maps.DeleteFunc(l.refilledAt, func(_ string, at time.Time) bool { return at.Before(now) })
+		if len(l.refilledAt) >= maxMeteredHosts {
+			host = ""
+		}
+	}
+	debt := max(0, l.refilledAt[host].Sub(now)) + time.Duration(n)*timePerByte
+	if debt > maxBufferedBytes*timePerByte {
+		return false
+	}
+	l.refilledAt[host] = now.Add(debt)
+	return true
+}
+
+// oversized reports whether s has received or declared more than maxStreamBytes.
+func (s *stream) oversized() bool {
+	return s.received > maxStreamBytes ||
+		s.header[0] == encryptedType && binary.BigEndian.Uint32(s.header[1:]) > maxStreamBytes-headerBytes
+}
+
+// charge accounts for data that s has received, and returns an error if s must not use it.
+func (l *streamLimiter) charge(s *stream, data []byte) (victims []*stream, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.removed {
 		return nil, net.ErrClosed
 	}
+	n := len(data)
+	copy(s.header[min(s.received, headerBytes):], data)
 	s.received += n
 	l.buffered += n
-	if s.received > maxStreamBytes {
+	if s.oversized() {
 		l.remove(s)
 		return []*stream{s}, errStreamTooLarge
+	}
+	if metered := min(n, s.received-unmeteredBytes); metered > 0 && !l.allow(s.host, metered) {
+		l.remove(s)
+		return []*stream{s}, errStreamRate
 	}
 	for l.buffered > maxBufferedBytes {
 		victims = append(victims, l.evict(func(s *stream) int { return s.received }))
@@ -122,7 +179,7 @@ func (l *streamLimiter) charge(s *stream, n int) (victims []*stream, err error) 
 // Read implements net.Conn.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p[:min(len(p), maxRead)])
-	victims, limitErr := s.limiter.charge(s, n)
+	victims, limitErr := s.limiter.charge(s, p[:n])
 	s.limiter.drop(victims)
 	if limitErr != nil {
 		return 0, limitErr

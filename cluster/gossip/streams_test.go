@@ -3,6 +3,7 @@ package gossip
 import (
 	"encoding/binary"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"sync/atomic"
@@ -44,7 +45,7 @@ func TestPeerJoinsWhileStrangersHoldBoundedStreams(t *testing.T) {
 		{"idle", 2 * maxStreams, 2, func(int) string { return host(99) }},
 		{"idle from many hosts", 2 * maxStreams, 2, func(i int) string { return net.IPv4(10, 1, byte(i>>8), byte(i)).String() }},
 		{"idle from the host of the peer", 2 * maxStreams, 2, func(int) string { return host(2) }},
-		{"large", 12, maxStreamBytes / 4, func(int) string { return host(99) }},
+		{"large", 12, maxStreamBytes / 4, func(i int) string { return host(99 + i) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -119,6 +120,52 @@ func TestOversizedResponseOfSeedIsRejected(t *testing.T) {
 		_, err := conn.Write(append(binary.BigEndian.AppendUint32([]byte{10}, size), make([]byte, size)...))
 		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("write returned %v, want a closed connection", err)
+		}
+	})
+}
+
+func TestOversizedMessageIsRejectedByItsHeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		defer client.Close()
+		conn := (&streamLimiter{onDrop: func(string) {}}).add(server)
+		go func() {
+			for _, b := range binary.BigEndian.AppendUint32([]byte{10}, maxStreamBytes) {
+				_, _ = client.Write([]byte{b})
+			}
+			client.Close()
+		}()
+		if _, err := io.ReadAll(conn); !errors.Is(err, errStreamTooLarge) {
+			t.Errorf("read returned %v, want %v", err, errStreamTooLarge)
+		}
+	})
+}
+
+func TestLargeMessagesAreRateLimitedPerHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &streamLimiter{onDrop: func(string) {}}
+		accepts := func(from string, size int) bool {
+			client, server := net.Pipe()
+			conn := l.add(&pipe{Conn: server, from: host(1) + ":1", to: from + ":1"})
+			defer conn.Close()
+			go func() {
+				defer client.Close()
+				_, _ = client.Write(append(binary.BigEndian.AppendUint32([]byte{10}, uint32(size-5)), make([]byte, size-5)...))
+			}()
+			_, err := io.Copy(io.Discard, conn)
+			return err == nil
+		}
+		if !accepts(host(2), maxStreamBytes) || !accepts(host(2), maxStreamBytes) || accepts(host(2), maxStreamBytes) {
+			t.Error("want a burst of exactly two messages of the maximum size")
+		}
+		if !accepts(host(2), 1000) || !accepts(host(3), maxStreamBytes) {
+			t.Error("the limit affects small messages or other hosts")
+		}
+		for range 4 {
+			time.Sleep(pushPull)
+			if !accepts(host(2), maxStreamBytes) {
+				t.Error("the periodic exchange of the largest member list was rejected")
+			}
 		}
 	})
 }
