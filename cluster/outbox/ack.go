@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -87,19 +88,19 @@ func (g *group) settle(ack *metapb.AckEvents, boxes []*box) {
 // maxReason bounds the reason of a failure that is stored, in bytes.
 const maxReason = 500
 
-// tell notes how a delivery went. mu is held.
-func (g *group) tell(target string, arrived int, err error) {
+// tell notes how a delivery went. denied is an ErrDenied or nil. mu is held.
+func (g *group) tell(target string, arrived int, err, denied error) {
 	n := g.news[target]
 	if n == nil {
 		n = &news{}
 		g.news[target] = n
 	}
 	now := g.r.cfg.Now().UnixMilli()
-	if arrived > 0 {
+	if arrived > 0 && denied == nil {
 		n.successMs = now
 	}
-	if err != nil && g.ctx.Err() == nil {
-		text := err.Error()
+	if reason := cmp.Or(err, denied); reason != nil && g.ctx.Err() == nil {
+		text := reason.Error()
 		n.errorMs, n.reason = now, strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 	}
 	if g.ctx.Err() == nil {

@@ -35,6 +35,10 @@ var ErrNoTarget = errors.New("the target was removed")
 // ErrBucket means that a target works, but takes no events of this bucket. Those of others go on.
 var ErrBucket = errors.New("the target refuses the bucket")
 
+// ErrDenied means that some events were discarded for lack of permission. They count as arrived and
+// are not retried, but the error is stored as the target's last error.
+var ErrDenied = errors.New("permission denied")
+
 // Config is what a Runner is made of.
 type Config struct {
 	Metadata Metadata

@@ -108,6 +108,10 @@ func (g *group) deliver(b *box) (arrived int, more bool, err error) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	var denied error
+	if errors.Is(err, ErrDenied) {
+		denied, err = err, nil
+	}
 	if arrived > 0 {
 		b.pause = 0
 		g.ahead -= b.arrived(page[arrived-1].Position + 1)
@@ -118,7 +122,7 @@ func (g *group) deliver(b *box) (arrived int, more bool, err error) {
 	if err != nil {
 		g.ahead -= b.forget() // the target may be away for long
 	}
-	g.tell(b.target, arrived, err)
+	g.tell(b.target, arrived, err, denied)
 	return arrived, b.backlog() > 0, err
 }
 

@@ -133,7 +133,11 @@ func (s *session) replicationTrouble(ctx context.Context) (texts []string) {
 	}
 	for i := range all {
 		if one := &all[i]; one.Kind == targets.S3 && one.LastError != "" {
-			texts = append(texts, fmt.Sprintf("replicas for the store %s wait: %s", one.Name, printable(one.LastError)))
+			state := "wait"
+			if one.Denied() {
+				state = "have failed"
+			}
+			texts = append(texts, fmt.Sprintf("replicas for the store %s %s: %s", one.Name, state, printable(one.LastError)))
 		}
 	}
 	return texts

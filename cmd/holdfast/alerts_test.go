@@ -25,7 +25,7 @@ func healthy() map[string]string {
 			"holdfast_scrub_wrong_shards_total": "0x%d", "holdfast_shards_mended_total": "0x%d", "holdfast_scrub_undecided_data": "0x%d", "holdfast_lost_data": "0x%d",
 			"holdfast_scrub_damaged_objects": "0x%d", "holdfast_last_scrub_timestamp_seconds": "1+3600x%d", "holdfast_certificate_expiry_timestamp_seconds": "9999999x%d",
 			"holdfast_s3_requests_total{code=200}": "0+60x%d", "holdfast_s3_requests_total{code=500}": "0x%d", "holdfast_events_backlog_seconds{target=t}": "0x%d",
-			"holdfast_events_dropped_total{target=t}": "0x%d",
+			"holdfast_events_dropped_total{target=t}": "0x%d", "holdfast_replication_failed_total{target=t}": "0x%d",
 
 			"holdfast_audit_coverage_seconds": "700000x%d", "holdfast_audit_changes_coverage_seconds": "9000000x%d", "holdfast_audit_min_coverage_seconds": "604800x%d",
 		} {
@@ -75,6 +75,7 @@ func TestAlertsFire(t *testing.T) {
 		"AuditLogShort":      {"holdfast_audit_coverage_seconds": "3600x%d"},
 		"AuditChangesShort":  {"holdfast_audit_changes_coverage_seconds": "3600x%d"},
 		"EventsBehind":       {"holdfast_events_backlog_seconds{target=t}": "1000x%d"},
+		"ReplicationFailed":  {"holdfast_replication_failed_total{target=t}": "0+1x%d"},
 		"EventsDropped":      {"holdfast_events_dropped_total{target=t}": "0+1x%d"},
 	}
 	text, err := os.ReadFile(rules)

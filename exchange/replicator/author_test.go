@@ -3,19 +3,25 @@
 package replicator_test
 
 import (
+	"context"
 	"encoding/pem"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 
+	"holdfast/bucket/replication"
 	"holdfast/exchange/client"
+	"holdfast/exchange/replicator"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/object"
+	"holdfast/proto/metapb"
 )
 
 const (
@@ -165,5 +171,44 @@ func TestRulesOfEarlierReleasesKeepReplicating(t *testing.T) {
 		must(t, err)
 		a.put(t, key, "x", minio.PutObjectOptions{})
 		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
+	}
+}
+
+func TestDenialKeepsStatusOfReplicatedVersion(t *testing.T) {
+	a, _ := pair(t, false)
+	a.put(t, "secret", "x", minio.PutObjectOptions{})
+	a.status(t, "secret", "COMPLETED", minio.StatObjectOptions{})
+	deny := func(context.Context, *object.BucketInfo, *object.Info, string) error {
+		return &replication.Denial{Code: replication.ReadDenied, Reason: "denied"}
+	}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.HTTP.Certificate().Raw})
+	store, err := client.New(a.HTTP.URL, string(ca), "us-east-1", root, 1) // receives no version
+	must(t, err)
+	var log strings.Builder
+	peer := replicator.NewPeer(a.Engine, "other", store, replicator.Rights{CheckAuthor: deny}, slog.New(slog.NewTextHandler(&log, nil)))
+	defer peer.Close()
+	i, err := a.Engine.Stat(t.Context(), "bucket", "secret", "")
+	must(t, err)
+	_, err = peer.SendAll(t.Context(), []*metapb.Event{
+		{Name: object.ReplicaExisting, Key: "secret", VersionId: i.Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
+	must(t, err)
+	i, err = a.Engine.Stat(t.Context(), "bucket", "secret", "")
+	must(t, err)
+	if i.Replication != "COMPLETED" || peer.Failed() != 0 || !strings.Contains(log.String(), "denied") {
+		t.Errorf("status %s, %d failures, log %q; want COMPLETED and only a warning", i.Replication, peer.Failed(), &log)
+	}
+}
+
+func TestDeletedAuthorIsRecordedAsTargetError(t *testing.T) {
+	a, b := pair(t, false)
+	a.putRulesAs(t, a.createUser(t, allowS3))
+	must(t, a.Who.Delete(t.Context(), a.Who.First().ID, access.User, "author", true))
+	a.put(t, "k", "x", minio.PutObjectOptions{})
+	a.wantFailed(t, b, "k", authorDeleted)
+	a.sent(t) // the acknowledgement also stores the target's state
+	status, err := a.Engine.EventsStatus(t.Context())
+	must(t, err)
+	if !slices.ContainsFunc(status.Targets, func(s *metapb.TargetState) bool { return strings.Contains(s.Error, "was deleted") }) {
+		t.Errorf("no target reports the deleted author: %v", status.Targets)
 	}
 }

@@ -10,7 +10,8 @@ import (
 // counts is what a Peer has done with the versions of a bucket.
 type counts struct {
 	versions, bytes, failed uint64
-	recent                  [60]struct { // failures by minute
+	denialLogged            map[string]time.Time // by reason
+	recent                  [60]struct {         // failures by minute
 		minute int64 // since the Peer was made
 		n      uint64
 	}
@@ -20,7 +21,7 @@ type counts struct {
 func (p *Peer) count(bucket string) *counts {
 	c := p.counts[bucket]
 	if c == nil {
-		c = &counts{}
+		c = &counts{denialLogged: map[string]time.Time{}}
 		p.counts[bucket] = c
 	}
 	return c

@@ -31,22 +31,28 @@ type outcome struct {
 	rule   *replication.Rule
 	code   string // of a failure: AWS's, or that of the other store
 	reason string
+	denied error // the *replication.Denial, if that is why the version failed
 }
 
 // SendAll brings the versions of events of a bucket to the other store, those of one key in order and some keys at the same time. It returns
 // how many of the first have arrived. An error means that the store cannot take anything now. A version that it refuses gets the status FAILED.
+// If all events were handled but the author of the rules was denied a version, the error is an
+// outbox.ErrDenied.
 func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error) {
 	var (
-		mu    sync.Mutex
-		noted []object.UpdateRequest
+		mu     sync.Mutex
+		noted  []object.UpdateRequest
+		denied error
 	)
 	n, err := outbox.InOrder(len(events), lanes, func(i int) string { return events[i].Key }, func(i int) error {
-		u, err := p.send(ctx, events[i])
+		var out outcome
+		u, err := p.send(ctx, events[i], &out)
+		mu.Lock()
+		defer mu.Unlock()
 		if u != nil {
-			mu.Lock()
 			noted = append(noted, *u)
-			mu.Unlock()
 		}
+		denied = cmp.Or(denied, out.denied)
 		return err
 	})
 	if len(noted) > 0 {
@@ -57,11 +63,15 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
 		err = fmt.Errorf("%w: %w", outbox.ErrBucket, err)
 	}
+	if err == nil && denied != nil {
+		err = fmt.Errorf("%w in bucket %s: %w", outbox.ErrDenied, events[0].GetSource().GetBucket(), denied)
+	}
 	return n, err
 }
 
 // send brings the version of an event to the other store. It returns the new status of the version, if that is still to be stored.
-func (p *Peer) send(ctx context.Context, e *metapb.Event) (*object.UpdateRequest, error) {
+// It stores the result in out.
+func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
 	bucket, version := e.GetSource().GetBucket(), "null"
 	if len(e.VersionId) > 0 {
 		version = hex.EncodeToString(e.VersionId)
@@ -82,7 +92,6 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event) (*object.UpdateRequest
 		return nil, err
 	}
 	i.Bucket, i.Key = bucket, e.Key
-	out := outcome{}
 	for _, r := range p.destinations(rules, &i, e.Name) {
 		same, err := p.speaks(ctx, r.Destination.Name())
 		if err != nil {
@@ -99,18 +108,34 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event) (*object.UpdateRequest
 		}
 		err = failIfFarFuture(err, &i)
 		code := failure(err)
+		denial := new(replication.Denial)
+		denied := errors.As(err, &denial)
+		if denied {
+			p.logDenial(bucket, denial)
+		}
 		switch {
 		case errors.Is(err, errNotNewest):
+		case denied && alreadyReplicated(&i, e.Name):
+		case denied:
+			*out = outcome{replication.Failed, r, code, err.Error(), err}
+			p.mu.Lock()
+			p.countFailed(bucket)
+			p.mu.Unlock()
 		case err == nil && out.status == "":
-			out = outcome{status: replication.Completed, rule: r}
+			*out = outcome{status: replication.Completed, rule: r}
 		case code != "":
-			out = outcome{replication.Failed, r, code, err.Error()}
+			*out = outcome{replication.Failed, r, code, err.Error(), out.denied}
 			p.noteFailure(bucket, err)
 		case err != nil:
 			return nil, err
 		}
 	}
-	return p.settle(ctx, &rules, &i, e, version, &out)
+	return p.settle(ctx, &rules, &i, e, version, out)
+}
+
+// alreadyReplicated reports whether an event only repeats a replication that has completed.
+func alreadyReplicated(i *object.Info, event string) bool {
+	return i.Replication == replication.Completed && (event == eventExisting || event == eventPut || i.DeleteMarker)
 }
 
 // permit refuses what the rules may not do.
@@ -130,7 +155,7 @@ func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to str
 	}
 	may, err := p.rights.Decrypts(ctx, rules.by, i.SSE.KeyID)
 	if err == nil && !may {
-		err = &never{"SrcGetObjectNotPermitted", "the user that set the replication rules may not decrypt it (kms:Decrypt)"}
+		err = &replication.Denial{Code: replication.ReadDenied, Reason: "the user that set the replication rules may not decrypt it (kms:Decrypt)"}
 	}
 	return err
 }
@@ -253,6 +278,17 @@ func (p *Peer) noteFailure(bucket string, err error) {
 	}
 	p.log.Warn("a version cannot be replicated", "bucket", bucket, "target", p.name, "error", err, "others_since_last_message", p.unsaid)
 	p.logged, p.unsaid = time.Now(), 0
+}
+
+// logDenial logs a denial at most once per logEvery for each bucket and reason, so that other
+// failures cannot hide it. There are only a few distinct reasons.
+func (p *Peer) logDenial(bucket string, d *replication.Denial) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if logged := p.count(bucket).denialLogged; time.Since(logged[d.Reason]) >= logEvery {
+		logged[d.Reason] = time.Now()
+		p.log.Warn("replication is denied", "bucket", bucket, "target", p.name, "error", d)
+	}
 }
 
 // Failed is how many versions the store can never take, as far as this Peer has met them.

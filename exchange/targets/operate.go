@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"holdfast/cluster/outbox"
 	"holdfast/exchange/replicator"
 	"holdfast/internal/kind"
 	"holdfast/meta/documents"
@@ -162,6 +164,13 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 // refuse some of them alone. The time between two attempts is shorter.
 const stillFails = time.Minute
 
+// denialShown is how long a denial is shown although other events have arrived since. Denied events
+// leave no backlog, so a busy bucket would otherwise hide the denials of another.
+const denialShown = 15 * time.Minute
+
+// Denied reports whether LastError is about events that were discarded for lack of permission.
+func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
+
 // fill sums up what the groups know. A store may lack versions since a time, zero: only those that wait.
 func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
 	var success, failed int64
@@ -195,7 +204,8 @@ func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, sinc
 			oldest = b.OldestMs
 		}
 	}
-	if failed > success || oldest > 0 && oldest < failed && now.Sub(time.UnixMilli(failed)) < stillFails {
+	age := now.Sub(time.UnixMilli(failed))
+	if failed > success || oldest > 0 && oldest < failed && age < stillFails || s.Denied() && age < denialShown {
 		s.FailedAt = time.UnixMilli(failed).UTC()
 	} else {
 		s.LastError = ""

@@ -127,6 +127,20 @@ groups:
           summary: "events for {{ $labels.target }} were dropped because its backlog was full"
           action: "Make the target reachable. Replicated buckets are looked through again by themselves; receivers of events have to look themselves."
 
+      - alert: HoldfastReplicationFailed
+        expr: sum by (target) (increase(holdfast_replication_failed_total{job="holdfast"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "versions could not be replicated to {{ $labels.target }}, and are not retried"
+          action: "holdfast admin replication status --count shows the reasons. If the author of the rules was deleted or lacks a permission, put the rules again."
+
+      - alert: HoldfastReplicationFailed
+        expr: sum by (target) (increase(holdfast_replication_failed_total{job="holdfast"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "versions could not be replicated to {{ $labels.target }}, and are not retried"
+          action: "holdfast admin replication status --count shows the reasons. If the author of the rules was deleted or lacks a permission, put the rules again."
+
       - alert: HoldfastAuditLogShort
         expr: holdfast_audit_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
         for: 5m
