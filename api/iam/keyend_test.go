@@ -55,3 +55,27 @@ func TestNothingOutlivesItsKey(t *testing.T) {
 		key = as(a)
 	}
 }
+
+func TestListAccessKeysReportsOwnPolicy(t *testing.T) {
+	b := newBench(t)
+	b.user("ann", "")
+	if got := b.do(b.root, "ListAccessKeys", "UserName", "ann").value("HasPolicy"); got != "false" {
+		t.Errorf("HasPolicy of an ordinary key is %q", got)
+	}
+	given := access.GivenKey{Policy: allowAll}
+	given.AccessKey, given.SecretKey = "restricted-key", "restricted-secret"
+	if _, _, err := b.store.CreateKey(t.Context(), b.account(), "ann", &given, time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.do(b.root, "ListAccessKeys", "UserName", "ann").text; !strings.Contains(got, "<HasPolicy>true<") {
+		t.Errorf("no key has a policy: %s", got)
+	}
+}
+
+func TestSessionDurationErrorNamesLimit(t *testing.T) {
+	b := newBench(t)
+	got := b.ask(b.root, ServiceSTS, "GetSessionToken", "DurationSeconds", "7200").value("Message")
+	if !strings.Contains(got, "3600 seconds") || strings.Contains(got, "role") {
+		t.Errorf("the message is %q", got)
+	}
+}

@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -84,6 +85,7 @@ func (c *call) listAccessKeys() error {
 		c.out.Elem("Status", c.keyStatus(k))
 		c.out.date("CreateDate", k.Created)
 		c.out.date(parameterExpiration, k.Expires)
+		c.out.Elem("HasPolicy", strconv.FormatBool(k.Policy != "")) // an extension, like Expiration
 		c.out.Close("member")
 	})
 }

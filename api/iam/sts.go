@@ -74,7 +74,11 @@ func (c *call) duration(usual, longest time.Duration) (time.Duration, error) {
 	case d < minSession:
 		return 0, fail(access.CodeValidation, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value greater than or equal to %d", n, int(minSession/time.Second))
 	case d > longest:
-		return 0, fail(access.CodeValidation, "The requested DurationSeconds exceeds the MaxSessionDuration set for this role, or what such a session can last.")
+		limit := "the maximum duration of this kind of session"
+		if c.form.Has("RoleArn") {
+			limit = "the MaxSessionDuration set for this role" // AWS's wording
+		}
+		return 0, fail(access.CodeValidation, "The requested DurationSeconds exceeds %s. The limit for this session is %d seconds.", limit, int(longest/time.Second))
 	}
 	return d, nil
 }

@@ -16,8 +16,8 @@ func (f *adminFlags) newAccessKey() *cobra.Command {
 	return family("key", "Manage access keys of users", "Manages the access keys that users sign their requests with. A user can have two keys, so that you can replace one without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
-		f.orRoot(f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, or with --root of the account's root, without the secret keys.", "key list ann", "ListAccessKeys", []string{"UserName"},
-			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate"})),
+		f.orRoot(f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, or with --root of the account's root, without the secret keys.\nOWN POLICY (HasPolicy in JSON) shows whether a policy of the key restricts it further.", "key list ann", "ListAccessKeys", []string{"UserName"},
+			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate", "EXPIRES=Expiration", "OWN POLICY=HasPolicy"})),
 		f.newKeyCreate(),
 		f.orRoot(f.newKeySwitch("disable", "Inactive", "Disable a key: reject requests signed with it")),
 		f.orRoot(f.newKeySwitch("enable", "Active", "Enable a key that was disabled")),
