@@ -60,7 +60,7 @@ If the command is interrupted, run it again. The exit status is 1 if some object
 	flags.StringVar(&q.prefix, "prefix", "", "`prefix` of the keys to restore, such as a folder")
 	boolVar(flags, &q.dryRun, "dry-run", false, "show what would change, and change nothing")
 	boolVar(flags, &q.keepNew, "keep-new", false, "keep objects that did not exist at that time")
-	flags.StringSliceVar(&q.keys, "sse-c-key", nil, "`file` with an SSE-C key, for objects under SSE-C: 32 bytes, or their base64; mode 0600; repeatable")
+	flags.StringSliceVar(&q.keys, "sse-c-key", nil, "`file` with an SSE-C key, for objects under SSE-C: 32 bytes, their base64, or the output of holdfast key new; mode 0600; repeatable")
 	flags.IntVar(&q.parallel, "parallel", 16, "`number` of objects to restore at the same time")
 	return cmd
 }

@@ -92,7 +92,7 @@ The exit status is 0 if everything was saved, 1 if something was not, and 2 if t
 	f.StringVar(&r.to, "to", "", "`target`: a directory, s3://, or s3://BUCKET to put all buckets into one")
 	pathVar(f, &r.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
 	pathVar(f, &r.rootFile, "root-key-file", "", "`file` with the root key, instead of the cluster secret; see \"holdfast secret root-key\"")
-	f.StringSliceVar(&r.keys, "sse-c-key", nil, "`file` with an SSE-C key: 32 bytes, or their base64; mode 0600; repeatable")
+	f.StringSliceVar(&r.keys, "sse-c-key", nil, "`file` with an SSE-C key: 32 bytes, their base64, or the output of holdfast key new; mode 0600; repeatable")
 	f.StringSliceVar(&r.buckets, "bucket", nil, "`name` of a bucket to save; repeatable (default: all)")
 	pathVar(f, &r.list, "list", "", "`directory` for the list of versions, with s3:// (default: holdfast-rescue)")
 	f.IntVar(&r.parallel, "parallel", 4, "`number` of objects to save at the same time")

@@ -16,6 +16,7 @@ import (
 )
 
 // loadCustomerKey reads an SSE-C key: its bytes, as aws s3 cp takes them, or their base64 or hexadecimal text.
+// It also accepts the output of "holdfast key new".
 func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 	path, err := homePath(path)
 	if err != nil {
@@ -26,6 +27,13 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 		return nil, err
 	}
 	defer clear(raw)
+	if f := bytes.Fields(raw); len(f) == 4 && string(f[0]) == "key" && string(f[2]) == "MD5" {
+		key, err := seal.ParseCustomer(seal.Algorithm, string(f[1]), string(f[3]))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		return key, nil
+	}
 	key := raw
 	if text := bytes.TrimSpace(raw); len(raw) != keyBytes {
 		decoded := make([]byte, 2*len(text))
@@ -35,7 +43,7 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 			n, err = hex.Decode(decoded, text)
 		}
 		if key = decoded[:n]; err != nil || n != keyBytes {
-			return nil, fmt.Errorf("%s is no key: it has 32 bytes, or their base64 or hexadecimal text", path)
+			return nil, fmt.Errorf("%s is not an SSE-C key: it must contain 32 bytes, their base64 or hexadecimal text, or the output of holdfast key new", path)
 		}
 	}
 	sum := md5.Sum(key)
