@@ -57,7 +57,7 @@ var planted = []plant{
 	{"chunks that do not say whose they are", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestStreamNeedsItsKeyAndItsID|TestVectorsOfStreams"},
 	{"two who make the same key with If-None-Match both win", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", "./meta/fsm", "TestScripts|Condition|Rapid|Model"},
 	{"a retention that a bypass lifts in compliance mode", "meta/fsm/lock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)", "!bypass", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
-	{"events that are acknowledged although the target refused them", "cluster/outbox/courier.go", "g.tell(b.target, arrived, err)", "g.ahead -= b.arrived(page[len(page)-1].Position + 1)\n\tg.tell(b.target, arrived, err)", byHarness, "events --rounds 4"},
+	{"events that are acknowledged although the target refused them", "cluster/outbox/courier.go", "g.tell(b.target, arrived, err, denied)", "g.ahead -= b.arrived(page[len(page)-1].Position + 1)\n\tg.tell(b.target, arrived, err, denied)", byHarness, "events --rounds 4"},
 	{"an event that is written beside its change", "meta/fsm/outbox.go", "if len(events) == 0 {", "if len(events) == 0 || a.index%64 == 0 {", "./meta/fsm", "Model"},
 	{"a replica that does not get later changes", "object/replica.go", "if r.Changed.IsZero() {", "if true {", byHarness, "sites --cut-for 20s"},
 	{"a version that is COMPLETED although the other site refused it", "exchange/replicator/send.go", "\t\tcode := failure(err)\n", "\t\tif refused := new(client.Error); errors.As(err, &refused) {\n\t\t\terr = nil\n\t\t}\n\t\tcode := failure(err)\n", "./exchange/replicator", "TestPartsArriveOverABrokenLink"},
