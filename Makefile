@@ -35,11 +35,19 @@ check: PARTS := fmt lint vulns console test integration race seeds clients fault
 check-long: PARTS := limits faults sites rolling cluster-all power refill seeds-long plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
+# These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
+# first, after the others. Each prints its output when it ends.
+JOBS := 3
+check: CONCURRENT := clients sites rolling faults worst cluster bytes walk receivers rescue
+
 check check-long:
-	@times=; for part in $(PARTS); do \
-		start=$$(date +%s); $(MAKE) --no-print-directory $$part || exit; \
-		times="$$times $$part $$(($$(date +%s) - start))"; \
-	done; echo "seconds per part:$$times"
+	@$(call run-parts,$(filter-out $(CONCURRENT),$(PARTS)),-j1)
+	@$(call run-parts,$(filter $(PARTS),$(CONCURRENT)),-j$(JOBS) --output-sync=recurse)
+
+run-parts = $(if $(1),echo "running: $(1)"; $(MAKE) --no-print-directory $(2) $(addprefix timed-,$(1)))
+
+timed-%:
+	@start=$$(date +%s); $(MAKE) $* && echo "$* passed in $$(($$(date +%s) - start)) s"
 
 test:
 	go test ./...
