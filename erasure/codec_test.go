@@ -6,9 +6,10 @@ import (
 	"testing"
 )
 
-// ---- a slow Reed-Solomon from the package doc, to compare with ----
+// The functions below are a slow reference implementation of the Reed-Solomon code described in the
+// package documentation.
 
-// mul multiplies in GF(2^8) by shifting and reducing.
+// gfMul multiplies in GF(2^8) by shifting and reducing.
 func mul(a, b byte) byte {
 	var sum byte
 	for ; b > 0; b >>= 1 {
@@ -55,7 +56,7 @@ func product(a, b [][]byte) [][]byte {
 	return out
 }
 
-// invert by Gauss and Jordan.
+// invertMatrix inverts a matrix by Gauss-Jordan elimination.
 func invert(in [][]byte) [][]byte {
 	n := len(in)
 	m, out := make([][]byte, n), identity(n)
@@ -133,7 +134,8 @@ func TestParityIsThatOfTheDoc(t *testing.T) {
 	}
 }
 
-// losses calls f with every choice of up to m lost shards, or a sample of them when there are many.
+// forEachLossPattern calls f with every combination of up to M lost shards, or with a random sample
+// for wide schemes.
 func losses(s Scheme, rng *rand.Rand, f func(lost []bool)) {
 	if s.Shards() <= 12 {
 		for mask := range 1 << s.Shards() {
@@ -201,7 +203,8 @@ func TestAnyKBlocksGiveTheOthers(t *testing.T) {
 	}
 }
 
-// TestAnyRangeOfOffsetsCodesAlone: what ranged reads with a lost shard count on.
+// TestReconstructPartialRange checks that a byte range can be reconstructed on its own, which range
+// reads rely on when a shard is lost.
 func TestAnyRangeOfOffsetsCodesAlone(t *testing.T) {
 	s := Scheme{4, 2}
 	codec, _ := NewCodec(s)

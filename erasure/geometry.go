@@ -8,36 +8,40 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// SealedChunk is the length in bytes of a sealed chunk: the unit of BlockLen. Package seal, which
-// this package must not know, makes them; a test there compares.
+// SealedChunk is the length of an encrypted chunk in bytes. Every block length is a multiple of it.
+// The value is duplicated from package seal, which this package must not import, and a test there
+// checks that they match.
 const SealedChunk = 64<<10 + 16
 
 const (
-	// stripeChunks is how many sealed chunks of data a stripe aims at: 1 MiB, enough that the cost a
-	// stripe is small against its bytes, and small enough for 96 of them in flight.
+	// targetChunksPerStripe is the preferred number of data chunks in a stripe. At 1 MiB, the
+	// per-stripe overhead is small and 96 stripes can still be in flight.
 	stripeChunks = 16
-	// blockChunks is how many a block has at least: with 128 KiB, what each block costs beside its bytes, on its
-	// way between two nodes above all, was an eighth of the CPU of a Put and a Get with 6+2.
+	// minChunksPerBlock is the minimum number of chunks in a block. With 128 KiB blocks and a 6+2
+	// scheme, per-block overhead, mostly in transfers between nodes, took an eighth of the CPU time
+	// of Put and Get.
 	blockChunks = 4
-	// longBlockChunks is what a block has where memory is plenty: that takes another tenth off.
+	// minChunksPerLongBlock replaces minChunksPerBlock when memory is plentiful, which saves
+	// another tenth of the CPU time.
 	longBlockChunks = 8
 )
 
-// BlockLen is the length in bytes of a full block with k data shards.
+// BlockLen returns the length in bytes of a full block for a scheme with k data shards.
 func BlockLen(k int) int { return max(blockChunks, stripeChunks/k) * SealedChunk }
 
-// LongBlockLen is the length of a block that costs less CPU a byte and more memory.
+// LongBlockLen returns a larger block length than BlockLen where possible, trading memory for less
+// CPU time per byte.
 func LongBlockLen(k int) int { return max(BlockLen(k), longBlockChunks*SealedChunk) }
 
-// Layout is the scheme and geometry of one run of stripes. All arithmetic of the package doc is
-// in its methods. Offsets are bytes of data.
+// Layout describes how a piece of data is divided into stripes and blocks. Its methods implement
+// the formulas in the package documentation. Offsets refer to the unencoded data.
 type Layout struct {
 	Scheme
-	BlockLen int   // bytes of a block of a full stripe
-	Length   int64 // bytes of data
+	BlockLen int   // block length in a full stripe, in bytes
+	Length   int64 // data length in bytes
 }
 
-// FromProto takes a layout from its record and checks it.
+// FromProto converts a stored layout to a Layout and validates it.
 func FromProto(p *metapb.Layout) (Layout, error) {
 	l := Layout{
 		Scheme:   Scheme{K: int(p.GetK()), M: int(p.GetM())},
@@ -46,12 +50,12 @@ func FromProto(p *metapb.Layout) (Layout, error) {
 	return l, l.Validate()
 }
 
-// Proto is the record of the layout.
+// Proto returns the stored form of the layout.
 func (l Layout) Proto() *metapb.Layout {
 	return &metapb.Layout{K: uint32(l.K), M: uint32(l.M), BlockLen: uint32(l.BlockLen), Length: uint64(l.Length)}
 }
 
-// Validate reports whether the numbers are possible.
+// Validate returns an error if the scheme, block length or data length is out of range.
 func (l Layout) Validate() error {
 	if err := l.Scheme.Validate(); err != nil {
 		return err
@@ -62,31 +66,31 @@ func (l Layout) Validate() error {
 	return nil
 }
 
-// StripeLen is the bytes of data in a full stripe.
+// StripeLen returns the number of data bytes in a full stripe.
 func (l Layout) StripeLen() int64 { return int64(l.K) * int64(l.BlockLen) }
 
-// Stripes is the number of stripes, which is also that of blocks a shard.
+// Stripes returns the number of stripes, which is also the number of blocks per shard.
 func (l Layout) Stripes() int { return int((l.Length + l.StripeLen() - 1) / l.StripeLen()) }
 
-// StripeData is the bytes of data in stripe n.
+// StripeData returns the number of data bytes in stripe n.
 func (l Layout) StripeData(n int) int {
 	return int(min(l.StripeLen(), l.Length-int64(n)*l.StripeLen()))
 }
 
-// BlockSize is the size in bytes of each block of stripe n.
+// BlockSize returns the size in bytes of each block of stripe n.
 func (l Layout) BlockSize(n int) int { return (l.StripeData(n) + l.K - 1) / l.K }
 
-// ShardLen is the bytes of each shard.
+// ShardLen returns the length of each shard in bytes.
 func (l Layout) ShardLen() int64 {
 	rest := l.Length % l.StripeLen()
 	return l.Length/l.StripeLen()*int64(l.BlockLen) + (rest+int64(l.K)-1)/int64(l.K)
 }
 
-// Stripe is the stripe that holds the byte at off.
+// Stripe returns the index of the stripe that contains offset off.
 func (l Layout) Stripe(off int64) int { return int(off / l.StripeLen()) }
 
-// Span is the part [from, to) of data block i of stripe n which lies in the range [off, end) of
-// the data; padding is never in it. from == to when there is none.
+// Span returns the range [from, to) within data block i of stripe n that overlaps the data range
+// [off, end), excluding padding. If there is no overlap, from equals to.
 func (l Layout) Span(n, i int, off, end int64) (from, to int) {
 	start := int64(n) * l.StripeLen()
 	size := l.BlockSize(n)
@@ -100,7 +104,7 @@ func (l Layout) Span(n, i int, off, end int64) (from, to int) {
 	return int(first - blockStart), int(last - blockStart)
 }
 
-// Spec is what a drive is told of shard i of data.
+// Spec returns the description of shard i that is passed to a drive.
 func (l Layout) Spec(data id.Data, i int) node.Spec {
 	return node.Spec{
 		Shard: node.Shard{Data: data, Index: uint8(i)},

@@ -11,10 +11,11 @@ import (
 
 var testSchemes = []Scheme{{1, 0}, {1, 2}, {4, 2}, {3, 2}, {8, 4}, {16, 16}, {31, 1}}
 
-// place is where a byte lies, computed from the words of the package doc by walking, not dividing.
+// bytePosition is the location of one data byte in a layout.
 type place struct{ stripe, block, at int }
 
-// walk lays out length bytes one by one and returns the places and the block size of each stripe.
+// layOutBytes places length bytes one at a time, following the package documentation without using
+// its formulas. It returns their positions and the block size of each stripe.
 func walk(k, blockLen, length int) (places []place, sizes []int) {
 	for done := 0; done < length; {
 		rest, size := length-done, blockLen
@@ -33,7 +34,7 @@ func walk(k, blockLen, length int) (places []place, sizes []int) {
 	return places, sizes
 }
 
-// TestGeometryIsThatOfTheDoc compares every number with the walk, exhaustively for small blocks.
+// TestLayoutMatchesReference exhaustively compares Layout with layOutBytes for small blocks.
 func TestGeometryIsThatOfTheDoc(t *testing.T) {
 	for _, s := range testSchemes {
 		for _, blockLen := range []int{1, 2, 5} {
@@ -81,7 +82,7 @@ func checkLayout(t *testing.T, l Layout, places []place, sizes []int) {
 	}
 }
 
-// checkSpans collects the spans of every range and compares with the bytes in it.
+// checkSpans checks that the spans of every range cover exactly the bytes in that range.
 func checkSpans(t *testing.T, l Layout, places []place) {
 	t.Helper()
 	for off := range len(places) {
@@ -105,7 +106,8 @@ func checkSpans(t *testing.T, l Layout, places []place) {
 	}
 }
 
-// TestRealSizesFit takes the sizes at every edge of the real block lengths.
+// TestLayoutAtBoundarySizes tests data lengths around the chunk, block and stripe boundaries of the
+// production block lengths.
 func TestRealSizesFit(t *testing.T) {
 	for _, s := range testSchemes {
 		b := int64(BlockLen(s.K))
@@ -130,7 +132,7 @@ func TestRealSizesFit(t *testing.T) {
 				if sum != min(l.Length, stripe) {
 					t.Fatalf("%+v: the first stripe's spans hold %d bytes", l, sum)
 				}
-				// Padding is less than a byte a data shard of the last stripe.
+				// The last stripe has less than one byte of padding per data shard.
 				if pad := l.ShardLen()*int64(l.K) - l.Length; pad < 0 || pad >= int64(l.K) {
 					t.Fatalf("%+v: %d bytes of padding", l, pad)
 				}
@@ -143,7 +145,8 @@ func TestRealSizesFit(t *testing.T) {
 	}
 }
 
-// TestAChunkOfAFullStripeLiesInOneBlock: the promise that ranges are cheap by.
+// TestChunkDoesNotSpanBlocks checks that each chunk of a full stripe lies in a single block, which
+// keeps range reads cheap.
 func TestAChunkOfAFullStripeLiesInOneBlock(t *testing.T) {
 	for _, s := range testSchemes {
 		l := Layout{Scheme: s, BlockLen: BlockLen(s.K)}

@@ -7,15 +7,18 @@ import (
 	"math/bits"
 )
 
-// ErrContradiction says that blocks contradict each other, and that they do not tell which of them are wrong.
+// ErrInconsistentShards is returned when the blocks of a stripe are inconsistent and the corrupt
+// ones cannot be identified.
 var ErrContradiction = errors.New("the shards contradict each other, and too few are left to tell which of them are wrong")
 
-// maxSuspects bounds how many sets of blocks are tried as the wrong ones: seconds at worst, for schemes far wider than the defaults.
+// maxCandidateSets limits how many sets of blocks are tested for being the corrupt ones. The search
+// then takes seconds at worst, even for schemes much wider than the defaults.
 const maxSuspects = 20_000
 
-// Judge names the blocks of a stripe, or the sketches of shards, that contradict the others. A missing one is nil. Wrong are the
-// fewest without which the rest agree, with one more than K at least: to agree by chance, wrong blocks would have to form a
-// codeword. With K blocks or fewer there is nothing to compare, and none is named.
+// FindCorruptBlocks returns the indexes of the blocks, or shard sketches, that are inconsistent
+// with the rest of their stripe. Missing blocks must be nil. The result is the smallest set whose
+// removal leaves at least K+1 consistent blocks, since corrupt blocks are unlikely to form a
+// codeword by chance. With K or fewer blocks nothing can be compared, and the result is empty.
 func (c *Codec) Judge(blocks [][]byte) (wrong []int, err error) {
 	if len(blocks) != c.scheme.Shards() {
 		return nil, fmt.Errorf("erasure: judge %s: got %d blocks", c.scheme, len(blocks))
@@ -53,7 +56,8 @@ func (c *Codec) Judge(blocks [][]byte) (wrong []int, err error) {
 	return nil, ErrContradiction
 }
 
-// agree reports whether the blocks of a set, K at least, belong to one stripe.
+// isConsistent reports whether the blocks in set belong to the same stripe. The set must contain at
+// least K blocks.
 func (c *Codec) agree(blocks [][]byte, set uint32) (bool, error) {
 	some, want := make([][]byte, len(blocks)), make([]bool, len(blocks))
 	for n, i := range Members(set) {
@@ -74,7 +78,7 @@ func (c *Codec) agree(blocks [][]byte, set uint32) (bool, error) {
 	return true, nil
 }
 
-// Members are the numbers of the bits in a set.
+// Members returns the indexes of the bits that are set in set.
 func Members(set uint32) []int {
 	var all []int
 	for ; set != 0; set &= set - 1 {
@@ -83,7 +87,7 @@ func Members(set uint32) []int {
 	return all
 }
 
-// Subsets yields the subsets of a set that have n members.
+// Subsets yields every n-element subset of a bit set.
 func Subsets(set uint32, n int) func(yield func(uint32) bool) {
 	all := Members(set)
 	return func(yield func(uint32) bool) {

@@ -11,8 +11,8 @@ import (
 	"holdfast/node/sketch"
 )
 
-// TestSketchesNameWrongShards: whatever is wrong with up to half of the parity's number of shards, in whichever blocks, is seen
-// in 4 KiB of each.
+// TestSketchesIdentifyCorruptShards checks that 4 KiB sketches identify up to M/2 corrupt shards,
+// regardless of which blocks are affected.
 func TestSketchesNameWrongShards(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := Scheme{K: rapid.IntRange(1, 12).Draw(t, "k"), M: rapid.IntRange(2, 4).Draw(t, "m")}
@@ -30,7 +30,7 @@ func TestSketchesNameWrongShards(t *testing.T) {
 		for n, size := range sizes {
 			blocks := randomStripe(t, codec, rng, size)
 			for _, i := range wrong {
-				if n == i%len(sizes) { // in one block each, from somewhere on
+				if n == i%len(sizes) { // corrupt one block per shard, from a random offset to its end
 					for at := rng.IntN(size); at < size; at++ {
 						blocks[i][at] ^= byte(1 + rng.IntN(255))
 					}
@@ -67,7 +67,8 @@ func randomStripe(t failer, codec *Codec, rng *rand.Rand, size int) [][]byte {
 	return blocks
 }
 
-// TestJudgeNamesNobodyOnAGuess: where more than one set could be wrong, none is named; where nothing can be compared, neither.
+// TestFindCorruptBlocksDoesNotGuess checks that no block is reported if the result is ambiguous or
+// there are too few blocks to compare.
 func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
 	codec, err := NewCodec(Scheme{K: 4, M: 2})
 	if err != nil {
@@ -83,7 +84,7 @@ func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
 		{nil, []int{0, 5}, nil, ErrContradiction},
 		{[]int{1}, []int{0}, nil, ErrContradiction},
 		{[]int{1}, nil, nil, nil},
-		{[]int{1, 2}, []int{0}, nil, nil}, // four are left: nothing to compare with
+		{[]int{1, 2}, []int{0}, nil, nil}, // only K blocks remain, so there is nothing to compare
 		{[]int{1, 2, 3}, nil, nil, nil},
 	} {
 		blocks := randomStripe(t, codec, rng, 100)

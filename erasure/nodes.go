@@ -3,28 +3,32 @@ package erasure
 import "fmt"
 
 const (
-	// mostDefaultShards is the largest K+M that is chosen by itself: with more, each object costs
-	// more drives a seek than the parity saves room.
+	// maxDefaultShards is the largest K+M of a default scheme. With more shards, the extra seeks
+	// per object outweigh the space saved on parity.
 	mostDefaultShards = 16
-	// nodesForWrites is the fewest nodes of which any one may be lost while writes go on.
+	// minNodesForWriteAvailability is the smallest cluster that still accepts writes after losing
+	// any one node.
 	nodesForWrites = 4
 )
 
-// DefaultFor is the scheme of a cluster that starts with so many drives on each of its nodes.
+// DefaultForNodes returns the default scheme for a new cluster with the given number of drives on
+// each node.
 //
-// Let the fullest node hold s of the n shards of any data, s = ceil(n/nodes), which takes drives enough
-// on the others. With four nodes and more, m is s+1: whichever node is lost, n-s ≥ k+1 shards are left,
-// one more than a read needs, and that is what a write needs. With three nodes m is s: reads go
-// on. The scheme is the one with the most data shards, and of those the one with the fewest in all.
+// With n shards, the fullest node holds s = ceil(n/nodes) of them, provided the other nodes have
+// enough drives. With four or more nodes, m is s+1, so losing any node leaves n-s ≥ k+1 shards,
+// which is the write quorum. With three nodes, m is s, so only reads stay available. The result is
+// the scheme with the most data shards, with ties broken by the fewest total shards.
 //
 //	nodes × drives   4×1  4×2  4×4   5×4   6×1  8×2   16×1
 //	scheme           2+2  5+3  11+5  11+4  4+2  12+4  12+4
 //
-// Large clusters then get more parity (minParity), because more drives fail during one repair.
+// Large clusters get additional parity (see minParity), because more drives can fail during one
+// repair.
 //
-// A majority of each group's replicas is left too: 2m+1 of them, as replica.ReplicationFactor has it, or
-// as many as there are drives, spread as the shards are. A node or two cannot be lost in any case:
-// there the number of drives alone counts, as in Default.
+// Each metadata group also keeps its quorum. It has 2m+1 replicas (see replica.ReplicationFactor),
+// limited by the number of drives and spread in the same way as shards. A cluster of one or two
+// nodes cannot survive a node failure, so its scheme depends only on the number of drives, as in
+// Default.
 func DefaultFor(drivesPerNode []int) (Scheme, error) {
 	nodes, drives := 0, 0
 	for _, d := range drivesPerNode {
@@ -39,7 +43,7 @@ func DefaultFor(drivesPerNode []int) (Scheme, error) {
 	for n := 3; n <= min(drives, mostDefaultShards); n++ {
 		s := (n + nodes - 1) / nodes
 		if level(drivesPerNode, s) < n {
-			continue // some node would have to take more
+			continue // some node would have to hold more than s shards
 		}
 		m := s + 1
 		if nodes < nodesForWrites {
@@ -68,7 +72,8 @@ func minParity(drives int) int {
 	return 0
 }
 
-// level is how many shards nodes take when none takes more than s.
+// shardCapacity returns the number of shards that the nodes can hold if each holds at most
+// maxPerNode.
 func level(drivesPerNode []int, s int) (n int) {
 	for _, d := range drivesPerNode {
 		n += min(max(d, 0), s)

@@ -32,9 +32,9 @@ func TestDefaultSchemeOfNodes(t *testing.T) {
 	}
 }
 
-// TestWithFourNodesAnyOneMayBeLost: of the shards of any data k+1 are left, which is what a write needs,
-// and of the replicas of any group a majority, for every cluster of four to seven nodes with up to
-// five drives each.
+// TestDefaultSchemeAllowsWritesAfterNodeLoss checks that losing any node leaves a write quorum of
+// shards and a quorum of metadata replicas. It covers every cluster of four to seven nodes with up
+// to five drives each.
 func TestWithFourNodesAnyOneMayBeLost(t *testing.T) {
 	clusters := 0
 	for nodes := 4; nodes <= 7; nodes++ {
@@ -59,8 +59,9 @@ func TestWithFourNodesAnyOneMayBeLost(t *testing.T) {
 	}
 }
 
-// TestWithThreeNodesReadsGoOnWithoutOne: and metadata too, unless one node has more drives than the
-// others together, which get more replicas than a majority can spare.
+// TestThreeNodeSchemeAllowsReadsAfterNodeLoss checks that data stays readable after losing one of
+// three nodes. Metadata must also keep its quorum, unless one node has more drives than the other
+// two combined.
 func TestWithThreeNodesReadsGoOnWithoutOne(t *testing.T) {
 	for drives := range ascending(3, 8) {
 		scheme, err := DefaultFor(drives)
@@ -77,7 +78,7 @@ func TestWithThreeNodesReadsGoOnWithoutOne(t *testing.T) {
 	}
 }
 
-// ascending yields all ascending lists of so many numbers from 1 to most: the order does not matter.
+// sortedLists yields every non-decreasing list of the given length with values from 1 to maxValue.
 func ascending(length, most int) func(yield func([]int) bool) {
 	return func(yield func([]int) bool) {
 		list := slices.Repeat([]int{1}, length)
@@ -100,7 +101,8 @@ func ascending(length, most int) func(yield func([]int) bool) {
 	}
 }
 
-// dealt is what the fullest node gets when n are dealt evenly, each to another drive.
+// fullestNodeLoad spreads n items evenly over the nodes, one per drive, and returns the largest
+// number on any node.
 func dealt(drives []int, n int) (most int) {
 	got := make([]int, len(drives))
 	for range n {
@@ -119,7 +121,7 @@ func dealt(drives []int, n int) (most int) {
 	return most
 }
 
-// replicationFactor is replica.ReplicationFactor, which lies above this package.
+// replicationFactor duplicates replica.ReplicationFactor, which this package may not import.
 func replicationFactor(drives []int, m int) int {
 	odd := 0
 	for _, d := range drives {

@@ -8,19 +8,19 @@ import (
 	"holdfast/node"
 )
 
-// Scheme says into how many shards data is coded: K of data and M of parity.
+// Scheme is an erasure coding scheme with K data shards and M parity shards.
 type Scheme struct{ K, M int }
 
-// Shards is K+M.
+// Shards returns the total number of shards, K+M.
 func (s Scheme) Shards() int { return s.K + s.M }
 
-// WriteQuorum is how many shards must be durable before a write is acknowledged: one more than a read needs, where there is
-// parity.
+// WriteQuorum returns the number of shards that must be durable before a write is acknowledged. It
+// is K+1, or K if the scheme has no parity.
 func (s Scheme) WriteQuorum() int { return s.K + min(1, s.M) }
 
 func (s Scheme) String() string { return strconv.Itoa(s.K) + "+" + strconv.Itoa(s.M) }
 
-// Validate reports whether data can be coded so.
+// Validate returns an error if the shard counts are out of range.
 func (s Scheme) Validate() error {
 	if s.K < 1 || s.M < 0 || s.Shards() > node.MaxShards {
 		return fmt.Errorf("erasure: scheme %s is invalid: use at least 1 data shard, and at most %d shards in total", s, node.MaxShards)
@@ -28,7 +28,7 @@ func (s Scheme) Validate() error {
 	return nil
 }
 
-// Parse takes a scheme from its text form, such as "4+2".
+// Parse parses a scheme such as "4+2".
 func Parse(text string) (Scheme, error) {
 	left, right, ok := strings.Cut(text, "+")
 	k, errK := strconv.ParseUint(left, 10, 8)
@@ -40,8 +40,9 @@ func Parse(text string) (Scheme, error) {
 	return s, s.Validate()
 }
 
-// Default is the scheme of a cluster that starts with so many drives. Two are refused: metadata
-// on two drives has no majority without both, so the second would only add ways to stop.
+// Default returns the default scheme for a new cluster with the given number of drives. Two drives
+// are not supported, because the metadata quorum would need both, so the second drive would only
+// reduce availability.
 func Default(drives int) (Scheme, error) {
 	switch {
 	case drives < 1 || drives == 2:

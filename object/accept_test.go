@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// accept takes a replica that comes with all of its data.
+// mustAcceptReplica stores a replica that includes all of its data.
 func (s *store) accept(r *Replica) {
 	s.t.Helper()
 	if missing, err := s.Accept(s.t.Context(), r); err != nil || missing != 0 {
@@ -21,13 +21,13 @@ func (s *store) accept(r *Replica) {
 	}
 }
 
-// markerOf is a delete marker of another cluster, dated by its number.
+// newMarkerReplica returns a replicated delete marker whose ID and time are derived from n.
 func markerOf(n byte) *Replica {
 	return &Replica{Adoption: Adoption{Bucket: "b", Key: "k", ID: id.Version{n}, DeleteMarker: true, Modified: adoption(n, nil).Modified}}
 }
 
-// TestReplicasBringNoDeletedObjectBack: the marker arrives before the null version that it hides, or a client deletes the object while its
-// data arrives.
+// TestReplicaDoesNotResurrectDeletedObject covers a delete marker that arrives before the null
+// version it hides, and a client that deletes the object while its data is arriving.
 func TestReplicasBringNoDeletedObjectBack(t *testing.T) {
 	for name, hide := range map[string]func(s *store, null *Replica){
 		"marker of the other cluster": func(s *store, _ *Replica) { s.accept(markerOf(2)) },
@@ -59,7 +59,8 @@ func TestReplicasBringNoDeletedObjectBack(t *testing.T) {
 	}
 }
 
-// TestNullMarkersHideOnlyWhatIsOlder: one from a time of suspended versioning arrives after newer versions.
+// TestNullMarkerHidesOnlyOlderVersions checks a delete marker that was created while versioning was
+// suspended and arrives after newer versions.
 func TestNullMarkersHideOnlyWhatIsOlder(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -73,7 +74,8 @@ func TestNullMarkersHideOnlyWhatIsOlder(t *testing.T) {
 	}
 }
 
-// TestNullMarkersReplaceNothing: they hide the null version that this cluster has, and it stays.
+// TestNullMarkerKeepsLocalNullVersion checks that a replicated null marker hides the local null
+// version without deleting it.
 func TestNullMarkersReplaceNothing(t *testing.T) {
 	s := newStore(t)
 	s.put("k", []byte("own"), nil)
@@ -89,7 +91,8 @@ func TestNullMarkersReplaceNothing(t *testing.T) {
 	}
 }
 
-// TestMarkersOfAnotherClusterAreReplicas: else they would be sent back when the bucket is looked through, and hide what was brought back there.
+// TestReplicatedMarkerHasReplicaStatus checks that replicated delete markers have the status
+// REPLICA. Otherwise a bucket scan would send them back, where they would hide a restored object.
 func TestMarkersOfAnotherClusterAreReplicas(t *testing.T) {
 	s := newStore(t)
 	s.versioning(metapb.Versioning_ENABLED)

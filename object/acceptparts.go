@@ -9,14 +9,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Replicator is the initiator of uploads through which multipart objects of other clusters arrive. They outlive a broken connection, so that
-// no part is sent twice.
+// ReplicationInitiator is the initiator of the uploads that receive multipart objects from other
+// clusters. These uploads survive a broken connection, so that no part is sent twice.
 const Replicator = "replication"
 
-// arrivalPage is how many uploads of a key are looked at together: each has up to 32 KiB, and they come in one message of 4 MiB.
+// uploadLookupPageSize is the number of uploads fetched per query. Each record can take 32 KiB, and
+// the response must fit in a 4 MiB message.
 const arrivalPage = 100
 
-// acceptParts stores the parts that r has, and makes the version when all are here. missing is the first part that is not.
+// acceptReplicaParts stores the parts included in r and creates the version once all parts have
+// arrived. It returns the number of the first missing part, or 0 if none is missing.
 func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing int, err error) {
 	name, err := e.arrival(ctx, t, r.ID)
 	if err == nil && name == "" && len(r.Parts) > 0 {
@@ -27,7 +29,7 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 	if name == "" || err != nil {
 		return 1, err
 	}
-	// Another request may have completed an upload of the version after Accept had looked for it.
+	// A concurrent request may have completed the version since AcceptReplica checked for it.
 	switch there, err := e.version(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true}); {
 	case there != nil:
 		return 0, e.AbortUpload(ctx, r.Bucket, r.Key, name)
@@ -45,7 +47,7 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 		}
 	}
 	if next := len(parts) + 1; next <= r.Count && next != r.First {
-		return next, nil // r has other parts
+		return next, nil // r does not start with the next missing part
 	}
 	key, err := e.unlockUpload(ctx, u, nil, t)
 	if err != nil {
@@ -64,17 +66,18 @@ func (e *Engine) acceptParts(ctx context.Context, t target, r *Replica) (missing
 	}
 	condition := r.place(&t)
 	err = e.completeAdopted(ctx, t, &r.Adoption, u, parts, key, condition)
-	if kind.Is(err, kind.BadDigest) || kind.Is(err, kind.IncompleteBody) { // some part is not that of the source: all have to come again
+	// a part differs from the source, so all must be resent
+	if kind.Is(err, kind.BadDigest) || kind.Is(err, kind.IncompleteBody) {
 		return 1, e.AbortUpload(ctx, r.Bucket, r.Key, name)
 	}
 	return 0, err
 }
 
-// arrival finds the upload through which a version arrives, "" if there is none. Requests at the same time may each have begun one: the first
-// counts, and the others end.
+// findReplicaUpload returns the ID of the upload that is receiving version, or "" if there is none.
+// If concurrent requests created several uploads, it keeps the first and aborts the rest.
 //
-// So does an upload of 0.2.0, which has the ID of its version. Another one with that ID may have ended before, and what the group still has to
-// release of it would take parts of this one along.
+// It also aborts an upload created by release 0.2.0, whose ID equals the version ID. An earlier
+// upload may have had the same ID, and its pending cleanup would delete parts of the current one.
 func (e *Engine) arrival(ctx context.Context, t target, version id.Version) (name string, err error) {
 	for q := (&metapb.ListUploads{Prefix: t.key, Limit: arrivalPage}); ; {
 		a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_ListUploads{ListUploads: q}})
@@ -82,7 +85,7 @@ func (e *Engine) arrival(ctx context.Context, t target, version id.Version) (nam
 			return "", err
 		}
 		for _, entry := range a.Entries {
-			if entry.Key != t.key { // a longer one: they follow
+			if entry.Key != t.key { // longer keys with this prefix sort last
 				return name, nil
 			}
 			u := entry.Upload
@@ -102,7 +105,7 @@ func (e *Engine) arrival(ctx context.Context, t target, version id.Version) (nam
 	}
 }
 
-// beginParts makes an upload for a version. Its ID is a new one.
+// createReplicaUpload creates an upload with a new ID to receive the parts of a.
 func (e *Engine) beginParts(ctx context.Context, t target, a *Adoption) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {

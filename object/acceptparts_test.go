@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// arriving is an object of many parts in another cluster.
+// multipartSource simulates a cluster that replicates a multipart object.
 type arriving struct {
 	s     *store
 	parts [][]byte
@@ -28,7 +28,7 @@ func (a *arriving) replica(first, count int) *Replica {
 	return r
 }
 
-// deliver sends the parts that are missing until none is, as the other cluster does.
+// deliver sends the missing parts until the replica is complete, as a source cluster would.
 func (a *arriving) deliver() {
 	a.s.t.Helper()
 	missing := 1
@@ -42,7 +42,7 @@ func (a *arriving) deliver() {
 	}
 }
 
-// arrived reads the object, and looks for anything else that is left of it.
+// assertReplicated checks that the object is readable and that no extra versions or uploads remain.
 func (a *arriving) arrived() {
 	a.s.t.Helper()
 	if got, _, err := a.s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, slices.Concat(a.parts...)) {
@@ -63,14 +63,15 @@ func (a *arriving) uploads() []UploadEntry {
 	return page.Entries
 }
 
-// TestEndedUploadTakesNoReplicaAlong: somebody aborts the upload of a replica, and the group has so much else to release that the replica has
-// arrived before the parts of that upload go.
+// TestAbortedUploadCleanupKeepsReplicaParts aborts the upload of a replica while the group has a
+// cleanup backlog. The replica arrives again before the aborted parts are released, and must
+// survive their release.
 func TestEndedUploadTakesNoReplicaAlong(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
 	a := &arriving{s: s}
-	for range 130 { // more than one command releases
-		a.parts = append(a.parts, s.bytes(10_000)) // not inlined
+	for range 130 { // more parts than one command can release
+		a.parts = append(a.parts, s.bytes(10_000)) // too large to be inlined
 	}
 	if missing, err := s.Accept(t.Context(), a.replica(1, 129)); err != nil || missing != 130 {
 		t.Fatalf("part %d is missing, %v", missing, err)
@@ -99,7 +100,8 @@ func TestEndedUploadTakesNoReplicaAlong(t *testing.T) {
 	a.arrived()
 }
 
-// TestUploadsWithTheIDOfTheirVersionBeginAgain: 0.2.0 has left one.
+// TestLegacyReplicaUploadIsRestarted checks that an upload left by release 0.2.0, whose ID equals
+// its version ID, is replaced by a new one.
 func TestUploadsWithTheIDOfTheirVersionBeginAgain(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -116,7 +118,7 @@ func TestUploadsWithTheIDOfTheirVersionBeginAgain(t *testing.T) {
 	a.arrived()
 }
 
-// asked does something before the group is asked about uploads for the first time.
+// uploadQueryHook runs a callback before the first query about uploads.
 type asked struct {
 	Metadata
 	first func()
@@ -130,7 +132,8 @@ func (a *asked) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb
 	return a.Metadata.Ask(ctx, group, q)
 }
 
-// TestRepeatedReplicaIsOneVersion: a request that is repeated too early finds no version, and right after that the first one completes it.
+// TestRetriedReplicaCreatesOneVersion covers an early retry that finds no version just before the
+// original request completes it.
 func TestRepeatedReplicaIsOneVersion(t *testing.T) {
 	s := newStore(t)
 	s.versioned()

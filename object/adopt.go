@@ -18,52 +18,57 @@ import (
 	"holdfast/seal"
 )
 
-// Adoption is a version of another store that becomes the same version here, with its ID, time and ETag.
+// Adoption describes a version from another store that is to be recreated in this cluster with the
+// same ID, modification time and ETag.
 type Adoption struct {
 	Bucket, Key string
 	ID          id.Version
-	Null        bool // it answers to the version ID "null"
-	// After is the newest version that the key has, zero for none. Another one is a kind.Conflict: versions are adopted in
-	// their order, whoever else does it at the same time.
+	Null        bool // the version is addressed by the ID "null"
+	// After is the expected newest version of the key, or zero if the key must have none. A
+	// mismatch fails with kind.Conflict, which keeps versions in order when several callers adopt
+	// concurrently.
 	After        id.Version
-	DeleteMarker bool // all that follows is empty then, but for Modified
+	DeleteMarker bool // if set, Modified is the only field below that is used
 	Modified     time.Time
 	ETag         string
-	// VerifyETag: the ETag is the MD5 of the data, or of the parts' MD5s. Data with another one is refused.
+	// VerifyETag indicates that ETag is the MD5 of the data, or of the parts' MD5s. Data that does
+	// not match is rejected.
 	VerifyETag bool
-	Checksum   *ChecksumValue // of the source, held against the data; nil: none
+	Checksum   *ChecksumValue // source checksum to verify the data against; may be nil
 	SSE        seal.SSE
-	Customer   *seal.CustomerKey // SSE-C, if the client's key is there; not together with SSE
-	Size       int64             // of all parts together; data with another length is refused
+	Customer   *seal.CustomerKey // SSE-C key, if available; mutually exclusive with SSE
+	Size       int64             // total size of all parts; data of any other length is rejected
 	Multipart  bool
-	Parts      []AdoptedPart // one, unless Multipart
+	Parts      []AdoptedPart // exactly one unless Multipart is set
 	Attributes
-	// Origin says where the data stays for now: there are no Parts then. Fill brings it later.
+	// Origin, if set, identifies the store that still holds the data. Parts must then be empty, and
+	// FillData copies the data later.
 	Origin *metapb.Origin
-	Events Announce // nil: its arrival causes none
+	Events Announce // nil to generate no events
 
 	fill bool
-	// A replica is of another cluster: it takes its place by its time.
+	// replica marks a version replicated from another cluster. It is ordered by modification time.
 	replica bool
 }
 
 func (a *Adoption) sealing() sealing { return sealing{customer: a.Customer, sse: a.SSE} }
 
-// AdoptedPart is where the data of a part comes from. Open returns its length as well.
+// AdoptedPart is the data source for one part of an Adoption. Open returns the data and its length.
 type AdoptedPart struct {
 	Number int
 	Open   func(ctx context.Context) (io.ReadCloser, int64, error)
 }
 
-// adoptedAtOnce is how many parts of an object are read at the same time.
+// maxConcurrentAdoptedParts is the number of parts of one object that are copied in parallel.
 const adoptedAtOnce = 4
 
-// Adopter is the initiator of uploads through which multipart objects are adopted. None of them outlives the process that
-// began it, but for its death.
+// AdoptionInitiator is the initiator of the temporary uploads used to adopt multipart objects. Such
+// an upload is normally left behind only if the process that created it crashes.
 const Adopter = "adoption"
 
-// Adopt stores a version of another store. It becomes visible after all of its data is stored and verified, or without data if it has an
-// Origin. A version that is there already is left as it is.
+// Adopt stores a version from another store. The version becomes visible once all of its data is
+// stored and verified, or immediately if a.Origin is set. If the version already exists, Adopt does
+// nothing.
 func (e *Engine) Adopt(ctx context.Context, a *Adoption) error {
 	t, err := e.target(ctx, a.Bucket, a.Key)
 	if err != nil {
@@ -93,7 +98,8 @@ func (e *Engine) adopt(ctx context.Context, t target, a *Adoption) error {
 	return e.adoptWhole(ctx, t, a, condition)
 }
 
-// place settles where the version stands among those of its key, and on what condition.
+// configureOrdering sets the versioning mode and version order of t for this adoption. It returns
+// the condition under which the version may be committed.
 func (a *Adoption) place(t *target) *metapb.Condition {
 	switch {
 	case !a.Null:
@@ -102,7 +108,9 @@ func (a *Adoption) place(t *target) *metapb.Condition {
 		t.versioning = metapb.Versioning_SUSPENDED
 	}
 	t.order = metapb.Order_COMMIT
-	if a.replica { // also a null version: a newer delete marker may have come before it, and the condition below holds for that
+	// This includes null versions, because a newer delete marker may have arrived first and would
+	// still satisfy the condition below.
+	if a.replica {
 		t.order = metapb.Order_TIME
 	}
 	switch {
@@ -114,8 +122,10 @@ func (a *Adoption) place(t *target) *metapb.Condition {
 	return &metapb.Condition{IfNoneMatch: "*"}
 }
 
-// dated begins a command that makes a version with a time of its own. Older nodes know no such time, and give the version that of the
-// command. Locks are judged by it, so it is never later than the clock.
+// newBackdatedCommand creates a command for a version that keeps its original modification time.
+// Older nodes use the command's timestamp as the modification time, so until the cluster is
+// upgraded the command itself is backdated. It is never dated in the future, because object locks
+// are evaluated against its timestamp.
 func (e *Engine) dated(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
 	cmd, modifiedMs = e.command(t), a.Modified.UnixMilli()
 	if e.level() < release.Replication {
@@ -138,7 +148,7 @@ func (e *Engine) adoptMarker(ctx context.Context, t target, a *Adoption, c *meta
 	return err
 }
 
-// adoptWhole stores an object that was put in one request.
+// adoptSinglePart stores an object that was uploaded in a single request.
 func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	if len(a.Parts) != 1 {
 		return kind.New(kind.InvalidArgument, "object: %d parts of an object that was put at once", len(a.Parts))
@@ -179,7 +189,7 @@ func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metap
 		return err
 	}
 	cmd := e.command(t)
-	if e.level() >= release.Replication { // see fsm: fill
+	if e.level() >= release.Replication { // see the handling of Fill in package fsm
 		cmd.Needs = max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: c, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
@@ -193,7 +203,7 @@ func errAdoptedSize(got, want int64) error {
 	return kind.New(kind.IncompleteBody, "object: the source sent %d bytes of an object of %d", got, want)
 }
 
-// adoptData reads a part from its source and stores it.
+// storeFromSource reads a part from its source and stores it.
 func (e *Engine) adoptData(ctx context.Context, p *AdoptedPart, c content) (stored, error) {
 	body, size, err := p.Open(ctx)
 	if err != nil {
@@ -208,7 +218,8 @@ func (e *Engine) adoptData(ctx context.Context, p *AdoptedPart, c content) (stor
 	return s, e.inTime(ctx, s)
 }
 
-// adoptParts stores an object part by part, through an upload. So its parts are the same as at the source.
+// adoptMultipart stores an object through a multipart upload, which preserves the part boundaries
+// of the source.
 func (e *Engine) adoptParts(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
 	if err != nil {
@@ -226,7 +237,7 @@ func (e *Engine) adoptParts(ctx context.Context, t target, a *Adoption, c *metap
 		return err
 	}
 	if err := e.adoptUpload(ctx, t, a, u, key, c); err != nil {
-		// The context may have ended, and what was stored is to go all the same.
+		// Clean up the stored parts even if ctx is already done.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTime)
 		defer cancel()
 		cmd := e.command(t)
@@ -250,7 +261,7 @@ func (e *Engine) adoptUpload(ctx context.Context, t target, a *Adoption, u *meta
 	return e.completeAdopted(ctx, t, a, u, parts, key, c)
 }
 
-// adoptedUpload is the upload through which the parts of an object are adopted.
+// newAdoptionUpload returns the record of the upload that receives the parts of a.
 func (e *Engine) adoptedUpload(a *Adoption, upload id.Upload, envelope *metapb.Envelope, initiator string) *metapb.Upload {
 	u := &metapb.Upload{
 		UploadId: upload[:], VersionId: a.ID[:], Envelope: envelope, InitiatedMs: e.cfg.Now().UnixMilli(), Initiator: initiator,
@@ -263,13 +274,13 @@ func (e *Engine) adoptedUpload(a *Adoption, upload id.Upload, envelope *metapb.E
 	return u
 }
 
-// completeAdopted makes the version of its parts.
+// completeAdoptionUpload creates the version from the parts of upload u.
 func (e *Engine) completeAdopted(ctx context.Context, t target, a *Adoption, u *metapb.Upload, parts []*metapb.Part, key *seal.ObjectKey, c *metapb.Condition) (err error) {
 	if size := sizeOf(parts); size != a.Size {
 		return errAdoptedSize(size, a.Size)
 	}
 	r := &CompleteRequest{Checksum: a.Checksum, Parts: make([]CompletePart, len(parts))}
-	if u.ChecksumType == metapb.Checksum_COMPOSITE { // each part has to have one
+	if u.ChecksumType == metapb.Checksum_COMPOSITE { // a composite checksum requires a checksum for every part
 		for i, p := range parts {
 			sum, err := partSum(p, key)
 			if err != nil {
@@ -289,13 +300,14 @@ func (e *Engine) completeAdopted(ctx context.Context, t target, a *Adoption, u *
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}
 	var size uint64
-	if u.Initiator == Adopter { // the parts of other uploads have been counted
+	if u.Initiator == Adopter { // parts of other uploads already count toward the quota
 		size = growth(cmd)
 	}
 	return e.commitWithinQuota(ctx, t, cmd, size)
 }
 
-// adoptEach stores the parts, some at the same time. It returns them in order, with the MD5 of each.
+// adoptAllParts stores the parts of a concurrently. It returns them in order, along with their MD5
+// digests.
 func (e *Engine) adoptEach(ctx context.Context, t target, a *Adoption, u *metapb.Upload, key *seal.ObjectKey) ([]*metapb.Part, [][]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

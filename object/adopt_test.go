@@ -18,7 +18,7 @@ import (
 	"holdfast/seal"
 )
 
-// adoption is a version with one part, dated by its number.
+// newTestAdoption returns a single-part version whose ID and time are derived from n.
 func adoption(n byte, body []byte) *Adoption {
 	sum := md5.Sum(body)
 	return &Adoption{
@@ -41,8 +41,8 @@ func (s *store) versioned() {
 	must(s.t, err)
 }
 
-// TestAdoptKeepsHistory: a null version, versions, a delete marker and a multipart object have their IDs, times and ETags,
-// and adopting them again changes nothing.
+// TestAdoptKeepsHistory checks that a null version, a regular version, a delete marker and a
+// multipart object keep their IDs, times and ETags, and that adopting them again has no effect.
 func TestAdoptKeepsHistory(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -87,7 +87,8 @@ func TestAdoptKeepsHistory(t *testing.T) {
 	}
 }
 
-// TestAdoptRefusesWrongData: nothing is stored of a source that lies, however it does.
+// TestAdoptRejectsMismatchedData checks that nothing is stored if the data does not match what the
+// source reported.
 func TestAdoptRefusesWrongData(t *testing.T) {
 	for name, change := range map[string]func(a *Adoption){
 		"ETag":       func(a *Adoption) { a.ETag = hex.EncodeToString(make([]byte, 16)) },
@@ -116,14 +117,14 @@ func TestAdoptRefusesWrongData(t *testing.T) {
 			if len(page.Entries)+len(uploads.Entries) != 0 {
 				t.Errorf("left: %+v, %+v", page, uploads)
 			}
-			if !a.Multipart { // the shards of an aborted upload go later
+			if !a.Multipart { // the shards of an aborted upload are deleted later
 				eventually(t, "no shard is left", func() bool { return s.census() == 0 })
 			}
 		})
 	}
 }
 
-// announced gives another length than the data has.
+// withWrongLength wraps open so that it reports a length that is off by delta.
 func announced(open func(context.Context) (io.ReadCloser, int64, error), more int64) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(ctx context.Context) (io.ReadCloser, int64, error) {
 		body, size, err := open(ctx)
@@ -131,7 +132,7 @@ func announced(open func(context.Context) (io.ReadCloser, int64, error), more in
 	}
 }
 
-// TestAdoptKeepsOrder: a version that does not follow the newest one is a conflict.
+// TestAdoptKeepsOrder checks that a version is rejected unless it follows the newest one.
 func TestAdoptKeepsOrder(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -145,7 +146,8 @@ func TestAdoptKeepsOrder(t *testing.T) {
 	}
 }
 
-// TestAdoptedTimesEndNoLock: a version from the future does not take the place of a locked one, whatever the nodes know of such times.
+// TestAdoptFutureVersionRespectsLock checks that a version dated in the future cannot replace a
+// locked version at either protocol level.
 func TestAdoptedTimesEndNoLock(t *testing.T) {
 	for _, level := range []release.Level{release.Outbox, release.Replication} {
 		s := newStore(t)
@@ -165,7 +167,8 @@ func TestAdoptedTimesEndNoLock(t *testing.T) {
 	}
 }
 
-// TestAdoptSeals: an adopted object is encrypted as asked, and has the source's ETag.
+// TestAdoptEncryptsData checks that an adopted object is encrypted as requested and keeps the ETag
+// of its source.
 func TestAdoptSeals(t *testing.T) {
 	s := newStore(t)
 	s.withKeys()
@@ -178,7 +181,7 @@ func TestAdoptSeals(t *testing.T) {
 	}
 }
 
-// TestVersionIDWithDashes: clients go on naming versions as MinIO did.
+// TestVersionIDWithDashes checks that clients can keep using version IDs in MinIO's UUID format.
 func TestVersionIDWithDashes(t *testing.T) {
 	s := newStore(t)
 	s.versioned()

@@ -10,81 +10,87 @@ import (
 	"holdfast/seal"
 )
 
-// Limits of the S3 API that the engine keeps; api/s3 checks them early as well.
+// Limits of the S3 API that the engine enforces. Package api/s3 also checks them early in a
+// request.
 const (
 	MaxKeyLen     = 1024      // bytes
-	MaxPutSize    = 5 << 30   // bytes in one PUT, one part or one copy
-	MaxParts      = 10_000    // parts of an upload
-	MinPartSize   = 5 << 20   // bytes, every part but the last
-	MaxMetadata   = 2 << 10   // bytes of user metadata, names and values
-	MaxDeleteKeys = 1000      // keys of a multi-delete
-	MaxListKeys   = 1000      // entries of a page
-	MaxBuckets    = 10_000    // buckets of a cluster
-	MaxSetting    = 384 << 10 // bytes of one of a bucket's documents: a thousand usual lifecycle rules
+	MaxPutSize    = 5 << 30   // bytes in a single PUT, part or copy
+	MaxParts      = 10_000    // parts per upload
+	MinPartSize   = 5 << 20   // bytes; does not apply to the last part
+	MaxMetadata   = 2 << 10   // bytes of user metadata, including names and values
+	MaxDeleteKeys = 1000      // keys per DeleteObjects request
+	MaxListKeys   = 1000      // entries per page
+	MaxBuckets    = 10_000    // buckets per cluster
+	MaxSetting    = 384 << 10 // bytes per bucket configuration document; fits 1,000 typical lifecycle rules
 )
 
-// AnonymousWriter is the writer of objects that came without a signature.
+// AnonymousWriter is the writer recorded for objects uploaded by unsigned requests.
 const AnonymousWriter = "anonymous"
 
-// Attributes are what a writer says about an object besides its bytes.
+// Attributes holds the properties of an object that its writer supplies along with the data.
 type Attributes struct {
 	Headers      map[string]string // Content-Type, Content-Encoding, Content-Disposition, Content-Language, Cache-Control, Expires
 	Metadata     map[string]string // x-amz-meta-*, lower case, without the prefix
-	StorageClass string            // "" is STANDARD
+	StorageClass string            // empty means STANDARD
 	Tags         string            // URL-encoded pairs
 	Protection
-	Owner string // canonical account ID; "" is the bucket's owner
-	ACL   []byte // as bucket/acl encodes it; nil is private
-	// Writer is who stores it, for the usage per user: the unique ID of a user or role, or an account's; "" is not known.
+	Owner string // canonical account ID; empty means the bucket owner
+	ACL   []byte // encoded by package bucket/acl; nil means private
+	// Writer is the unique ID of the user, role or account that stores the object, for per-user
+	// usage accounting. It is empty if unknown.
 	Writer string
 }
 
-// Protection is what object lock says of a version.
+// Protection holds the Object Lock state of a version.
 type Protection struct {
 	Retention *Retention
 	LegalHold bool
-	// HoldReleased tells a version whose legal hold was switched off from one that never had any.
+	// HoldReleased distinguishes a version whose legal hold was removed from one that never had a
+	// hold.
 	HoldReleased bool
 }
 
-// Retention protects a version until a time. The zero Mode, in a change, takes a retention away.
+// Retention protects a version until a given time. In an update, the zero Mode removes the
+// retention.
 type Retention struct {
 	Mode  metapb.Retention_Mode
 	Until time.Time
 }
 
-// Condition holds the conditional headers of a write; zero values are unset. ETags without quotes.
+// Condition holds the conditional headers of a write. Zero values are ignored, and ETags are
+// unquoted.
 type Condition struct {
 	IfMatch        string
 	IfNoneMatch    string
 	IfLastModified time.Time // Delete only
 	IfSize         *int64    // Delete only
-	// IfIdentity is the version that a front has decided about. If it has been replaced, the answer is kind.Conflict.
+	// IfIdentity is the version that the request was authorized against. If that version has been
+	// replaced, the write fails with kind.Conflict.
 	IfIdentity id.Version
 }
 
-// ReadCondition holds the conditional headers of a read or of a copy's source.
+// ReadCondition holds the conditional headers of a read or of a copy source.
 type ReadCondition struct {
 	IfMatch, IfNoneMatch               []string // ETags without quotes, or "*"
 	IfModifiedSince, IfUnmodifiedSince time.Time
 }
 
-// Checksum asks for a flexible checksum. Want is called after the body's last byte was read and
-// returns the base64 text that the client claims (from a header or a trailer), "" for none.
+// Checksum requests an S3 additional checksum. Want is called after the whole body has been read.
+// It returns the base64 value that the client sent in a header or trailer, or "" if there is none.
 type Checksum struct {
 	Algorithm metapb.Checksum_Algorithm
 	Type      metapb.Checksum_Type
 	Want      func() (string, error)
 }
 
-// ChecksumValue is a stored checksum in the form of the S3 headers.
+// ChecksumValue is a stored checksum, formatted as in S3 response headers.
 type ChecksumValue struct {
 	Algorithm metapb.Checksum_Algorithm
 	Type      metapb.Checksum_Type
-	Value     string // base64, with "-N" when composite
+	Value     string // base64, with a "-N" suffix if composite
 }
 
-// Info describes a version to a reader.
+// Info describes an object version.
 type Info struct {
 	Bucket, Key  string
 	VersionID    string // "null" or 32 hex digits; "" in an unversioned bucket
@@ -93,17 +99,18 @@ type Info struct {
 	ETag         string // without quotes
 	Modified     time.Time
 	Attributes
-	Checksum *ChecksumValue // nil when none was stored, or when sealed and no key was given
-	Sealed   bool           // SSE-C
-	SSE      seal.SSE       // the zero SSE: none, or SSE-C
-	Parts    int            // 0 when not multipart
-	// Replication is PENDING, COMPLETED, FAILED or REPLICA; "" without.
+	Checksum *ChecksumValue // nil if none was stored, or if it is encrypted and no key was given
+	Sealed   bool           // encrypted with SSE-C
+	SSE      seal.SSE       // zero for unencrypted and SSE-C objects
+	Parts    int            // 0 unless the object is multipart
+	// Replication is PENDING, COMPLETED, FAILED or REPLICA, or empty if the version is not
+	// replicated.
 	Replication string
-	// ReplicationError is why that has failed.
+	// ReplicationError is the reason that replication failed.
 	ReplicationError string
-	Identity         id.Version // of each version: a null version has one as well
-	Exact            time.Time  // Modified, to the millisecond
-	Changed          time.Time  // last change of tags, locks or ACL in a bucket that is replicated; zero: none
+	Identity         id.Version // internal version ID, which null versions also have
+	Exact            time.Time  // Modified with millisecond precision
+	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
 }
 
 // Range is a byte range as in RFC 9110: First-Last, First- (Last < 0), or the last Suffix bytes.
@@ -113,26 +120,27 @@ type Range struct {
 	IsSuffix    bool
 }
 
-// Announce names the receivers of the events that a change causes, nil for none. It is asked when all data is here: rules that were set while that
-// came count, too. b is the bucket as it is then.
+// EventsFunc returns the subscribers to the events of a write, or nil if there are none. It is
+// called with the current bucket settings after all data has been received, so rules added during
+// the upload also apply.
 type Announce func(b *BucketInfo) *metapb.Outgoing
 
-// PutRequest stores one object. Body yields exactly Size bytes or the error of whoever reads the
-// request (a bad chunk signature, a lost client): then nothing becomes visible.
+// PutRequest holds the parameters of Put. Body must yield exactly Size bytes. If it returns an
+// error, such as a bad chunk signature or a client disconnect, no version is created.
 type PutRequest struct {
 	Bucket, Key string
 	Body        io.Reader
 	Size        int64
 	ContentMD5  []byte // 16 bytes, or nil
 	Checksum    *Checksum
-	Customer    *seal.CustomerKey // SSE-C; nil: none
-	SSE         seal.SSE          // keys that the server keeps; not together with Customer
+	Customer    *seal.CustomerKey // SSE-C key, or nil
+	SSE         seal.SSE          // server-managed encryption; mutually exclusive with Customer
 	Condition   Condition
-	Events      Announce // nil: it causes none
+	Events      Announce // nil to generate no events
 	Attributes
 }
 
-// PutResult answers Put, CopyObject and CompleteUpload.
+// PutResult is the result of Put, Copy and CompleteUpload.
 type PutResult struct {
 	ETag      string
 	VersionID string
@@ -141,47 +149,48 @@ type PutResult struct {
 	Size      int64
 	Tags      string // URL-encoded pairs
 	SSE       seal.SSE
-	// SourceVersionID is that of the version that was copied, as Info has it; of CopyObject alone.
+	// SourceVersionID is the Info.VersionID of the copied version. Only Copy sets it.
 	SourceVersionID string
 }
 
-// GetRequest asks for an object or a range of it.
+// GetRequest holds the parameters of Get and Head.
 type GetRequest struct {
 	Bucket, Key, VersionID string
 	Range                  *Range
-	PartNumber             int  // 0: none; exclusive with Range
-	WithParts              bool // Head tells each part, see Reading.PartList
-	Checksums              bool // Head tells checksums that a key of the server seals, too: the KMS is asked for them
+	PartNumber             int  // 0 for the whole object; mutually exclusive with Range
+	WithParts              bool // makes Head fill in Reader.PartList
+	Checksums              bool // makes Head return checksums encrypted with a server key, which requires a KMS call
 	Customer               *seal.CustomerKey
 	Condition              ReadCondition
 }
 
-// Reading is an open object. WriteTo sends the selected bytes; the first of them is authentic
-// before it leaves. Close frees what is held; it must always be called.
+// Reader is an open object. WriteTo sends the selected bytes, and authenticates encrypted data
+// before sending it. The caller must always call Close.
 type Reading struct {
 	Info
-	First, Length int64      // the selected bytes
-	Ranged        bool       // answer 206
-	PartList      []PartInfo // of a multipart object, when Head was asked for them; ascending
+	First, Length int64      // selected byte range
+	Ranged        bool       // the response status is 206
+	PartList      []PartInfo // parts in ascending order, if GetRequest.WithParts was set
 	key           *seal.ObjectKey
 	body          func(ctx context.Context, w io.Writer) (int64, error)
 }
 
-// NewReading makes a Reading of another source than the engine, as tests of api/s3 need it.
+// NewReader returns a Reader whose data is produced by body instead of the engine. It is intended
+// for the tests of package api/s3.
 func NewReading(info Info, first, length int64, ranged bool, body func(ctx context.Context, w io.Writer) (int64, error)) *Reading {
 	return &Reading{Info: info, First: first, Length: length, Ranged: ranged, body: body}
 }
 
-// DeleteRequest removes one object.
+// DeleteRequest holds the parameters of Delete.
 type DeleteRequest struct {
 	Bucket, Key, VersionID string
 	Condition              Condition
-	BypassGovernance       bool   // the caller may, and says that it wants to
-	Owner                  string // of a delete marker: canonical account ID, "" is the bucket's owner
+	BypassGovernance       bool   // the caller requested the bypass and has permission for it
+	Owner                  string // canonical account ID of the delete marker's owner; empty means the bucket owner
 	Events                 Announce
 }
 
-// UpdateRequest changes what of a version may change without a new one; nil leaves as it is.
+// UpdateRequest describes an in-place change to a version. Nil fields are left unchanged.
 type UpdateRequest struct {
 	Bucket, Key, VersionID string
 	Tags                   *string
@@ -189,33 +198,33 @@ type UpdateRequest struct {
 	BypassGovernance       bool
 	LegalHold              *bool
 	ACL                    []byte
-	Replication            string // its status, and nothing else; "" leaves it
-	Store                  string // the replication target that the status is of, one of Stores
+	Replication            string // new replication status, or empty; must not be combined with other changes
+	Store                  string // replication target that the status applies to; one of Stores
 	Stores                 []string
-	ReplicationError       string // why the status is FAILED, in ASCII
+	ReplicationError       string // reason for a FAILED status, in ASCII
 	Events                 *metapb.Outgoing
-	Announce               Announce // in the place of Events; nil: those
+	Announce               Announce // overrides Events if not nil
 }
 
-// DeleteResult answers Delete: the version that was removed, or the delete marker that was made.
+// DeleteResult identifies the version that Delete removed or the delete marker that it created.
 type DeleteResult struct {
 	VersionID    string
 	DeleteMarker bool
 }
 
-// Source names what a copy reads.
+// CopySource identifies the object that a copy reads from.
 type Source struct {
 	Bucket, Key, VersionID string
 	Customer               *seal.CustomerKey
 	Condition              ReadCondition
-	Range                  *Range // UploadPartCopy only; First and Last both set
-	// Permit decides about what was opened: another object may be there than the one that was looked at before. nil: no
-	// more is to be decided.
+	Range                  *Range // UploadPartCopy only; First and Last must both be set
+	// Authorize, if not nil, checks access to the version that was actually opened. The object may
+	// have been replaced since the request was first authorized.
 	Permit func(*Info) error
 }
 
-// CopyRequest copies an object. Replace says that Attributes replace the source's metadata and
-// headers; ReplaceTags the same of tags.
+// CopyRequest holds the parameters of Copy. If Replace is set, the metadata and headers come from
+// Attributes instead of the source. ReplaceTags does the same for tags.
 type CopyRequest struct {
 	Source               Source
 	Bucket, Key          string
@@ -223,20 +232,20 @@ type CopyRequest struct {
 	SSE                  seal.SSE
 	Replace, ReplaceTags bool
 	Attributes
-	ChecksumAlgorithm metapb.Checksum_Algorithm // NONE keeps the source's
+	ChecksumAlgorithm metapb.Checksum_Algorithm // NONE keeps the algorithm of the source
 	Condition         Condition
 	Events            Announce
 	OnPreview         PreviewFunc // optional
 }
 
-// CreateUploadRequest begins a multipart upload.
+// CreateUploadRequest holds the parameters of CreateUpload.
 type CreateUploadRequest struct {
 	Bucket, Key       string
 	Customer          *seal.CustomerKey
 	SSE               seal.SSE
 	ChecksumAlgorithm metapb.Checksum_Algorithm
 	ChecksumType      metapb.Checksum_Type
-	Initiator         string // canonical account ID; "" is the bucket's owner
+	Initiator         string // canonical account ID; empty means the bucket owner
 	Attributes
 }
 
@@ -245,14 +254,14 @@ type UploadInfo struct {
 	Bucket, Key, UploadID string
 	Initiated             time.Time
 	StorageClass          string
-	Owner, Initiator      string // canonical account IDs; "" is the bucket's owner
-	Sealed                bool   // SSE-C
+	Owner, Initiator      string // canonical account IDs; empty means the bucket owner
+	Sealed                bool   // encrypted with SSE-C
 	SSE                   seal.SSE
 	ChecksumAlgorithm     metapb.Checksum_Algorithm
 	ChecksumType          metapb.Checksum_Type
 }
 
-// PartRequest stores one part.
+// PartRequest holds the parameters of PutPart.
 type PartRequest struct {
 	Bucket, Key, UploadID string
 	Number                int
@@ -263,7 +272,7 @@ type PartRequest struct {
 	Customer              *seal.CustomerKey
 }
 
-// PartCopyRequest stores one part from another object.
+// PartCopyRequest holds the parameters of CopyPart.
 type PartCopyRequest struct {
 	Source                Source
 	Bucket, Key, UploadID string
@@ -279,12 +288,12 @@ type PartInfo struct {
 	Size     int64
 	Modified time.Time
 	Checksum *ChecksumValue
-	SSE      seal.SSE // of the upload
-	// SourceVersionID is that of the version that was copied; of CopyPart alone.
+	SSE      seal.SSE // inherited from the upload
+	// SourceVersionID is the ID of the copied version. Only CopyPart sets it.
 	SourceVersionID string
 }
 
-// CompletePart names a part in CompleteUpload; Checksum is base64 or "".
+// CompletePart identifies a part in a CompleteRequest. Checksum is base64-encoded and optional.
 type CompletePart struct {
 	Number            int
 	ETag              string
@@ -292,35 +301,36 @@ type CompletePart struct {
 	Checksum          string
 }
 
-// CompleteRequest makes an object of an upload's parts.
+// CompleteRequest holds the parameters of CompleteUpload.
 type CompleteRequest struct {
 	Bucket, Key, UploadID string
 	Parts                 []CompletePart
 	Customer              *seal.CustomerKey
-	Checksum              *ChecksumValue       // what the client claims of the whole object, or nil
-	ChecksumType          metapb.Checksum_Type // what the client says that the upload was begun with, or UNSET
+	Checksum              *ChecksumValue       // object checksum sent by the client, or nil
+	ChecksumType          metapb.Checksum_Type // checksum type sent by the client, or UNSET
 	Condition             Condition
 	ExpectSize            *int64 // x-amz-mp-object-size
 	Events                Announce
 	OnPreview             PreviewFunc // optional
 }
 
-// ListPartsRequest asks for a page of an upload's parts, of those with numbers above After.
+// ListPartsRequest selects a page of an upload's parts with numbers greater than After.
 type ListPartsRequest struct {
 	Bucket, Key, UploadID string
 	After, Limit          int
-	Customer              *seal.CustomerKey // for checksums of an upload with SSE-C
+	Customer              *seal.CustomerKey // required to return the checksums of an SSE-C upload
 }
 
-// ListRequest asks for a page of keys. After is exclusive: a key, or with AfterPrefix a common
-// prefix that was already returned.
+// ListRequest selects a page of keys. The page starts after the key After, or after the common
+// prefix After if AfterPrefix is set.
 type ListRequest struct {
 	Bucket, Prefix, Delimiter, After string
 	AfterPrefix                      bool
 	Limit                            int
 }
 
-// ListEntry is a key or, when CommonPrefix, a common prefix in Key.
+// ListEntry describes an object in a listing. If CommonPrefix is set, Key holds a common prefix
+// instead.
 type ListEntry struct {
 	Key               string
 	CommonPrefix      bool
@@ -330,43 +340,45 @@ type ListEntry struct {
 	StorageClass      string
 	ChecksumAlgorithm metapb.Checksum_Algorithm
 	ChecksumType      metapb.Checksum_Type
-	Owner             string // canonical account ID; "" is the bucket's owner
+	Owner             string // canonical account ID; empty means the bucket owner
 }
 
-// ListPage is a sorted page; More says that entries follow the last one.
+// ListPage is a sorted page of a listing. More is set if further entries follow.
 type ListPage struct {
 	Entries []ListEntry
 	More    bool
 }
 
-// ListVersionsRequest asks for a page of versions. After it stands a key, all of whose versions were returned
-// already unless VersionAfter names the last of them (a NextVersion or a version ID); with AfterPrefix a common prefix.
+// ListVersionsRequest selects a page of versions. The page starts after all versions of KeyAfter,
+// or after the single version VersionAfter, which is a NextVersion marker or a version ID. If
+// AfterPrefix is set, KeyAfter is a common prefix.
 type ListVersionsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, VersionAfter string
 	AfterPrefix                                       bool
 	Limit                                             int
 }
 
-// VersionEntry is a version, a delete marker or, when CommonPrefix, a common prefix in Key.
+// VersionEntry describes a version or delete marker in a listing. If CommonPrefix is set, Key holds
+// a common prefix instead.
 type VersionEntry struct {
 	ListEntry
 	VersionID    string     // "null" or 32 hex digits
-	Identity     id.Version // the same of a version with an ID; a null version has one as well
+	Identity     id.Version // internal version ID; matches VersionID except for null versions
 	Latest       bool
 	DeleteMarker bool
-	Away         bool // its data is still at the store that it is imported from,
-	Customer     bool // encrypted there with a key that only clients have
+	Away         bool // the data is still at the import source
+	Customer     bool // the data at the import source is encrypted with SSE-C
 }
 
-// VersionsPage is a page by key, newest version first. NextVersion is where the page after it begins among the
-// versions of its last key.
+// VersionsPage is a page of versions, sorted by key and then newest first. NextVersion marks where
+// the next page resumes among the versions of the last key.
 type VersionsPage struct {
 	Entries     []VersionEntry
 	More        bool
 	NextVersion string
 }
 
-// ListUploadsRequest asks for a page of unfinished uploads.
+// ListUploadsRequest selects a page of incomplete multipart uploads.
 type ListUploadsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, UploadAfter string
 	AfterPrefix                                      bool
@@ -385,7 +397,7 @@ type UploadsPage struct {
 	More    bool
 }
 
-// PartsPage is a page of parts with what the upload says of itself.
+// PartsPage is a page of parts along with the description of their upload.
 type PartsPage struct {
 	UploadInfo
 	Parts []PartInfo
@@ -398,24 +410,25 @@ type BucketInfo struct {
 	Owner   string
 	Region  string
 	Created time.Time
-	// What follows may be older than a moment, see BucketCacheAge; ListBuckets has no Documents.
+	// The fields below may be stale by up to BucketCacheAge. ListBuckets does not return Documents.
 	Versioning metapb.Versioning
 	ObjectLock bool
-	Documents  map[string][]byte // by name, as the packages in bucket/ print them; not to be changed
+	Documents  map[string][]byte // configuration documents by name, as encoded by the packages in bucket/; read-only
 	Revision   uint64
 }
 
-// CreateBucketRequest makes a bucket.
+// CreateBucketRequest holds the parameters of CreateBucket.
 type CreateBucketRequest struct {
 	Name, Owner, Region string
 	ObjectLock          bool
 	Documents           map[string][]byte
 }
 
-// BucketChange changes settings of a bucket; nil leaves as it is. An empty document is deleted.
+// BucketChange describes a change to bucket settings. Nil fields are left unchanged, and an empty
+// document deletes that setting.
 type BucketChange struct {
 	Documents  map[string][]byte
 	Versioning *metapb.Versioning
-	ObjectLock bool   // switch it on
-	IfRevision uint64 // kind.Conflict if the bucket's is another one; 0: whatever it is
+	ObjectLock bool   // enables Object Lock
+	IfRevision uint64 // if not 0, a different bucket revision fails with kind.Conflict
 }

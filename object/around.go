@@ -11,10 +11,13 @@ import (
 	"holdfast/seal"
 )
 
-// around sends plaintext bytes [off, off+n) of a sealed part, up to the end of their stripe, although the stripe as it was read is not
-// authentic. A shard may have been stored wrong, with a right checksum of the wrong bytes, so other combinations of the stripe's
-// shards are tried: the tags of all its chunks say which is right. What that says of the shards goes to bad, under the number of the
-// stripe. It returns how many bytes it sent, and none if no combination is right.
+// readAroundCorruption writes plaintext bytes [off, off+n) of an encrypted part to w, stopping at
+// the end of the stripe. It is used when a stripe fails authentication or is suspect. A shard that
+// was corrupted before it was checksummed still looks valid, so combinations of shards are tried
+// until every chunk of the stripe authenticates.
+//
+// The resulting verdict is stored in verdicts under the stripe number. The function returns the
+// number of bytes written, which is 0 if no combination is authentic.
 func (e *Engine) around(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer, bad map[int]fanout.Verdict) (int64, error) {
 	ref, err := refOf(p)
 	if err != nil || ref.Layout.BlockLen%seal.SealedChunk != 0 {
@@ -23,7 +26,7 @@ func (e *Engine) around(ctx context.Context, k *seal.DataKey, stream [16]byte, p
 	size := int64(p.Size)
 	at, _, _, _ := seal.Locate(off, n, size)
 	number := ref.Layout.Stripe(at)
-	first := int64(number) * ref.Layout.StripeLen() // in the ciphertext; a stripe begins with a chunk
+	first := int64(number) * ref.Layout.StripeLen() // ciphertext offset; stripes start on a chunk boundary
 	from := first / seal.SealedChunk * seal.ChunkSize
 	to := min(size, from+ref.Layout.StripeLen()/seal.SealedChunk*seal.ChunkSize)
 	s, err := e.cfg.Shards.ReadStripe(ctx, ref, number)
@@ -53,10 +56,11 @@ func (e *Engine) around(ctx context.Context, k *seal.DataKey, stream [16]byte, p
 	return 0, kind.New(kind.Damaged, "no combination of the shards of stripe %d of %s is authentic", number, ref.Data)
 }
 
-// wrongData is the data of which a reader has found shards that were stored wrong.
+// corruptDataIDs lists the data IDs in which a read found corrupt shards.
 type wrongData []id.Data
 
-// mend has shards rebuilt that were stored with wrong bytes, as a key or a checksum of their object shows.
+// repairShards starts rebuilding the shards that an authentication or checksum failure revealed to
+// be corrupt. It appends the data ID to repairing unless that is nil.
 func (e *Engine) mend(ref fanout.Ref, stripes map[int]fanout.Verdict, noted *wrongData) {
 	if noted != nil {
 		*noted = append(*noted, ref.Data)
@@ -75,7 +79,8 @@ func (e *Engine) mend(ref fanout.Ref, stripes map[int]fanout.Verdict, noted *wro
 	e.cfg.Shards.Mend(ref, stripes)
 }
 
-// authentic reports whether ciphertext is that of the plaintext range [off, off+n). The ciphertext is lost.
+// isAuthentic reports whether ciphertext authenticates as the plaintext range [off, off+n). It
+// overwrites ciphertext.
 func authentic(k *seal.DataKey, stream [16]byte, size, off, n int64, ciphertext []byte) bool {
 	opener := seal.NewOpener(k, stream, size, off, n, io.Discard)
 	return opener.Write(ciphertext) == nil && opener.Close() == nil

@@ -39,8 +39,8 @@ func (s *store) healed(body []byte) {
 	}
 }
 
-// TestMendKeepsRightBlocksOfOtherStripes: every stripe has at most two wrong blocks of six, so every byte can be read, and still after
-// the healing.
+// TestRepairKeepsIntactBlocksOfOtherStripes corrupts at most two of the six blocks in each stripe.
+// The object must be readable both before and after the repair.
 func TestMendKeepsRightBlocksOfOtherStripes(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)
@@ -53,7 +53,8 @@ func TestMendKeepsRightBlocksOfOtherStripes(t *testing.T) {
 	})
 }
 
-// TestMendWithADriveAway: one wrong block in some stripes.
+// TestRepairWithOfflineDrive corrupts one block in each of two stripes while another drive is
+// offline.
 func TestMendWithADriveAway(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)
@@ -66,7 +67,7 @@ func TestMendWithADriveAway(t *testing.T) {
 	})
 }
 
-// TestHungDriveHoldsUpNoReader, also of data in doubt.
+// TestHungDriveDoesNotBlockReads covers both normal and suspect data.
 func TestHungDriveHoldsUpNoReader(t *testing.T) {
 	t.Parallel()
 	inFakeTime(t, func(t *testing.T) {
@@ -101,7 +102,8 @@ func TestHungDriveHoldsUpNoReader(t *testing.T) {
 	})
 }
 
-// TestExamineOfAForm: a plain object that came by a browser's form has parts with ETags that are no MD5.
+// TestVerifyFormUpload verifies an unencrypted object from a browser form, whose part ETags are not
+// MD5 digests.
 func TestExamineOfAForm(t *testing.T) {
 	s := newStore(t)
 	body := s.bytes(400_000)
@@ -119,7 +121,8 @@ func TestExamineOfAForm(t *testing.T) {
 	}
 }
 
-// TestExamineOfALargeObjectInDoubt: it is not damaged if its bytes are those of its MD5.
+// TestVerifyLargeSuspectObject checks that a suspect object is not reported as corrupt if it
+// matches its MD5.
 func TestExamineOfALargeObjectInDoubt(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)

@@ -2,14 +2,15 @@ package object
 
 import "io"
 
-// firstBytes of a body must have come before it takes memory for shards. net/http has read as many together with the head of the
-// request, so they cost nothing.
+// prefetchSize is the number of body bytes that must arrive before shard buffers are allocated.
+// net/http reads this much along with the request headers, so waiting for it normally costs
+// nothing.
 const firstBytes = 4 << 10
 
-// begin waits for the first bytes of a body from a client: thousands of clients may announce a body and send none, and others
-// would wait for the memory that these hold.
+// prefetch waits for the first bytes of a client's body. Otherwise, thousands of clients that
+// declare a body and never send it could hold all shard buffers and block other requests.
 func (r *exactReader) begin() {
-	if _, copied := r.src.(*sourcePipe); copied { // reads drives, and holds memory for that
+	if _, copied := r.src.(*sourcePipe); copied { // a copy source needs buffers of its own to read from the drives
 		return
 	}
 	b := &begunReader{src: r.src, first: make([]byte, min(firstBytes, r.left))}
@@ -23,7 +24,7 @@ func (r *exactReader) begin() {
 	r.src = b
 }
 
-// begunReader gives back what was read ahead, and what came of it.
+// prefetchedReader returns the prefetched bytes and any prefetch error before it reads from src.
 type begunReader struct {
 	first []byte
 	err   error
@@ -36,7 +37,7 @@ func (b *begunReader) Read(p []byte) (n int, err error) {
 		if b.first = b.first[n:]; len(b.first) > 0 {
 			return n, nil
 		}
-		b.first = nil // the body may take hours
+		b.first = nil // release the buffer, since the upload may take hours
 		return n, b.err
 	}
 	if b.err != nil {

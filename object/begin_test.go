@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestStalledUploadsHoldNoMemory: clients that announce a body and send next to nothing keep nobody waiting.
+// TestStalledUploadsHoldNoMemory checks that clients that declare a body but send almost nothing do
+// not block other uploads.
 func TestStalledUploadsHoldNoMemory(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -45,7 +46,8 @@ func TestStalledUploadsHoldNoMemory(t *testing.T) {
 	})
 }
 
-// TestBegunBodyIsWhole, however it comes, and so is what its reader says at the end.
+// TestPrefetchPreservesBodyAndError checks that prefetching loses neither data nor the final error,
+// for several read patterns.
 func TestBegunBodyIsWhole(t *testing.T) {
 	end := errors.New("the signature is wrong")
 	for _, size := range []int{1, firstBytes - 1, firstBytes, firstBytes + 1, 3 * firstBytes} {

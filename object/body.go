@@ -16,39 +16,43 @@ import (
 	"holdfast/seal"
 )
 
-// content is a body on its way into storage.
+// bodySpec describes a request body and how to store it.
 type content struct {
 	group      uint32
-	number     uint32 // of the part
+	number     uint32 // part number
 	body       io.Reader
 	size       int64 // plaintext bytes
 	contentMD5 []byte
 	checksum   *Checksum
-	objectKey  *seal.ObjectKey // nil: plain
+	objectKey  *seal.ObjectKey // nil if unencrypted
 	showMD5    bool            // the ETag is the MD5 of the body
-	needMD5    bool            // the caller wants it, though it is not shown
-	whole      bool            // it is the only part: its checksum is kept with the object
-	combine    bool            // CRC64NVME is computed beside another checksum, to be combined into that of the object
+	needMD5    bool            // the caller needs the MD5 even if it is not the ETag
+	whole      bool            // this is the only part, so its checksum is stored on the object
+	combine    bool            // also compute a CRC64NVME, from which the object checksum is derived
 }
 
-// stored is a body in storage: the part's record and, if it was asked for, the plain checksum.
+// storedPart is the result of storing a body: the part record and any requested plaintext
+// checksums.
 type stored struct {
 	part *metapb.Part
-	sum  []byte    // raw
-	md5  []byte    // of the plaintext, if it was computed
-	end  time.Time // of the body; no shard was durable before
+	sum  []byte    // raw checksum bytes
+	md5  []byte    // plaintext MD5, if computed
+	end  time.Time // when the body ended; no shard was durable before this time
 }
 
-// maxUnnamed is how long after the end of its body a write may still propose the record that names its shards. The orphan
-// sweep deletes a shard that no record names at two questions, 15 minutes apart (repair.Config.SweepInterval), and the
-// record would be accepted all the same. So who was held up by drives, or was paused, gives up; what is left of
-// the 15 minutes is for the proposal.
+// maxCommitDelay is the longest time allowed between the end of a body and the proposal of the
+// record that references its shards. The orphan sweep deletes shards that are unreferenced in two
+// checks 15 minutes apart (repair.Config.SweepInterval), and a later commit would still succeed. A
+// write delayed by slow drives or a paused process must therefore fail. The rest of the 15 minutes
+// is reserved for the proposal.
 const maxUnnamed = 5 * time.Minute
 
-// inTime refuses shards that the sweep may take before a record names them, and deletes them.
+// checkCommitDeadline deletes the shards of s and returns an error if the orphan sweep could remove
+// them before they are committed.
 func (e *Engine) inTime(ctx context.Context, s stored) error {
 	now := time.Now()
-	// The monotonic clock stands still while a virtual machine is paused, and the other one may be set back.
+	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
+	// clock can be set back.
 	if took := max(now.Sub(s.end), now.Round(0).Sub(s.end.Round(0))); s.part.Placement == nil || took <= maxUnnamed {
 		return nil
 	}
@@ -56,7 +60,8 @@ func (e *Engine) inTime(ctx context.Context, s stored) error {
 	return kind.New(kind.Unavailable, "the body was stored too slowly; try again")
 }
 
-// store reads a body into shards or, when small, into the record. On an error nothing is left.
+// storeBody writes a body to shards, or inline in the part record if it is small. On error it
+// deletes any shards it has written.
 func (e *Engine) store(ctx context.Context, c content) (stored, error) {
 	w := writing{
 		content: c,
@@ -80,22 +85,23 @@ func (e *Engine) store(ctx context.Context, c content) (stored, error) {
 	return stored{part: w.part, sum: w.sum, md5: w.md5, end: w.src.end}, nil
 }
 
-// writing is the state of one store.
+// partWriter holds the state of one storeBody call.
 type writing struct {
 	content
 	digests *digests
 	src     *exactReader
 	dataKey *seal.DataKey
 	part    *metapb.Part
-	length  int64 // bytes to store: ciphertext of sealed, plaintext of plain bodies
+	length  int64 // number of bytes to store, including encryption overhead
 	sum     []byte
 	md5     []byte
 }
 
 func (e *Engine) write(ctx context.Context, w *writing) error {
-	// Shards go to the drives that have room, replicas stay where they are: a full drive has the others take small bodies,
-	// too. An empty one never goes there: a sealing reader does not ask for what it knows to be empty, so the end of the
-	// body, where signature and checksum are verified, would not be read.
+	// New shards go to drives with free space, but metadata replicas cannot move, so small bodies
+	// are also written as shards while a drive is full. An empty body is always inlined. The
+	// encrypting reader would never read it, which would skip the signature and checksum
+	// verification that happens at EOF.
 	if w.size == 0 || w.length <= int64(e.cfg.inlineLimit) && !e.cfg.Placer.Full() {
 		stream, err := id.Random[id.Data](e.cfg.Rand)
 		if err != nil {
@@ -110,7 +116,8 @@ func (e *Engine) write(ctx context.Context, w *writing) error {
 	return e.writeShards(ctx, w, data)
 }
 
-// open draws the part's data key and binds it to the stream.
+// initStream sets the part's stream ID and, if the object is encrypted, generates a data key bound
+// to that stream.
 func (w *writing) open(stream [16]byte, rand io.Reader) error {
 	w.part.StreamId = stream[:]
 	if w.objectKey == nil {
@@ -162,13 +169,14 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	var src io.Reader = w.src
 	switch {
 	case w.dataKey != nil:
-		// The plaintext is gone after sealing in place, so digests see it on its way in.
+		// In-place encryption overwrites the plaintext, so compute the digests as it is read.
 		if w.digests != nil {
 			w.src.seen = w.digests.write
 		}
 		src = seal.NewSealReader(w.dataKey, data, w.src, w.size)
 	case w.digests != nil:
-		// Plain blocks stay as they are: MD5, the slowest step, runs beside encoding and writing.
+		// Unencrypted blocks are not modified, so MD5, the slowest step, can run in parallel with
+		// encoding and writing.
 		spec.Inspect = w.digests.write
 	}
 	drives, err := e.cfg.Shards.Put(ctx, spec, src)
@@ -189,8 +197,9 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	return e.leaveOut(w.part.Placement, drives, scheme.M-spec.Margin)
 }
 
-// leaveOut takes the drives out of a placement that left while the data was written, which may have taken hours: whoever
-// emptied them has looked already, and they may have been pulled. The repair queue gets what is missing with the record.
+// dropRemovedDrives clears the placement entries of drives that left the cluster during the write,
+// which may have taken hours. Their drain has already finished scanning, and they may have been
+// unplugged. Committing the record queues the missing shards for repair.
 func (e *Engine) leaveOut(p *metapb.Placement, drives []id.Drive, most int) error {
 	var left []int
 	for i, d := range drives {
@@ -207,7 +216,7 @@ func (e *Engine) leaveOut(p *metapb.Placement, drives []id.Drive, most int) erro
 	return nil
 }
 
-// missing is how many shards there is no drive for.
+// countMissingDrives returns the number of shards that have no drive.
 func missing(chosen []id.Drive) (n int) {
 	for _, d := range chosen {
 		if d.IsZero() {
@@ -217,7 +226,7 @@ func missing(chosen []id.Drive) (n int) {
 	return n
 }
 
-// finish checks the digests and writes ETag and checksum into the part.
+// finalizePart verifies the digests and stores the ETag and checksum in the part record.
 func (w *writing) finish(rand io.Reader) error {
 	md5sum, sum, err := w.digests.check(w.contentMD5, w.checksum)
 	if err != nil {
@@ -238,23 +247,23 @@ func (w *writing) finish(rand io.Reader) error {
 		return err
 	}
 	plain, sealed, err := keepSum(w.dataKey, combineLabel, w.digests.crc.Sum(nil), rand)
-	c.Crc64Nvme = append(plain, sealed...) // one of them
+	c.Crc64Nvme = append(plain, sealed...) // exactly one is set
 	return err
 }
 
-// Labels separate sealed checksums from whatever else may be sealed under a key.
+// These labels distinguish encrypted checksums from other values encrypted under the same key.
 const (
 	checksumLabel = "checksum"
 	combineLabel  = "crc64nvme"
 )
 
-// randomETag is the ETag of a sealed object: it says nothing about the plaintext.
+// randomETag returns an ETag for an encrypted object that reveals nothing about the plaintext.
 func randomETag(rand io.Reader) (string, error) {
 	v, err := id.Random[id.Version](rand)
 	return v.String(), err
 }
 
-// discard deletes the shards of a part that no version will name.
+// discardShards deletes the shards of a part that no version will reference.
 func (e *Engine) discard(ctx context.Context, p *metapb.Part) {
 	if p == nil || p.Placement == nil {
 		return
@@ -267,7 +276,8 @@ func (e *Engine) discard(ctx context.Context, p *metapb.Part) {
 	e.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)
 }
 
-// driveBytes is drives as stored: an empty one is a shard that is missing.
+// encodeDrives converts drive IDs to their stored form, in which an empty entry marks a missing
+// shard.
 func driveBytes(drives []id.Drive) [][]byte {
 	out := make([][]byte, len(drives))
 	for i := range drives {
@@ -278,7 +288,8 @@ func driveBytes(drives []id.Drive) [][]byte {
 	return out
 }
 
-// bodyError tells a body that ended early from one whose reader had another reason.
+// classifyBodyError assigns an error kind to a body read error, distinguishing a truncated body
+// from other failures.
 func bodyError(err error) error {
 	switch {
 	case kind.Of(err) != kind.Unknown:
@@ -291,15 +302,15 @@ func bodyError(err error) error {
 	return kind.Wrap(kind.IncompleteBody, err, "The request body could not be read to its end")
 }
 
-// exactReader yields exactly left bytes of src, then asks src for its end before it hands out the
-// last of them: readers that verify signatures and digests report there, and a caller which
-// reads a known length would not ask. A failure sticks in err.
+// exactReader reads a fixed number of bytes from src. Before it returns the last bytes, it reads
+// src to EOF. Readers that verify signatures and digests report failures only at EOF, which a
+// caller that knows the length would never reach. Errors are sticky.
 type exactReader struct {
 	src  io.Reader
 	left int64
-	seen func([]byte) // told all bytes in order; may be nil
+	seen func([]byte) // called with all bytes in order; may be nil
 	err  error
-	end  time.Time // when the last bytes were handed out
+	end  time.Time // when the last bytes were returned
 }
 
 func (r *exactReader) Read(p []byte) (int, error) {
@@ -337,7 +348,7 @@ func (r *exactReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// finish asks src for its end.
+// expectEOF checks that src has no more data and ends without an error.
 func (r *exactReader) finish() error {
 	var one [1]byte
 	switch n, err := r.src.Read(one[:]); {

@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxCachedBuckets bounds the cache; past it the cache is emptied, which costs one query a bucket.
+// maxCachedBuckets is the capacity of the bucket cache. A full cache is cleared, which costs one
+// extra query per bucket.
 const maxCachedBuckets = 10_000
 
 type bucketRecord struct {
@@ -20,12 +21,13 @@ type bucketRecord struct {
 	seen time.Time
 }
 
-// bucketCache keeps bucket records for a short time. A stale record does no harm to writes: the
-// groups refuse a closed incarnation.
+// bucketCache caches bucket records for a short time. A stale record is safe for writes, because
+// groups reject commands for a bucket ID that has been closed.
 type bucketCache struct {
 	mu sync.RWMutex
 	m  map[string]bucketRecord
-	// gone is when buckets were forgotten: an answer that was asked for before that is not kept.
+	// invalidatedAt records when each bucket was last invalidated, so that the result of an earlier
+	// query is not cached.
 	gone map[string]time.Time
 }
 
@@ -52,19 +54,21 @@ func (c *bucketCache) put(b bucketRecord) {
 	c.m[b.Name] = b
 }
 
-// forget drops a bucket's record, and what is on its way as now.
+// invalidate removes a bucket's record and prevents queries started up to now from caching it
+// again.
 func (c *bucketCache) forget(name string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.m, name)
-	if len(c.gone) >= maxCachedBuckets { // those asked for long ago have their answers
+	if len(c.gone) >= maxCachedBuckets { // queries older than most of these entries have long returned
 		clear(c.gone)
 		clear(c.m)
 	}
 	c.gone[name] = now
 }
 
-// ForgetBucket has the next request look for the bucket anew: another front has changed or deleted it.
+// InvalidateBucket drops the cached record of a bucket. It is called when this or another node has
+// changed or deleted the bucket.
 func (e *Engine) ForgetBucket(name string) { e.buckets.forget(name, e.cfg.Now()) }
 
 func bucketOf(b *metapb.Bucket, now time.Time) (bucketRecord, error) {
@@ -80,7 +84,8 @@ func infoOfBucket(b *metapb.Bucket) BucketInfo {
 		Versioning: b.Versioning, ObjectLock: b.ObjectLock, Documents: b.Documents, Revision: b.Revision}
 }
 
-// lookup finds a bucket, in the cache or by a linearizable query of the system group.
+// lookupBucket returns a bucket's record from the cache, or fetches it with a linearizable query of
+// the system group.
 func (e *Engine) lookup(ctx context.Context, name string) (bucketRecord, error) {
 	now := e.cfg.Now()
 	if b, ok := e.buckets.get(name); ok && now.Sub(b.seen) < BucketCacheAge {
@@ -111,7 +116,8 @@ func (e *Engine) askBucket(ctx context.Context, name string) (*metapb.Bucket, er
 	return a.Buckets[0], nil
 }
 
-// CreateBucket makes a bucket. kind.BucketOwnedByYou or kind.BucketExists when the name is taken.
+// CreateBucket creates a bucket. It returns kind.BucketOwnedByYou or kind.BucketExists if the name
+// is taken.
 func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error {
 	incarnation, err := id.Random[id.Bucket](e.cfg.Rand)
 	if err != nil {
@@ -124,7 +130,8 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 			ObjectLock: r.ObjectLock, Documents: r.Documents},
 	}}}
 	res, err := e.system(ctx, cmd)
-	if kind.Is(err, kind.Conflict) && res.GetBucket() != nil { // it was being deleted, maybe by someone who has died
+	// a deletion is in progress, and its node may have crashed
+	if kind.Is(err, kind.Conflict) && res.GetBucket() != nil {
 		if err := e.settleDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
 			return err
 		}
@@ -137,7 +144,7 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 	return err
 }
 
-// UpdateBucket changes settings of a bucket. When it returns, all fronts work by them.
+// UpdateBucket changes the settings of a bucket. When it returns, all nodes use the new settings.
 func (e *Engine) UpdateBucket(ctx context.Context, name string, c BucketChange) (BucketInfo, error) {
 	b, err := e.lookup(ctx, name)
 	if err != nil {
@@ -159,7 +166,7 @@ func (e *Engine) UpdateBucket(ctx context.Context, name string, c BucketChange) 
 	return infoOfBucket(res.Bucket), e.tell(ctx, name)
 }
 
-// tell has the other fronts forget a bucket's record.
+// broadcastBucketChange makes the other nodes drop their cached record of a bucket.
 func (e *Engine) tell(ctx context.Context, name string) error {
 	if e.cfg.BucketChanged == nil {
 		return nil
@@ -167,14 +174,14 @@ func (e *Engine) tell(ctx context.Context, name string) error {
 	return e.cfg.BucketChanged(ctx, name)
 }
 
-// HeadBucket describes a bucket.
+// HeadBucket returns information about a bucket.
 func (e *Engine) HeadBucket(ctx context.Context, name string) (BucketInfo, error) {
 	b, err := e.lookup(ctx, name)
 	return b.BucketInfo, err
 }
 
-// ListBuckets returns up to limit buckets with the prefix, after a name, in order of names, and
-// whether there are more.
+// ListBuckets returns up to limit buckets whose names start with prefix and sort after the given
+// name, in name order. It also reports whether more buckets follow.
 func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit int) ([]BucketInfo, bool, error) {
 	a, err := e.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListBuckets{
 		ListBuckets: &metapb.ListBuckets{Prefix: prefix, After: after, Limit: uint32(limit)}}})
@@ -188,7 +195,7 @@ func (e *Engine) ListBuckets(ctx context.Context, prefix, after string, limit in
 	return out, a.Truncated, nil
 }
 
-// OwnsBuckets reports whether an account, by its canonical ID, has a bucket.
+// OwnsBuckets reports whether the account with the given canonical ID owns any bucket.
 func (e *Engine) OwnsBuckets(ctx context.Context, account string) (bool, error) {
 	for after := ""; ; {
 		page, more, err := e.ListBuckets(ctx, "", after, ownerPage)
@@ -207,14 +214,15 @@ func (e *Engine) OwnsBuckets(ctx context.Context, account string) (bool, error) 
 	}
 }
 
-// ownerPage is how many buckets OwnsBuckets looks at a time.
+// bucketPageSize is the number of buckets fetched per query when scanning all buckets.
 const ownerPage = 1000
 
 func (e *Engine) system(ctx context.Context, cmd *metapb.Command) (*metapb.Result, error) {
 	return e.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd)
 }
 
-// onEveryGroup calls fn for each object group at once and returns the first error by group.
+// forEachGroup calls fn concurrently for every object group. It returns the error of the
+// lowest-numbered group that failed.
 func (e *Engine) onEveryGroup(ctx context.Context, fn func(ctx context.Context, group uint32) error) error {
 	errs := make([]error, e.cfg.Metadata.Groups())
 	var wg sync.WaitGroup

@@ -13,8 +13,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestADeletedBucketIsGoneOnOtherFronts: also where its record was being fetched at that moment, and
-// what is made under its name afterwards is there at once.
+// TestBucketDeletionInvalidatesOtherNodes checks that other nodes see a deleted or recreated bucket
+// immediately, even if they were fetching its record at the time.
 func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
 	s := newStore(t)
 	slow := &slowGroups{Metadata: s.meta}
@@ -44,7 +44,7 @@ func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
 
 	must(t, s.CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"}))
 	put(s.Engine)
-	slow.after = func() { // the other front has the old record in its hands, but has not kept it yet
+	slow.after = func() { // the other node has fetched the old record but not cached it yet
 		slow.after = nil
 		renew()
 		must(t, s.CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"}))
@@ -59,7 +59,7 @@ func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
 	}
 }
 
-// slowGroups does something between an answer and its arrival.
+// afterQueryHook runs a callback after a query is evaluated and before its result is returned.
 type slowGroups struct {
 	Metadata
 	after func()
@@ -73,7 +73,8 @@ func (g *slowGroups) Ask(ctx context.Context, group uint32, q *metapb.Query) (*m
 	return a, err
 }
 
-// TestAThousandLifecycleRulesFit, as Terraform writes them; what does not fit is told how much would.
+// TestBucketSettingFitsThousandLifecycleRules uses rules as Terraform generates them. It also
+// checks that the error for an oversized setting states the limit.
 func TestAThousandLifecycleRulesFit(t *testing.T) {
 	s := newStore(t)
 	put := func(document []byte) error {

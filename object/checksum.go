@@ -16,12 +16,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// digests computes what has to be known of a plaintext: MD5 when it is the ETag or was claimed,
-// and the checksum that was asked for. A nil *digests has nothing to compute.
+// digests computes the hashes of a plaintext: the requested checksum, and the MD5 if it is the ETag
+// or the client sent Content-MD5. A nil *digests has nothing to compute.
 type digests struct {
 	md5 hash.Hash
 	sum hash.Hash
-	crc hash.Hash // see content.combine
+	crc hash.Hash // see bodySpec.combine
 }
 
 func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
@@ -41,8 +41,8 @@ func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 	return d
 }
 
-// hotBytes is how much of a body one digest reads before the next one does: it fits into the first-level cache of a
-// core, so all digests but the first read from there. A block as a whole does not.
+// digestChunkSize is the number of bytes passed to each hash in turn. Unlike a whole block, a chunk
+// fits in the L1 cache, so only the first hash has to load it from memory.
 const hotBytes = 16 << 10
 
 func (d *digests) write(b []byte) {
@@ -62,8 +62,8 @@ func (d *digests) write(b []byte) {
 	}
 }
 
-// check compares the digests with the client's claims and returns MD5 and checksum, nil where
-// not computed.
+// verify compares the digests with the values sent by the client. It returns the MD5 and the
+// checksum, each of which is nil if it was not computed.
 func (d *digests) check(contentMD5 []byte, c *Checksum) (md5sum, sum []byte, err error) {
 	if d == nil {
 		return nil, nil, nil
@@ -98,7 +98,7 @@ func checkClaim(c *Checksum, sum []byte) error {
 	return nil
 }
 
-// checksumText is the form of the S3 headers.
+// formatChecksum formats a raw checksum as it appears in S3 headers.
 func checksumText(raw []byte, typ metapb.Checksum_Type, parts uint32) string {
 	s := base64.StdEncoding.EncodeToString(raw)
 	if typ == metapb.Checksum_COMPOSITE {
@@ -111,7 +111,7 @@ func checksumValue(c *metapb.Checksum, raw []byte) *ChecksumValue {
 	return &ChecksumValue{Algorithm: c.Algorithm, Type: c.Type, Value: checksumText(raw, c.Type, c.Parts)}
 }
 
-// composite is the checksum of the parts' checksums.
+// compositeChecksum returns the checksum of the concatenated part checksums.
 func composite(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
 	h := a.NewHash()
 	for _, p := range parts {
@@ -120,7 +120,7 @@ func composite(a metapb.Checksum_Algorithm, parts [][]byte) []byte {
 	return h.Sum(nil)
 }
 
-// fullObject combines the CRCs of consecutive parts into the CRC of the whole.
+// fullObjectChecksum combines the CRCs of consecutive parts into the CRC of the whole object.
 func fullObject(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]byte, error) {
 	var poly uint64
 	var bits int

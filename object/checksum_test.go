@@ -7,7 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAChecksumThatCannotBeVerifiedIsRefused: who sends one believes afterwards that it was held against the data.
+// TestCompleteRejectsUnverifiableChecksum checks that a checksum is never silently ignored, because
+// the client would assume that it had been verified.
 func TestAChecksumThatCannotBeVerifiedIsRefused(t *testing.T) {
 	s := newStore(t)
 	up := s.upload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)

@@ -21,11 +21,11 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// fleet is an engine on each of some nodes, whose groups are real and talk over loopback. Shards are on
-// drives that all reach.
+// testCluster runs an engine on each of several nodes, with real Raft groups that communicate over
+// loopback. All nodes share the same shard drives.
 type fleet struct {
 	t       *testing.T
-	cfg     replica.Config // without drives and transport
+	cfg     replica.Config // Drives and Transport are set per node
 	shards  *clients.Drives
 	nodes   []*fleetNode
 	mu      sync.Mutex
@@ -33,7 +33,7 @@ type fleet struct {
 }
 
 type fleetNode struct {
-	process   atomic.Pointer[process] // that runs, or ran last
+	process   atomic.Pointer[process] // the current or most recent process
 	f         *fleet
 	id        id.Node
 	drive     *replicatest.Drive
@@ -41,10 +41,10 @@ type fleetNode struct {
 	host      *replica.Host
 	transport *wire.Transport
 	router    *wire.Router
-	address   string // "": down; guarded by the fleet's mu
+	address   string // empty while the node is down; guarded by testCluster.mu
 }
 
-// process is an engine while it runs: with it end all calls to it.
+// engineProcess is one run of an engine. Killing it cancels all calls in progress.
 type process struct {
 	*Engine
 	life context.Context
@@ -80,7 +80,7 @@ func newFleet(t *testing.T, nodes int, groups uint32) *fleet {
 	return f
 }
 
-// start brings a node up with what its drive holds.
+// start starts the node from the state on its drive.
 func (n *fleetNode) start() {
 	t := n.f.t
 	t.Helper()
@@ -116,7 +116,7 @@ func (n *fleetNode) start() {
 	n.tell(n.rpc.Address)
 }
 
-// stop is the end of its process. The power goes too: what the drive did not sync is lost.
+// stop simulates a power failure. It kills the process and discards unsynced writes.
 func (n *fleetNode) stop() {
 	if n.address == "" {
 		return
@@ -139,7 +139,7 @@ func (n *fleetNode) tell(address string) {
 	n.f.changed = make(chan struct{})
 }
 
-// fleetPeers is the directory of a node.
+// testPeers is a node's view of the other nodes.
 type fleetPeers struct{ n *fleetNode }
 
 func (p fleetPeers) NodeOf(drive id.Drive) (string, bool) {

@@ -12,12 +12,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// CompleteUpload makes an object of the named parts. The state machine checks them again, by
-// ETag and attempt, so that a part uploaded meanwhile cannot slip in.
+// CompleteUpload assembles the listed parts into an object. The state machine checks each part's
+// ETag and stream ID again, so a part that is replaced concurrently cannot end up in the object.
 func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	for try := 1; ; try++ {
 		res, err := e.completeOnce(ctx, r)
-		if err == nil { // an earlier request may have completed the upload under other versioning
+		if err == nil { // an earlier request may have completed the upload under a different versioning state
 			err = r.OnPreview.report(Preview{VersionID: res.VersionID, SSE: res.SSE})
 		}
 		if !kind.Is(err, kind.Conflict) || try == commitTries {
@@ -93,7 +93,8 @@ func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult
 	return out, nil
 }
 
-// choose finds the named parts and compares their ETags.
+// selectParts returns the uploaded parts that the client listed, after checking their order, ETags
+// and sizes.
 func choose(have []*metapb.Part, named []CompletePart) ([]*metapb.Part, error) {
 	byNumber := make(map[int]*metapb.Part, len(have))
 	for _, p := range have {
@@ -119,7 +120,7 @@ func choose(have []*metapb.Part, named []CompletePart) ([]*metapb.Part, error) {
 	return out, nil
 }
 
-// errInvalidPart refuses a part as the client names it.
+// errInvalidPart returns an InvalidPart error with the part number and ETag that the client sent.
 func errInvalidPart(n *CompletePart) error {
 	err := kind.New(kind.InvalidPart, "One or more of the specified parts could not be found.  The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
 	return kind.About(err, "PartNumber", strconv.Itoa(n.Number), "ETag", n.ETag)
@@ -140,8 +141,8 @@ func completeParts(chosen []*metapb.Part) []*metapb.CompletePart {
 	return out
 }
 
-// multipartETag is the MD5 of the parts' MD5s, or random for sealed objects; the number of parts
-// follows, as clients expect of a multipart object.
+// multipartETag returns the MD5 of the parts' MD5s, or a random value if sealed is set. It appends
+// the number of parts, as clients expect for a multipart object.
 func multipartETag(parts []*metapb.Part, sealed bool, rand io.Reader) (string, error) {
 	if sealed {
 		etag, err := randomETag(rand)

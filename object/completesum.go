@@ -11,7 +11,7 @@ import (
 	"holdfast/seal"
 )
 
-// checkMode refuses a type of checksum that is not the one which the upload began with.
+// checkChecksumType rejects a checksum type that differs from the one the upload was created with.
 func checkMode(u *metapb.Upload, said metapb.Checksum_Type) error {
 	if said == metapb.Checksum_UNSET || said == u.ChecksumType {
 		return nil
@@ -23,7 +23,8 @@ func checkMode(u *metapb.Upload, said metapb.Checksum_Type) error {
 	return kind.New(kind.InvalidRequest, "The upload was created using the %s checksum mode. The complete request must use the same checksum mode.", mode)
 }
 
-// completionKey opens an upload's key if a checksum needs it. If a customer's key comes, it must be the right one.
+// keyForCompletion unwraps the upload's object key if it is needed for a checksum, and otherwise
+// returns nil. An SSE-C key in the request is always verified.
 func (e *Engine) completionKey(ctx context.Context, t target, u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest) (*seal.ObjectKey, error) {
 	claimed := slices.ContainsFunc(r.Parts, func(p CompletePart) bool { return p.Checksum != "" })
 	needed := u.ChecksumAlgorithm != metapb.Checksum_NONE || claimed
@@ -36,7 +37,7 @@ func (e *Engine) completionKey(ctx context.Context, t target, u *metapb.Upload, 
 		return nil, nil
 	}
 	key, err := e.unlockUpload(ctx, u, nil, t)
-	if err != nil { // nobody asked for the checksum, so it is no reason to refuse an upload that may have taken days
+	if err != nil { // The client did not request a checksum, so do not fail an upload that may have taken days.
 		e.cfg.Logger.Warn("an upload is completed without a checksum: its key cannot be opened", "bucket", r.Bucket, "error", err)
 		return nil, nil
 	}
@@ -47,8 +48,9 @@ func errPartKey() error {
 	return kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
 }
 
-// uploadChecksum makes the object's checksum of its parts', and holds the client's claims against them. Its raw value
-// comes with it; both are nil if there is none.
+// computeUploadChecksum derives the object checksum from the part checksums and verifies the values
+// sent by the client. It returns the checksum record and the raw value, both nil if the object has
+// no checksum.
 func (e *Engine) uploadChecksum(u *metapb.Upload, chosen []*metapb.Part, r *CompleteRequest, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
 	for i, p := range chosen {
 		if err := checkPartClaim(u, p, &r.Parts[i], key); err != nil {
@@ -77,7 +79,8 @@ func (e *Engine) uploadChecksum(u *metapb.Upload, chosen []*metapb.Part, r *Comp
 	return c, sum, err
 }
 
-// checkPartClaim compares what the client says of a part with what was computed when it came.
+// verifyPartChecksum compares the checksum that the client listed for a part with the one computed
+// when the part was uploaded.
 func checkPartClaim(u *metapb.Upload, p *metapb.Part, named *CompletePart, key *seal.ObjectKey) error {
 	if named.Checksum == "" {
 		return nil
@@ -101,8 +104,9 @@ func checkPartClaim(u *metapb.Upload, p *metapb.Part, named *CompletePart, key *
 	return nil
 }
 
-// combineParts computes the object's checksum from its parts' without reading them: by the upload's algorithm, or, if it
-// was begun without one, a CRC64NVME. The raw value is nil where a part has none or it is sealed and key is nil.
+// combinePartChecksums computes the object checksum from the part checksums, without reading any
+// data. It uses the upload's algorithm, or CRC64NVME if the upload has none. The raw value is nil
+// if a part has no checksum, or if the checksums are encrypted and key is nil.
 func combineParts(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) (*metapb.Checksum, []byte, error) {
 	c, open := &metapb.Checksum{Algorithm: u.ChecksumAlgorithm, Type: u.ChecksumType}, partSum
 	if c.Algorithm == metapb.Checksum_NONE {
@@ -124,8 +128,9 @@ func combineParts(u *metapb.Upload, chosen []*metapb.Part, key *seal.ObjectKey) 
 	return c, sum, err
 }
 
-// checkObjectClaim compares what the client says of the whole object with its checksum. A claim that cannot be
-// verified is refused: who sends one believes afterwards that it was.
+// verifyObjectChecksum compares the object checksum sent by the client with the computed one. It
+// rejects a value that it cannot verify, because the client would otherwise assume that it had been
+// verified.
 func checkObjectClaim(u *metapb.Upload, claim *ChecksumValue, c *metapb.Checksum, sum []byte) error {
 	if claim == nil {
 		return nil
@@ -133,12 +138,12 @@ func checkObjectClaim(u *metapb.Upload, claim *ChecksumValue, c *metapb.Checksum
 	if u.ChecksumAlgorithm == metapb.Checksum_NONE && (sum == nil || claim.Algorithm != c.Algorithm) {
 		return kind.New(kind.InvalidRequest, "The %s of the object cannot be verified: the upload was not begun with that checksum algorithm (x-amz-checksum-algorithm).", claim.Algorithm)
 	}
-	bare := checksumText(sum, metapb.Checksum_FULL_OBJECT, 0) // the number of parts may be left out
+	bare := checksumText(sum, metapb.Checksum_FULL_OBJECT, 0) // the part count suffix is optional
 	if claim.Algorithm != c.Algorithm || claim.Value != bare && claim.Value != checksumText(sum, c.Type, c.Parts) {
 		return kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", lower(c.Algorithm))
 	}
 	return nil
 }
 
-// lower is an algorithm's name as it is in most sentences of AWS.
+// lowercaseAlgorithm returns the algorithm name in lower case, as most AWS error messages spell it.
 func lower(a metapb.Checksum_Algorithm) string { return strings.ToLower(a.String()) }

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestCompleteHoldsChecksumsAgainstTheUpload has the answers that AWS gives.
+// TestCompleteValidatesChecksums checks that CompleteUpload returns the same errors as AWS.
 func TestCompleteHoldsChecksumsAgainstTheUpload(t *testing.T) {
 	s := newStore(t)
 	body := []byte("abc")
@@ -27,9 +27,9 @@ func TestCompleteHoldsChecksumsAgainstTheUpload(t *testing.T) {
 	ofParts := sum(crc32c, string(raw))
 	for _, row := range []struct {
 		what      string
-		algorithm metapb.Checksum_Algorithm // of the upload, with its type
+		algorithm metapb.Checksum_Algorithm // algorithm and type that the upload is created with
 		typ       metapb.Checksum_Type
-		part      string // CRC32C in the request, or SHA256 if it is other
+		part      string // part checksum in the request; SHA256 if it equals other, else CRC32C
 		said      metapb.Checksum_Type
 		whole     *ChecksumValue
 		kind      kind.Kind

@@ -7,8 +7,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-// check evaluates the conditions of a read in the order of RFC 9110, section 13.2.2: a match by
-// ETag outranks the one by date. kind.PreconditionFailed or kind.NotModified.
+// check evaluates the conditions in the order defined by RFC 9110, section 13.2.2, where ETag
+// conditions take precedence over dates. It returns nil, kind.PreconditionFailed or
+// kind.NotModified.
 func (c ReadCondition) check(i Info) error {
 	failed := kind.New(kind.PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
 	seconds := i.Modified.Truncate(time.Second)
@@ -36,7 +37,7 @@ func (c ReadCondition) check(i Info) error {
 	return nil
 }
 
-// checkSource is check for a copy's source, where "not modified" is a failure as well.
+// checkCopySource is like check, but reports an unmodified object as kind.PreconditionFailed.
 func (c ReadCondition) checkSource(i Info) error {
 	err := c.check(i)
 	if kind.Is(err, kind.NotModified) {

@@ -9,9 +9,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Copy copies an object. Onto itself, with data that need not change (new metadata, or a new
-// customer key for a sealed object), it makes a version that shares the data: a rewrap reads and
-// writes no data byte.
+// Copy copies an object. If an object is copied onto itself and its data need not change, for
+// example to replace its metadata or SSE-C key, the new version shares the existing data and no
+// data is read or written.
 func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 	// All attempts use one version ID, because the client may have received it already. A conflict
 	// proves that the previous attempt was not applied.
@@ -66,7 +66,8 @@ func (e *Engine) copyOnce(ctx context.Context, r CopyRequest, version id.Version
 	return res, err
 }
 
-// openSource finds what a copy reads. The caller zeroes its key.
+// openCopySource looks up the source of a copy and checks its permissions and conditions. The
+// caller must zero the returned key.
 func (e *Engine) openSource(ctx context.Context, s Source) (found, error) {
 	src, err := e.find(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, false)
 	if err != nil {
@@ -90,7 +91,8 @@ func (e *Engine) openSource(ctx context.Context, s Source) (found, error) {
 
 func (r CopyRequest) sealing() sealing { return sealing{r.Customer, r.SSE} }
 
-// sharesData reports whether the copy can use the source's data as it is.
+// canShareData reports whether the copy can reference the data of the source instead of rewriting
+// it.
 func (r CopyRequest) sharesData(t target, src found) bool {
 	sameKey := t.bucket == src.bucket && t.key == src.target.key
 	return src.elsewhere == nil && sameKey && r.sealing().same(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
@@ -100,8 +102,9 @@ func (f found) checksumAlgorithm() metapb.Checksum_Algorithm {
 	return f.manifest.GetChecksum().GetAlgorithm()
 }
 
-// share commits a version with the source's parts. Only the envelope and the metadata are new. The group has the parts:
-// 10,000 of them with their placements would not fit into a command.
+// copyMetadataOnly commits a version that has a new envelope and new metadata but shares the parts
+// of the source. The group fills in the parts, because 10,000 parts with their placements would not
+// fit in a command.
 func (e *Engine) share(ctx context.Context, t target, src found, r CopyRequest, version id.Version, beforeCommit func(target) error) (_ PutResult, err error) {
 	old := src.manifest
 	m := newManifest(version, r.Attributes, old.Parts[0])
@@ -137,7 +140,8 @@ func (e *Engine) copyData(ctx context.Context, t target, src found, r CopyReques
 		Condition: r.Condition, Attributes: r.Attributes, Checksum: askFor(algorithm), Events: r.Events}, version, beforeCommit)
 }
 
-// askFor is a checksum without a claim.
+// requestChecksum returns a Checksum that computes algorithm a without verifying it against a
+// client value.
 func askFor(a metapb.Checksum_Algorithm) *Checksum {
 	if a == metapb.Checksum_NONE {
 		return nil
@@ -145,8 +149,8 @@ func askFor(a metapb.Checksum_Algorithm) *Checksum {
 	return &Checksum{Algorithm: a, Type: metapb.Checksum_FULL_OBJECT}
 }
 
-// pipe reads a range of an object as a stream. Close ends the goroutine behind it and waits for
-// that, because the source's key is forgotten next.
+// newSourcePipe returns a reader for a byte range of src. Close stops the reading goroutine and
+// waits for it to exit, so that the caller can safely zero the source key.
 func (e *Engine) pipe(ctx context.Context, src found, off, n int64) io.ReadCloser {
 	r, w := io.Pipe()
 	p := &sourcePipe{PipeReader: r, done: make(chan struct{})}

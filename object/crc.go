@@ -3,16 +3,19 @@ package object
 // nvmePolynomial is CRC-64/NVME's polynomial 0xad93d23594c93659, reflected.
 const nvmePolynomial = 0x9a6c9329ac4bc9b5
 
-// combineCRC returns the CRC of two strings a|b from the CRC of each and the length of b in
-// bytes, for a reflected polynomial whose CRC starts and ends inverted. Appending a zero bit
-// multiplies the register by x modulo the polynomial, so it is a linear map over GF(2); the map
-// for n bytes is made by repeated squaring (Mark Adler's crc32_combine, told in zlib's docs).
+// combineCRC returns the CRC of the concatenation of two byte strings, given their CRCs a and b and
+// the length n of the second. The polynomial must be reflected, and the CRC must invert its initial
+// and final values.
+//
+// Appending a zero bit multiplies the register by x modulo the polynomial, which is a linear map
+// over GF(2). The map for n bytes is built by repeated squaring, as in Mark Adler's crc32_combine
+// in zlib.
 func combineCRC(poly, a, b, n uint64) uint64 {
 	if n == 0 {
 		return a
 	}
 	step := zeroBit(poly)
-	for range 3 { // one bit → one byte
+	for range 3 { // square three times to go from one bit to one byte
 		step = step.times(&step)
 	}
 	for ; n > 0; n >>= 1 {
@@ -27,7 +30,7 @@ func combineCRC(poly, a, b, n uint64) uint64 {
 // matrix is a linear map over GF(2): column i is the image of bit i.
 type matrix [64]uint64
 
-// zeroBit is the map of a register when one zero bit is appended.
+// zeroBitMatrix returns the map that appends one zero bit to a CRC register.
 func zeroBit(poly uint64) matrix {
 	m := matrix{0: poly}
 	for i := 1; i < len(m); i++ {

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// crcOf is the checksum that an object has if nobody sent one.
+// defaultChecksum returns the checksum that an object gets if the client sends none.
 func crcOf(body []byte) ChecksumValue {
 	h := metapb.Checksum_CRC64NVME.NewHash()
 	h.Write(body)
@@ -49,7 +49,8 @@ func TestObjectsWithoutAChecksumGetOne(t *testing.T) {
 	}
 }
 
-// TestPartsChecksumsMakeTheObjects: whatever checksums the parts came with, and without reading them again.
+// TestObjectChecksumIsDerivedFromParts checks that a multipart object gets the default checksum
+// regardless of the algorithms used for its parts.
 func TestPartsChecksumsMakeTheObjects(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
@@ -74,7 +75,7 @@ func TestPartsChecksumsMakeTheObjects(t *testing.T) {
 			t.Errorf("%s: ListParts shows checksums of an upload without an algorithm", name)
 		}
 		done := CompleteRequest{Bucket: "b", Key: name, UploadID: u.UploadID, Parts: named, Customer: way.Customer}
-		for i := range named { // a client may name the checksums of the answers
+		for i := range named { // a client may list the checksums that PutPart returned
 			bad := done
 			bad.Parts = slices.Clone(named)
 			bad.Parts[i].Checksum = base64.StdEncoding.EncodeToString(make([]byte, named[i].ChecksumAlgorithm.NewHash().Size()))
@@ -92,7 +93,8 @@ func TestPartsChecksumsMakeTheObjects(t *testing.T) {
 	}
 }
 
-// TestPartsOfEarlierVersionsComplete: they were stored without a checksum unless the client sent one.
+// TestCompleteAcceptsLegacyParts covers parts from older releases, which stored a checksum only if
+// the client sent one.
 func TestPartsOfEarlierVersionsComplete(t *testing.T) {
 	s := newStore(t)
 	must(t, s.withKeys().Create(t.Context(), "mine"))

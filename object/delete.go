@@ -8,7 +8,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Delete removes one object. A key that is not there is no error, unless a condition asks for it.
+// Delete removes an object. Deleting a key that does not exist is not an error unless a condition
+// requires the key to exist.
 func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, error) {
 	t, err := e.target(ctx, r.Bucket, r.Key)
 	if err == nil {

@@ -8,18 +8,24 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DeleteBucket removes an empty bucket. Its record is in the system group and its objects are in all others, so:
+// DeleteBucket removes an empty bucket. The bucket record is in the system group and the objects
+// are spread over all other groups, so deletion takes four steps:
 //
-//  1. The deletion takes a turn: a number from the system group, higher than all before.
-//  2. Each group closes the bucket for it, unless there are objects, or a later turn has closed it. Uploads are kept.
-//  3. The system group ends the bucket, if the turn is still the last one. From here there is no way back.
-//  4. Each group aborts what uploads there are. Then the record goes, and the name is free.
+//  1. Acquire a turn, which is an increasing fencing token issued by the system group.
+//  2. Close the bucket in every group. A group rejects this if it holds objects or was closed by a
+//     later turn. Uploads are kept.
+//  3. Commit the deletion in the system group, provided the turn is still the latest. This step
+//     cannot be undone.
+//  4. Abort the remaining uploads in every group, then remove the record, which frees the name.
 //
-// If 2 or 3 is refused, the groups open the bucket again, but for those that a later turn has closed.
+// If step 2 or 3 is rejected, the bucket is reopened in every group that a later turn has not
+// closed.
 //
-// A deletion may die anywhere, or be repeated by a client while it still runs. Before 3, a write that finds the bucket closed for long
-// takes a turn itself, so that nobody ends the bucket any more, and opens its group; another deletion does as if there had been none. After
-// 3, whoever takes a turn learns that the bucket has ended: a deletion, and a creation of the same name, go on with 4.
+// A deletion can crash at any point, and a client can retry it while it is still running. Before
+// step 3, a write that keeps finding the bucket closed acquires a turn to fence off the deletion
+// and reopens its own group, and a second deletion simply starts over. After step 3, acquiring a
+// turn reveals that the deletion is committed, and both DeleteBucket and CreateBucket continue with
+// step 4.
 func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	pb, err := e.askBucket(ctx, name)
 	if err != nil {
@@ -30,7 +36,7 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	} else if err := sameBucket(ctx, name, b.id); err != nil {
 		return err
 	}
-	// Look first: a bucket full of objects must not be closed to its writers even for a moment.
+	// Check for objects first, so that a non-empty bucket is never closed to writes, even briefly.
 	page, err := e.ListVersions(ctx, ListVersionsRequest{Bucket: name, Limit: 1})
 	if err != nil {
 		return err
@@ -50,10 +56,11 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	return e.clearAway(ctx, b)
 }
 
-// ended reports whether a bucket is past its deletion's point of no return.
+// isDeletionCommitted reports whether the deletion of b has passed the point of no return.
 func ended(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
 
-// takeTurn has all earlier turns of a bucket come to nothing, unless the bucket has ended.
+// acquireDeletionTurn obtains a new fencing token for a bucket, which invalidates all earlier ones.
+// It has no effect if the deletion is already committed.
 func (e *Engine) takeTurn(ctx context.Context, name string, incarnation []byte) (*metapb.Bucket, error) {
 	b, err := e.mark(ctx, &metapb.MarkBucket{Name: name, Id: incarnation, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
@@ -70,17 +77,17 @@ func (e *Engine) mark(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket
 	return res.Bucket, nil
 }
 
-// endBucket does steps 2 and 3 for who has the turn.
+// commitBucketDeletion performs steps 2 and 3 of DeleteBucket using the turn in b.
 func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
 	err := e.closeBucket(ctx, b, true)
 	if err == nil {
 		var gone *metapb.Bucket
 		gone, err = e.mark(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
-		if err == nil || !definitelyFailed(err) { // what is not known to be refused may have ended the bucket
+		if err == nil || !definitelyFailed(err) { // if the outcome is unknown, the deletion may have been committed
 			return gone, err
 		}
 	}
-	// Open again even if the client has gone.
+	// Reopen the bucket even if the client has disconnected.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenTimeout)
 	defer cancel()
 	openErr := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error { return e.openBucket(ctx, group, b) })
@@ -90,7 +97,7 @@ func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucke
 	return nil, err
 }
 
-// reopenTimeout bounds the calling off of a bucket's deletion.
+// reopenTimeout limits the time spent reopening a bucket after a failed deletion.
 const reopenTimeout = 10 * time.Second
 
 func (e *Engine) openBucket(ctx context.Context, group uint32, b *metapb.Bucket) error {
@@ -99,11 +106,12 @@ func (e *Engine) openBucket(ctx context.Context, group uint32, b *metapb.Bucket)
 	return err
 }
 
-// maxCloseRounds bounds how often a group is told to close: each time it aborts another lot of
-// the bucket's unfinished uploads.
+// maxCloseRounds limits the number of CloseBucket commands sent to one group. Each command aborts
+// one batch of incomplete uploads.
 const maxCloseRounds = 1000
 
-// closeBucket closes a bucket's incarnation in every group; BucketNotEmpty if one has objects.
+// closeBucket closes the bucket in every group. It returns kind.BucketNotEmpty if any group holds
+// objects.
 func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads bool) error {
 	return e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
 		var err error
@@ -111,7 +119,8 @@ func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads 
 			var res *metapb.Result
 			res, err = e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.Id,
 				Op: &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: keepUploads, Turn: b.Turn}}})
-			// Only a group that has answered can have more uploads. One that cannot be reached is not waited for.
+			// Repeat only if the group responded that it has more uploads. Do not wait for an
+			// unreachable group.
 			if res == nil || !kind.Is(err, kind.Unavailable) || ctx.Err() != nil {
 				return err
 			}
@@ -120,7 +129,8 @@ func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads 
 	})
 }
 
-// clearAway is step 4. Several may do it at once.
+// finishBucketDeletion performs step 4 of DeleteBucket. It is safe to run concurrently for the same
+// bucket.
 func (e *Engine) clearAway(ctx context.Context, b *metapb.Bucket) error {
 	defer e.ForgetBucket(b.Name)
 	if err := e.closeBucket(ctx, b, false); err != nil {
@@ -134,7 +144,8 @@ func (e *Engine) clearAway(ctx context.Context, b *metapb.Bucket) error {
 	return e.tell(ctx, b.Name)
 }
 
-// settleDeletion ends one that is in the way of a new bucket of that name.
+// resolvePendingDeletion finishes or cancels a deletion that blocks the creation of a bucket with
+// the same name.
 func (e *Engine) settleDeletion(ctx context.Context, name string, incarnation []byte) error {
 	b, err := e.takeTurn(ctx, name, incarnation)
 	switch {
@@ -146,7 +157,8 @@ func (e *Engine) settleDeletion(ctx context.Context, name string, incarnation []
 	return e.clearAway(ctx, b)
 }
 
-// reopen has a write go on that has met a closed bucket for too long: whoever closed it has died or is slow.
+// cancelStalledDeletion fences off a slow or crashed deletion and reopens the bucket in the group
+// of t, so that a blocked write can proceed.
 func (e *Engine) reopen(ctx context.Context, t target) error {
 	b, err := e.takeTurn(ctx, t.name, t.bucket[:])
 	switch {

@@ -17,7 +17,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// front is another engine on the same groups, whose commands meet something on their way.
+// hookedEngine is a second engine on the same groups whose commands can be intercepted.
 type front struct {
 	*Engine
 	Metadata
@@ -43,7 +43,7 @@ func (s *store) front() *front {
 	return f
 }
 
-// before has something happen once, before the first command that is like it.
+// beforeFirstCommand runs fn once, before the first command that satisfies match.
 func (f *front) before(like func(*metapb.Command) bool, do func()) {
 	var once sync.Once
 	f.meet = func(_ uint32, cmd *metapb.Command, apply func() (*metapb.Result, error)) (*metapb.Result, error) {
@@ -59,7 +59,8 @@ func (f *front) putIn(ctx context.Context, bucket, key string) error {
 	return err
 }
 
-// TestALateDeletionLeavesTheNextBucketOfThatNameAlone: an SDK has said it twice, and made the bucket anew.
+// TestDelayedDeletionKeepsRecreatedBucket covers an SDK that retries a deletion and recreates the
+// bucket while the first request is still pending.
 func TestALateDeletionLeavesTheNextBucketOfThatNameAlone(t *testing.T) {
 	s := newStore(t)
 	late := s.front()
@@ -73,8 +74,8 @@ func TestALateDeletionLeavesTheNextBucketOfThatNameAlone(t *testing.T) {
 	must(t, s.front().putIn(t.Context(), "b", "k"))
 }
 
-// calledOff is a deletion that a group has refused, and that is about to open the others again. The function has it
-// go on, and waits for its end.
+// startFailingDeletion starts a deletion that fails in one group, and pauses it just before it
+// reopens the bucket. The returned function resumes the deletion and waits for it to finish.
 func (s *store) calledOff() (goOn func()) {
 	s.t.Helper()
 	f := s.front()
@@ -100,7 +101,8 @@ func (s *store) calledOff() (goOn func()) {
 	return sync.OnceFunc(func() { close(resume); <-done })
 }
 
-// TestADeletionIsNotUndoneByOneThatIsCalledOff: that one opens its groups when the other has closed them for good.
+// TestCanceledDeletionDoesNotUndoAnother lets a failed deletion try to reopen the bucket after a
+// second deletion has closed it permanently.
 func TestADeletionIsNotUndoneByOneThatIsCalledOff(t *testing.T) {
 	s := newStore(t)
 	goOn := s.calledOff()
@@ -110,8 +112,8 @@ func TestADeletionIsNotUndoneByOneThatIsCalledOff(t *testing.T) {
 	wantKind(t, s.front().putIn(t.Context(), "b", "k"), kind.NoSuchBucket)
 }
 
-// TestNoWriteIsAcknowledgedIntoADeletedBucket: a deletion that was called off opens its groups when another has ended the
-// bucket, and the write has its record in its hands.
+// TestWriteToDeletedBucketIsRejected lets a failed deletion try to reopen a deleted bucket while a
+// write still holds the old bucket record.
 func TestNoWriteIsAcknowledgedIntoADeletedBucket(t *testing.T) {
 	s := newStore(t)
 	goOn := s.calledOff()
@@ -120,12 +122,13 @@ func TestNoWriteIsAcknowledgedIntoADeletedBucket(t *testing.T) {
 		must(t, s.DeleteBucket(t.Context(), "b"))
 		goOn()
 	})
-	for i := range 8 { // keys of all groups
+	for i := range 8 { // cover keys in all groups
 		wantKind(t, f.putIn(t.Context(), "b", fmt.Sprint(i)), kind.NoSuchBucket)
 	}
 }
 
-// TestADeletionDoesNotWaitForAGroupThatIsAway: it asks once, and opens the others again.
+// TestDeleteBucketDoesNotWaitForUnreachableGroup checks that the deletion tries the group once and
+// then reopens the bucket.
 func TestADeletionDoesNotWaitForAGroupThatIsAway(t *testing.T) {
 	s := newStore(t)
 	f := s.front()
@@ -146,7 +149,8 @@ func TestADeletionDoesNotWaitForAGroupThatIsAway(t *testing.T) {
 	}
 }
 
-// dies has everything fail from the n-th command on; that one takes effect all the same if it is only the answer that is lost.
+// crashAtCommand makes the nth command and all later ones fail. If applyFirst is set, the nth
+// command is applied and only its response is lost.
 func (f *front) dies(n int, answerOnly bool) (died func() bool) {
 	var mu sync.Mutex
 	count := 0
@@ -165,7 +169,8 @@ func (f *front) dies(n int, answerOnly bool) (died func() bool) {
 	return func() bool { mu.Lock(); defer mu.Unlock(); return count >= n }
 }
 
-// TestADeletionThatDiesIsSettledByWhoComesNext: whatever that is, and wherever it died.
+// TestCrashedDeletionIsResolvedByNextRequest crashes a deletion at every step and follows it with a
+// write, a deletion or a creation.
 func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 	next := map[string]func(f *front, ctx context.Context) error{
 		"a write":    func(f *front, ctx context.Context) error { return f.putIn(ctx, "b", "k") },
@@ -212,7 +217,8 @@ func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 	}
 }
 
-// chance is what may happen to the commands of a front: they take their time, are lost, or arrive when nobody waits any more.
+// injectRandomFaults randomly delays commands, drops them, or applies them after the caller has
+// given up.
 func (f *front) chance(r *rand.Rand, late *sync.WaitGroup) {
 	var mu sync.Mutex
 	draw := func(n int) int { mu.Lock(); defer mu.Unlock(); return r.IntN(n) }
@@ -232,7 +238,8 @@ func (f *front) chance(r *rand.Rand, late *sync.WaitGroup) {
 	}
 }
 
-// TestDeletionsCreationsAndWritesInAnyOrder: what was acknowledged is in the bucket, which is there or not, and takes writes if it is.
+// TestConcurrentBucketDeleteCreateAndWrite checks that no acknowledged write is lost, and that
+// afterwards the bucket either accepts writes or does not exist.
 func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -14,8 +14,8 @@ func (f writerFunc) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestUnmendableObjectDoesNotDisturbScrubOfOthers: its client reads it again and again while the scrub reads a sound one, and its wrong shard
-// cannot be written.
+// TestUnrepairableObjectDoesNotAffectScrub scrubs an intact object while a client repeatedly reads
+// another object whose corrupt shard cannot be rewritten.
 func TestUnmendableObjectDoesNotDisturbScrubOfOthers(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)

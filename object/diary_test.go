@@ -8,31 +8,33 @@ import (
 	"sync/atomic"
 )
 
-// diary is what became of each key of a bucket with versions, and when, by a clock that counts beginnings and
-// ends. What a listing may show of a key follows from it: any state that held at some time in between.
+// history records every change to the keys of a versioned bucket, timed by a logical clock that
+// ticks at the start and end of each operation. A listing may show any state that a key had while
+// the listing ran.
 type diary struct {
 	clock atomic.Int64
-	keys  map[string]*biography // all are there before the first is written
+	keys  map[string]*biography // fully populated before the first write
 }
 
-// biography is one key's. Its writer alone changes it; it is read when all is over.
+// keyHistory records the changes to one key. Only the key's writer modifies it, and it is read
+// after all writers finish.
 type biography struct {
 	states   []state
 	versions []life // oldest first
-	doubtful bool   // a change got no answer: nothing is said of the key any more
+	doubtful bool   // a change had an unknown outcome, so the key is no longer checked
 }
 
-// state is what a plain listing shows from a change on: an ETag, or "" for nothing.
+// keyState is what List shows for a key after a change: its ETag, or "" if the key is absent.
 type state struct {
-	begin, end int64 // of the change
+	begin, end int64 // logical times of the change
 	etag       string
 }
 
-// life is that of one version or delete marker.
+// versionLifetime records when a version or delete marker was created and deleted.
 type life struct {
 	version    string
-	etag       string   // "": a delete marker
-	born, died [2]int64 // begin and end of the change
+	etag       string   // empty for a delete marker
+	born, died [2]int64 // start and end time of each change
 }
 
 const never = math.MaxInt64
@@ -41,10 +43,10 @@ func newDiary() *diary { return &diary{keys: map[string]*biography{}} }
 
 func (d *diary) tick() int64 { return d.clock.Add(1) }
 
-// window is the time in which a page was read.
+// window is the logical time interval during which a page was read.
 type window [2]int64
 
-// may is every state that a plain listing may show of the key.
+// possibleETags returns every state that List may show for the key during w.
 func (b *biography) may(w window) (etags []string) {
 	states := append([]state{{}}, b.states...)
 	for i, s := range states {
@@ -55,18 +57,19 @@ func (b *biography) may(w window) (etags []string) {
 	return etags
 }
 
-// must and may are whether a listing of versions has to show this one, and whether it can.
+// mustBeListed and mayBeListed report whether a version listing during w is required or allowed to
+// include this version.
 func (l *life) must(w window) bool { return l.born[1] < w[0] && l.died[0] > w[1] }
 func (l *life) may(w window) bool  { return l.born[0] <= w[1] && l.died[1] >= w[0] }
 
-// plainPage is a page of List with the question and the time of its answer.
+// plainPage is a List result along with its request and time window.
 type plainPage struct {
 	ListRequest
 	ListPage
 	window
 }
 
-// covers reports whether a key, if it were there, would be in the page.
+// covers reports whether key would appear on the page if it existed.
 func (p *plainPage) covers(key string) bool {
 	if !strings.HasPrefix(key, p.Prefix) || p.After != "" && (key <= p.After || p.AfterPrefix && strings.HasPrefix(key, p.After)) {
 		return false
@@ -78,7 +81,7 @@ func (p *plainPage) covers(key string) bool {
 	return key <= last.Key || last.CommonPrefix && strings.HasPrefix(key, last.Key)
 }
 
-// judge compares a page with what was going on.
+// checkPage returns the ways in which a page contradicts the history.
 func (d *diary) judge(p *plainPage) (wrong []string) {
 	shown := map[string]string{}
 	for i, e := range p.Entries {
@@ -111,14 +114,15 @@ func (d *diary) judge(p *plainPage) (wrong []string) {
 	return wrong
 }
 
-// versionsPage is a page of ListVersions.
+// versionsPage is a ListVersions result along with its request and time window.
 type versionsPage struct {
 	ListVersionsRequest
 	VersionsPage
 	window
 }
 
-// judgeVersions compares a page of versions with what was going on. before is the last entry of the page before it.
+// checkVersionsPage returns the ways in which a page of versions contradicts the history. The
+// argument prev is the last entry of the previous page.
 func (d *diary) judgeVersions(p *versionsPage, before *VersionEntry) (wrong []string) {
 	type place struct {
 		key string

@@ -8,8 +8,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// BenchmarkDefaultChecksum shows what the CRC64NVME that nobody asked for adds to the digests of a body: x is the ratio of
-// the time with it to that without, measured in turns. Each is the shortest of all, which others on the machine disturb least.
+// BenchmarkDefaultChecksum measures the cost that the default CRC64NVME adds to hashing a body. The
+// metric x is the ratio of the times with and without it. Both are measured alternately, and the
+// minimum is used to reduce noise from other processes.
 func BenchmarkDefaultChecksum(b *testing.B) {
 	for _, row := range []struct {
 		name  string
@@ -33,7 +34,7 @@ func BenchmarkDefaultChecksum(b *testing.B) {
 				with = min(with, digest(askFor(metapb.Checksum_CRC64NVME)))
 			}
 			b.ReportMetric(with/without, "x")
-			b.ReportMetric((with-without)/float64(row.block), "added-s/GB") // which is ns/B
+			b.ReportMetric((with-without)/float64(row.block), "added-s/GB") // equivalent to ns/B
 		})
 	}
 }

@@ -1,31 +1,37 @@
-// Package object is the engine: the only place where data and metadata meet. It knows no HTTP.
+// Package object implements the object storage engine. It is the only package that combines object
+// data with metadata, and it does not depend on HTTP.
 //
-// # A PUT
+// # Writes
 //
-// The bucket's record comes from a cache. The body is read once, straight into shard blocks
-// (seal encrypts it there in place, erasure adds parity, the drives write); a body of at most
-// inlineLimit bytes of ciphertext stays in memory instead. MD5 and the checksum that was asked
-// for are computed beside it. When k+margin shards are on stable storage, one command in the
-// key's group makes the version visible; conditions are evaluated there, in apply. So:
+// A PUT takes the bucket's record from a cache and reads the body once, directly into shard blocks.
+// The blocks are encrypted in place (package seal), extended with parity (package erasure) and
+// written to the drives. A body of at most inlineLimit bytes of ciphertext is stored in the
+// manifest instead. The MD5 and the requested checksum are computed in the same pass.
 //
-//   - nothing is visible before its shards are durable;
-//   - a body that ends early, a wrong checksum, a bad signature or a lost client leave no version,
-//     and the shards are deleted at once;
-//   - when the outcome of the command is not known the shards stay, and the orphan sweep asks the
-//     group later: deleting on a guess could destroy an acknowledged object.
+// Once k+margin shards are durable, a single command in the key's group makes the version visible.
+// Conditional headers are evaluated when that command is applied. This has three consequences:
 //
-// # A GET
+//   - A version is never visible before its shards are durable.
+//   - A truncated body, a checksum mismatch, a bad signature or a client disconnect leaves no
+//     version, and the shards are deleted immediately.
+//   - If the outcome of the command is unknown, the shards are kept and the orphan sweep queries
+//     the group later. Deleting them could destroy an acknowledged object.
 //
-// One linearizable query answers manifest, placement and inlined bytes; an object of thousands of
-// parts takes more, for their placements. The customer's key is checked against the envelope before
-// conditions, so that neither ETag nor existence of a match leaks without it. Then the ranges of the
-// parts are streamed: fanout fetches ciphertext, seal opens each chunk before a byte of it leaves.
-// Meanwhile Reading names their data, so that nobody deletes it.
+// # Reads
+//
+// One linearizable query returns the manifest, the shard placement and any inline data. An object
+// with thousands of parts needs further queries for its placements. The SSE-C key is verified
+// before conditional headers are evaluated, so a caller without the key learns neither the ETag nor
+// whether a condition matches.
+//
+// The requested ranges of the parts are then streamed. Package fanout fetches the ciphertext, and
+// package seal authenticates each chunk before any of it is sent. During the read,
+// Engine.FilterInUse reports the object's data IDs, which prevents their deletion.
 //
 // # Invariants
 //
-//   - A data key seals one stream once: every PUT, copy and part attempt draws a new one.
-//   - A Manifest is immutable; a rewrap makes a new version that shares the data records.
-//   - The engine holds a customer's key only while the request runs and never logs errors of seal
-//     with anything but their kind.
+//   - A data key encrypts exactly one stream. Every PUT, copy and part attempt generates a new key.
+//   - A manifest is immutable. Rewrapping a key creates a new version that shares the data records.
+//   - The engine holds an SSE-C key only for the duration of the request, and logs only the kind of
+//     an error from package seal.
 package object

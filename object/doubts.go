@@ -7,17 +7,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxDoubts bounds the data IDs that are remembered as doubtful. The next scrub names again what is dropped.
+// maxSuspectData limits the number of data IDs tracked as suspect. The next scrub reports any
+// dropped IDs again.
 const maxDoubts = 100_000
 
-// doubts are the data IDs whose shards contradict each other while it is undecided which are wrong. A reader with the key of a sealed
-// object can tell, so it looks at all shards.
+// suspectData is the set of data IDs whose shards are inconsistent but whose corrupt shards could
+// not be identified. A read that has the object's encryption key can identify them, so it checks
+// all shards.
 type doubts struct {
 	mu  sync.Mutex
 	all map[id.Data]struct{}
 }
 
-// Doubt has the next readers of sealed data look at all its shards.
+// MarkSuspect makes subsequent reads of the given encrypted data check all of its shards.
 func (e *Engine) Doubt(data []id.Data) {
 	d := &e.doubts
 	d.mu.Lock()
@@ -30,7 +32,7 @@ func (e *Engine) Doubt(data []id.Data) {
 	}
 }
 
-// Trust ends that.
+// ClearSuspect removes the mark that MarkSuspect set on the given data.
 func (e *Engine) Trust(data ...id.Data) {
 	d := &e.doubts
 	d.mu.Lock()

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestAnEmptyBodyIsReadToItsEnd, wherever it would be stored: its signature and checksum are verified there.
+// TestEmptyBodyIsReadToEOF checks every storage path, because the signature and checksum of a body
+// are verified at EOF.
 func TestAnEmptyBodyIsReadToItsEnd(t *testing.T) {
 	wrong := errors.New("wrong signature")
 	for _, inline := range []int{0, -1} {

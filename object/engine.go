@@ -22,14 +22,15 @@ import (
 	"holdfast/seal"
 )
 
-// DefaultInlineLimit is the largest (cipher)text in bytes that is kept in the manifest. While
-// values stay in Badger's tables 8 KiB is where a record beats six shards and a record.
+// DefaultInlineLimit is the largest body, in stored bytes, that is kept inline in the manifest. As
+// long as Badger keeps values in its tables, one record of up to 8 KiB is cheaper than six shards
+// plus a record.
 const DefaultInlineLimit = 8 << 10
 
-// BucketCacheAge is how long a front believes a bucket's record that nobody told it to forget.
+// BucketCacheAge is how long a node uses a cached bucket record unless it is invalidated.
 const BucketCacheAge = 2 * time.Second
 
-// Metadata is what the engine needs of the metadata groups.
+// Metadata is the engine's interface to the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
@@ -38,49 +39,53 @@ type Metadata interface {
 
 // Shards writes and reads erasure-coded data.
 type Shards interface {
-	// BlockLen is the block length for a Put that begins now.
+	// BlockLen returns the block length to use for a new Put.
 	BlockLen(erasure.Scheme) int
 	Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) ([]id.Drive, error)
 	Get(ctx context.Context, ref fanout.Ref, off, n int64, sink func(b []byte) error) error
-	// ReadStripe reads a stripe from all drives, and Mend rebuilds shards that turned out wrong; it does not wait for that.
+	// ReadStripe reads one stripe from all of its drives.
 	ReadStripe(ctx context.Context, ref fanout.Ref, n int) (*fanout.Stripe, error)
 	Mend(ref fanout.Ref, stripes map[int]fanout.Verdict)
-	// Mended waits for that, if it is under way.
+	// Mended waits for any rebuild of data that is in progress.
 	Mended(ctx context.Context, data id.Data) error
-	// Discard deletes what nothing will name, and waits for that only a little.
+	// Discard deletes shards that no record will reference. It waits only briefly for the deletion.
 	Discard(ctx context.Context, data id.Data, drives []id.Drive)
 }
 
-// Placer says on which drives the shards of a data ID go: n of them in shard order, and spares.
-// Fewer than n are chosen when fewer are healthy; the rest are zero.
+// Placer chooses drives for new data. Place returns n drives in shard order, plus spares. If fewer
+// than n drives are healthy, the remaining entries are zero.
 type Placer interface {
 	Place(data id.Data, n int) (chosen, spares []id.Drive)
-	// Full reports whether metadata must not grow by inlined bytes.
+	// Full reports whether space is too low to store data inline in the metadata.
 	Full() bool
-	// Left reports whether a drive is out of service for good: no record may name it any more.
+	// IsRetiredOrLost reports whether a drive is permanently out of service, so that no new record
+	// may reference it.
 	Left(d id.Drive) bool
 }
 
-// Config is what an Engine is made of.
+// Config holds the dependencies and settings of an Engine.
 type Config struct {
 	Metadata Metadata
 	Shards   Shards
 	Placer   Placer
-	// Scheme of new data.
+	// Scheme is the erasure coding scheme for new data.
 	Scheme erasure.Scheme
-	// inlineLimit in bytes of (cipher)text; 0 means DefaultInlineLimit, negative none but of empty bodies, which have
-	// nothing for shards.
+	// inlineLimit is the largest body, in stored bytes, that is kept inline. Zero means
+	// DefaultInlineLimit. If it is negative, only empty bodies are inlined.
 	inlineLimit int
-	// Keys of the server, for SSE-S3 and SSE-KMS; nil: there are none.
+	// Keys provides the server-managed keys for SSE-S3 and SSE-KMS. It is nil if none are
+	// configured.
 	Keys Keys
-	// BucketChanged returns when no other front believes the record of a bucket that was changed or deleted
-	// here. May be nil.
+	// BucketChanged is called after a bucket is changed or deleted. It must block until no other
+	// node uses the old record. It may be nil.
 	BucketChanged func(ctx context.Context, name string) error
-	// Level is the protocol level at which the cluster works, 0 while it is unknown. nil: the highest of this program.
+	// Level returns the cluster's protocol level, or 0 while that is unknown. If nil, the highest
+	// level supported by this binary is used.
 	Level func() release.Level
-	// Rand is crypto/rand.Reader, guarded against repeating itself, but in tests.
+	// Rand is the source of randomness. It defaults to crypto/rand.Reader with a guard against
+	// repeated output, and is overridden only in tests.
 	Rand io.Reader
-	// Now is time.Now but in tests.
+	// Now defaults to time.Now and is overridden only in tests.
 	Now    func() time.Time
 	Logger *slog.Logger
 }
@@ -107,22 +112,22 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Engine implements the operations of an object store. Safe for concurrent use.
+// Engine implements the operations of an object store. It is safe for concurrent use.
 type Engine struct {
 	cfg      Config
 	buckets  bucketCache
 	readers  readers
-	quota    chan struct{} // has room for the one request that moves shares of a quota
+	quota    chan struct{} // held by the request that is moving quota shares between groups
 	gates    quotaGates
 	accessed accessed
 	doubts   doubts
 	healing  healing
 	origins  atomic.Pointer[Origins]
-	// seenLevel is the highest protocol level that a bucket's settings have told of.
+	// seenLevel is the highest protocol level found in any bucket's settings.
 	seenLevel atomic.Uint32
 }
 
-// New makes an engine.
+// New returns an Engine with the given configuration.
 func New(cfg Config) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -131,20 +136,22 @@ func New(cfg Config) (*Engine, error) {
 		healing: healing{of: map[id.Data]chan struct{}{}, stop: make(chan struct{})}}, nil
 }
 
-// target is a key of a known bucket and the group that owns it.
+// target identifies a key in an existing bucket and the group that owns the key.
 type target struct {
 	bucket id.Bucket
-	name   string // of the bucket
+	name   string
 	key    string
 	group  uint32
-	// versioning of the bucket, and whether it has object lock, as far as this front knows.
+	// versioning and lockable are the bucket's versioning and Object Lock settings, as cached on
+	// this node.
 	versioning metapb.Versioning
 	lockable   bool
-	// events that commands on the key cause; nil: none.
+	// events lists the subscribers to notify of commands on the key. It is nil if there are none.
 	events *metapb.Outgoing
-	// order of new versions: that of a bucket which is replicated is another one.
+	// order determines where new versions are inserted. It differs for buckets that can be
+	// replicated.
 	order metapb.Order
-	// quota of the bucket in bytes, or 0.
+	// quota is the bucket's quota in bytes, or 0 if it has none.
 	quota uint64
 }
 
@@ -163,8 +170,10 @@ func (e *Engine) target(ctx context.Context, bucket, key string) (target, error)
 		order: e.orderOf(&b), quota: uint64(b.quota())}, nil
 }
 
-// renew is the target with its bucket's settings as they are now, and the events that they ask for: a body may have taken hours, and what it replaces
-// must stay if versioning was enabled meanwhile. A bucket that was made anew is another one, and the groups refuse the old.
+// refreshTarget returns t with the bucket's current settings and event subscribers. An upload can
+// take hours, and if versioning was enabled in the meantime, the version it replaces must be kept.
+// If the bucket was recreated, t is returned unchanged, and the group will reject its old bucket
+// ID.
 func (e *Engine) renew(ctx context.Context, t target, events Announce) (target, error) {
 	b, err := e.lookup(ctx, t.name)
 	if err != nil || b.id != t.bucket {
@@ -177,7 +186,7 @@ func (e *Engine) renew(ctx context.Context, t target, events Announce) (target, 
 	return t, nil
 }
 
-// renewEvents is renew for who decides about the rest.
+// refreshEvents is like refreshTarget, but updates only the event subscribers.
 func (e *Engine) renewEvents(ctx context.Context, t target, events Announce) (target, error) {
 	if events == nil {
 		return t, nil
@@ -187,9 +196,9 @@ func (e *Engine) renewEvents(ctx context.Context, t target, events Announce) (ta
 	return t, err
 }
 
-// command begins a command on a key.
+// newCommand returns a command for the key of t. The caller sets its operation.
 func (e *Engine) command(t target) *metapb.Command {
-	if e.level() < release.Outbox { // replicas of older nodes would stop
+	if e.level() < release.Outbox { // events would halt the metadata replicas on older nodes
 		t.events = nil
 	}
 	cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: t.bucket[:], Key: t.key}
@@ -197,7 +206,7 @@ func (e *Engine) command(t target) *metapb.Command {
 	return cmd
 }
 
-// dress gives a command what the target knows.
+// annotateCommand attaches the events of t to cmd and raises its required protocol level as needed.
 func (t *target) dress(cmd *metapb.Command) {
 	outbox.Attach(cmd, t.events)
 	if t.order != metapb.Order_COMMIT {
@@ -205,12 +214,13 @@ func (t *target) dress(cmd *metapb.Command) {
 	}
 }
 
-// commitTries bounds how often a command is proposed again to a bucket that is being deleted or
-// to a version that changed under a rewrap.
+// maxCommitAttempts limits the retries of a command whose bucket is being deleted, or whose version
+// changed during a key rewrap.
 const commitTries = 5
 
-// commit proposes a command on a key. A group that has closed the bucket answers NoSuchBucket; if
-// the bucket is still there (its deletion was called off, or died) the command is proposed again.
+// commit proposes a command for a key. A group that has closed the bucket returns
+// kind.NoSuchBucket. If the bucket still exists because its deletion was canceled or crashed, the
+// command is retried.
 func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*metapb.Result, error) {
 	for try := 1; ; try++ {
 		res, err := e.cfg.Metadata.Apply(ctx, t.group, cmd)

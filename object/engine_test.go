@@ -12,7 +12,8 @@ import (
 	"holdfast/seal"
 )
 
-// sizes around every edge of inlining, chunks, blocks and stripes.
+// boundarySizes lists object sizes around the inline limit and the chunk, block and stripe
+// boundaries.
 var sizes = []int{0, 1, 8175, 8176, 8177, 8192, 8193, 65535, 65536, 65537, 262143, 262144, 262145, 1048576, 1048577, 3_000_000}
 
 func TestEveryByteReadIsTheOneWritten(t *testing.T) {
@@ -177,7 +178,7 @@ func TestBucketDeletionIsCalledOffWhenItIsNotEmpty(t *testing.T) {
 	s := newStore(t)
 	s.put("k", []byte("x"), nil)
 	wantKind(t, s.DeleteBucket(t.Context(), "b"), kind.BucketNotEmpty)
-	s.put("k2", []byte("x"), nil) // still open
+	s.put("k2", []byte("x"), nil) // the bucket still accepts writes
 	for _, k := range []string{"k", "k2"} {
 		_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: k})
 		must(t, err)
@@ -202,8 +203,9 @@ func TestExactReaderAsksForTheEndBeforeItGivesTheLastBytes(t *testing.T) {
 	}
 }
 
-// TestAFullDriveStopsNoSmallWrites: the others take them, and metadata does not grow by them. When all are full, writes are
-// refused as such, and deletions go on.
+// TestSmallWritesSucceedWithFullDrive checks that small objects are written as shards instead of
+// inline while a drive is full. When all drives are full, writes fail with kind.Full and deletions
+// still succeed.
 func TestAFullDriveStopsNoSmallWrites(t *testing.T) {
 	s := newStore(t)
 	s.put("k", []byte("x"), nil)

@@ -17,33 +17,37 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DocumentEvents is the setting of a bucket that has its event notifications.
+// DocumentEvents is the name of the bucket setting that holds the event notification rules.
 const DocumentEvents = "notification"
 
-// DocumentLogging is the setting of a bucket whose requests are logged into another.
+// DocumentLogging is the name of the bucket setting that holds the access logging configuration.
 const DocumentLogging = "logging"
 
 const (
-	// levelWait is how long a change waits for the protocol level: a new cluster raises it within a second.
+	// levelWaitTimeout is how long a settings change waits for the required protocol level. A new
+	// cluster raises its level within a second.
 	levelWait = 3 * time.Second
 	levelPoll = 100 * time.Millisecond
 )
 
-// documentLevel is the setting with the protocol level at which a bucket got its event or replication rules. So each node knows it with the
-// rules, however late it hears of the cluster's level.
+// documentLevel is the name of the bucket setting that records the protocol level at which event or
+// replication rules were set. A node therefore learns the level together with the rules, even if
+// its view of the cluster is stale.
 const documentLevel = "rules-level"
 
-// level is the protocol level at which the cluster works, as far as this node knows.
+// protocolLevel returns the highest cluster protocol level known to this node.
 func (e *Engine) level() release.Level { return max(e.cfg.Level(), release.Level(e.seenLevel.Load())) }
 
-// learnLevel notes the level that a bucket's settings tell.
+// recordBucketLevel raises the known protocol level to the one stored in the settings of b.
 func (e *Engine) learnLevel(b *bucketRecord) {
 	if n, err := strconv.ParseUint(string(b.Documents[documentLevel]), 10, 32); err == nil && release.Level(n) > e.level() {
 		e.seenLevel.Store(uint32(n))
 	}
 }
 
-// mayAnnounce refuses event notifications, replication and access logs while some nodes are of a version that would lose events or lines.
+// requireLevelForRules rejects a change that configures event notifications, replication or access
+// logging while some nodes run a version that would lose events or log lines. If it accepts such a
+// change, it adds the current protocol level to c.
 func (e *Engine) mayAnnounce(ctx context.Context, c *BucketChange) error {
 	least := release.Outbox
 	switch {
@@ -70,23 +74,25 @@ func (e *Engine) mayAnnounce(ctx context.Context, c *BucketChange) error {
 	return nil
 }
 
-// Outgoing names the targets of what happens to a key, by the rules of its bucket: event, or marker if a delete marker is made.
-// nil: no rule matches.
+// MatchEventRules returns the subscribers whose notification rules match key, or nil if there are
+// none. The event name is marker if the command creates a delete marker, and event otherwise.
 func Outgoing(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
 	return outbox.Outgoing(rules, key, event, marker)
 }
 
 const (
-	// maxAccessed bounds the events of reads that wait, and accessedEvery is for how long they are collected.
+	// maxPendingReadEvents limits the number of buffered read events. They are flushed after
+	// readEventFlushInterval.
 	maxAccessed   = 10_000
 	accessedEvery = 200 * time.Millisecond
-	// accessedPage is how many go into one command.
+	// eventBatchSize is the maximum number of events per command.
 	accessedPage = 500
-	// accessedTimeout bounds the storing of one collection.
+	// readEventFlushTimeout limits the duration of one flush.
 	accessedTimeout = 10 * time.Second
 )
 
-// accessed collects events of reads. They are stored with best effort: a read does not wait for them.
+// readEventBuffer collects the events of read requests. They are stored on a best-effort basis, and
+// reads never wait for them.
 type accessed struct {
 	mu     sync.Mutex
 	events map[accessedBox][]*metapb.Event
@@ -99,7 +105,7 @@ type accessedBox struct {
 	target string
 }
 
-// Accessed announces that a version was read.
+// QueueReadEvent queues an event for each subscriber in o, reporting that a version was read.
 func (e *Engine) Accessed(ctx context.Context, i *Info, o *metapb.Outgoing) {
 	t, err := e.target(ctx, i.Bucket, i.Key)
 	if err != nil {
@@ -126,7 +132,7 @@ func (e *Engine) Accessed(ctx context.Context, i *Info, o *metapb.Outgoing) {
 	}
 }
 
-// storeAccessed puts what was collected into the outboxes.
+// flushReadEvents writes the buffered read events to their outboxes.
 func (e *Engine) storeAccessed() {
 	a := &e.accessed
 	a.mu.Lock()
@@ -149,15 +155,15 @@ func (e *Engine) storeAccessed() {
 	}
 }
 
-// EventsStatus is what the groups know of events: their outboxes, and how the targets do.
+// EventsStatus holds the outboxes and the delivery state of the event targets.
 type EventsStatus struct {
 	Outboxes []*metapb.Outbox
 	Targets  []*metapb.TargetState
 }
 
-// EventsStatus asks all groups.
+// EventsStatus returns the combined event status of all groups.
 func (e *Engine) EventsStatus(ctx context.Context) (EventsStatus, error) {
-	if e.level() < release.Outbox { // there are none, and some nodes do not know the question
+	if e.level() < release.Outbox { // no outboxes exist yet, and older nodes do not support the query
 		return EventsStatus{}, nil
 	}
 	all := make([]EventsStatus, e.cfg.Metadata.Groups())
@@ -184,7 +190,7 @@ func (e *Engine) EventsStatus(ctx context.Context) (EventsStatus, error) {
 	return sum, err
 }
 
-// ForgetTarget ends the memory of a target that was removed.
+// DeleteTargetState deletes the delivery state of a removed event target from all groups.
 func (e *Engine) ForgetTarget(ctx context.Context, target string) error {
 	if e.level() < release.Outbox {
 		return nil

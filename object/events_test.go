@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestEventsWaitForTheUpgrade: nodes of an older version would lose events, so nobody can ask for them before.
+// TestEventsRequireFinishedUpgrade checks that events cannot be configured while older nodes, which
+// would lose them, are in the cluster.
 func TestEventsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	e := newStore(t).Engine
@@ -41,7 +42,8 @@ func TestEventsWaitForTheUpgrade(t *testing.T) {
 	}
 }
 
-// TestRulesTellTheLevel to a node whose directory is late: an object that it stores right after has its event.
+// TestBucketRulesCarryProtocolLevel checks that a node with a stale view of the cluster still
+// generates events immediately after rules are set.
 func TestRulesTellTheLevel(t *testing.T) {
 	s := newStore(t)
 	first := s.Engine

@@ -14,21 +14,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// examinePage is how many versions are listed at once.
+// versionScanPageSize is the number of versions fetched per query during a scan.
 const examinePage = 1000
 
-// Examined counts the versions that Examine has looked at.
+// VerifyStats counts the versions that VerifyObjects has processed, by outcome.
 type Examined struct {
-	Read      int64 // and found right, some of them after shards were rebuilt
-	Damaged   int64 // whose bytes are not those of their checksum
-	Customer  int64 // that only a client's key opens, or one that the KMS refuses
-	Unread    int64 // that could not be read now
-	Elsewhere int64 // whose data is still at the store that they are imported from
+	Read      int64 // verified, possibly after shards were rebuilt
+	Damaged   int64 // data does not match its checksum
+	Customer  int64 // skipped because it needs an SSE-C key, or the KMS denied access to its key
+	Unread    int64 // temporarily unreadable
+	Elsewhere int64 // skipped because the data is still at the import source
 }
 
-// Examine reads all objects whose keys a group owns, and that need no key of a client, and compares them with their checksums. Where
-// shards were stored with wrong bytes, and the others alone do not tell which, it finds the right ones and has the rest rebuilt. What it reads
-// it also writes to sink, which sets the pace.
+// VerifyObjects reads every object in a group that does not need an SSE-C key and verifies it
+// against its checksum. If parity alone cannot identify the corrupt shards of an object, it uses
+// the checksum to find them and has them rebuilt. All data is also written to sink, which can
+// throttle the scan.
 func (e *Engine) Examine(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (Examined, error) {
 	var x Examined
 	for after := ""; ; {
@@ -70,7 +71,8 @@ func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string,
 			switch err := e.examine(ctx, t, en, sink, x); {
 			case ctx.Err() != nil:
 				return ctx.Err()
-			case err == nil || kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion): // deleted meanwhile
+			// ignore versions deleted since the listing
+			case err == nil || kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion):
 			case kind.Is(err, kind.Damaged):
 				x.Damaged++
 				e.cfg.Logger.Error("an object is damaged: its bytes are not those of its checksum", "bucket", bucket, "key", en.Key, "version", versionEntry(en).VersionID, "error", err)
@@ -87,7 +89,7 @@ func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string,
 	}
 }
 
-// examine reads a version whole.
+// verifyVersion reads one version in full and updates stats.
 func (e *Engine) examine(ctx context.Context, t target, en *metapb.Entry, sink io.Writer, x *Examined) error {
 	m, err := e.version(ctx, t, versionEntry(en).VersionID, &metapb.GetVersion{})
 	switch {
@@ -106,7 +108,8 @@ func (e *Engine) examine(ctx context.Context, t target, en *metapb.Entry, sink i
 	}
 	f := found{target: t, manifest: m, Info: infoOf(t, m)}
 	if m.Envelope != nil {
-		if err := e.openManaged(ctx, &f); kind.Is(err, kind.InvalidRequest) || kind.Is(err, kind.AccessDenied) { // its key is disabled, or gone
+		// the KMS key is disabled or deleted
+		if err := e.openManaged(ctx, &f); kind.Is(err, kind.InvalidRequest) || kind.Is(err, kind.AccessDenied) {
 			x.Customer++
 			return nil
 		} else if err != nil {
@@ -121,13 +124,14 @@ func (e *Engine) examine(ctx context.Context, t target, en *metapb.Entry, sink i
 	return nil
 }
 
-// readClean reads an object whole, and once more each time that shards of it turned out wrong, until they are rebuilt.
+// verifyAndRepair reads an object in full. Whenever it finds corrupt shards, it waits for them to
+// be rebuilt and reads the object again.
 func (e *Engine) readClean(ctx context.Context, f found, sink io.Writer) (err error) {
 	for range examineTries {
 		var wrong wrongData
 		f.wrong = &wrong
 		if f.key != nil {
-			_, err = e.stream(ctx, f, 0, f.Size, sink) // the tags of its chunks tell
+			_, err = e.stream(ctx, f, 0, f.Size, sink) // verified by the authentication tag of each chunk
 		} else {
 			err = e.examinePlain(ctx, f, sink)
 		}
@@ -141,7 +145,7 @@ func (e *Engine) readClean(ctx context.Context, f found, sink io.Writer) (err er
 	return kind.New(kind.Unavailable, "shards with wrong bytes are still being rebuilt")
 }
 
-// mended waits for the rebuilds of some data.
+// waitForRepairs waits until the corrupt shards of the given data have been rebuilt.
 func (e *Engine) mended(ctx context.Context, all wrongData) error {
 	limited, cancel := context.WithTimeout(ctx, mendPatience)
 	defer cancel()
@@ -155,18 +159,22 @@ func (e *Engine) mended(ctx context.Context, all wrongData) error {
 	return nil
 }
 
-// mendPatience is how long a scrub waits for the rebuilds that one object needs before it goes on with others: a drive may hang.
+// repairWaitTimeout is how long a scrub waits for the repairs of one object before moving on. The
+// limit is needed because a drive can hang.
 const mendPatience = 10 * time.Minute
 
-// examineTries is how often an object is read whose shards turn out wrong: each time, a few of them are rebuilt.
+// maxVerifyAttempts limits how often an object with corrupt shards is read. Each attempt rebuilds a
+// few of them.
 const examineTries = 10
 
-// examinePlain compares a plain object with its MD5: each part of a multipart upload with its own, any other as a whole.
+// verifyUnencrypted verifies an unencrypted object against its MD5. A multipart object is verified
+// part by part.
 func (e *Engine) examinePlain(ctx context.Context, f found, sink io.Writer) error {
 	m := f.manifest
 	defer e.readers.begin(m.Parts)()
 	if !m.Multipart {
-		// The parts of PutWithTail have random ETags, and an adopted object has the ETag of its source, which need not be an MD5.
+		// Accept either ETag. Parts written by PutWithTail have random ETags, and an adopted object
+		// keeps the ETag of its source, which may not be an MD5.
 		etags := []string{m.Etag}
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)
@@ -181,10 +189,10 @@ func (e *Engine) examinePlain(ctx context.Context, f found, sink io.Writer) erro
 	return nil
 }
 
-// md5Span is the consecutive plain parts that one MD5 covers.
+// md5Span is a run of consecutive unencrypted parts covered by a single MD5.
 type md5Span struct {
 	parts []*metapb.Part
-	etags []string // one of them is the MD5
+	etags []string // candidates for the expected MD5
 }
 
 func (s md5Span) matches(sum hash.Hash) bool {
@@ -199,10 +207,11 @@ func (e *Engine) examineSpan(ctx context.Context, span md5Span, sink io.Writer, 
 		}
 	}
 	if !slices.ContainsFunc(span.etags, func(etag string) bool { return len(etag) == 2*md5.Size }) {
-		return nil // no MD5 was kept
+		return nil // no MD5 was stored
 	}
 	right := span.matches(sum)
-	if right && !slices.ContainsFunc(span.parts, e.doubts.has) { // else its parity may be wrong
+	// suspect data may have corrupt parity even if the MD5 matches
+	if right && !slices.ContainsFunc(span.parts, e.doubts.has) {
 		return nil
 	}
 	return e.settlePlain(ctx, span, right, sink, wrong)

@@ -10,8 +10,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestOfManyWhoMakeAKeyOneWins: by writes, copies and completions with If-None-Match: *, large and small, whether the
-// bucket keeps versions or not. The others are told, and leave no shard.
+// TestConcurrentIfNoneMatchHasOneWinner races puts, copies and completions with "If-None-Match: *",
+// for small and large objects in every versioning state. The losers must get PreconditionFailed and
+// leave no orphaned shards.
 func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
 	for _, versioning := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED} {
 		t.Run(versioning.String(), func(t *testing.T) {

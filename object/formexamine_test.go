@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestExamineOfAFormWithoutATail: the body of a browser's form may end where its sure length does. The object has one part then, whose ETag
-// is no MD5 either.
+// TestVerifyFormUploadWithEmptyTail covers a form upload that ends exactly at its minimum length.
+// The object then has a single part whose ETag is not an MD5.
 func TestExamineOfAFormWithoutATail(t *testing.T) {
 	s := newStore(t)
 	body := s.bytes(300_000)
@@ -27,11 +27,12 @@ func TestExamineOfAFormWithoutATail(t *testing.T) {
 	}
 }
 
-// forged is which shards of a part are stored wrong, by the index of the part.
+// corruptShards lists the corrupt shards of each part, keyed by part index.
 type forged map[int][]int
 
-// forgeParts gives shards of the object "k" wrong bytes with right checksums, and has their data doubted, as a scrub does. It returns a
-// function that reports which shards still differ from those that were written.
+// corruptParts corrupts shards of object "k" while keeping their checksums valid, and marks the
+// data as suspect, as a scrub would. The returned function reports which shards still differ from
+// the original.
 func (s *store) forgeParts(wrong forged) (left func() forged) {
 	s.t.Helper()
 	f, err := s.find(s.t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
@@ -69,7 +70,7 @@ func (s *store) forgeParts(wrong forged) (left func() forged) {
 	}
 }
 
-// putForm stores the object "k" as a browser's form does, with a tail of so many bytes.
+// putForm stores object "k" as a browser form upload with a tail of the given length.
 func (s *store) putForm(r PutRequest, tail int) []byte {
 	s.t.Helper()
 	const sure = 40_000
@@ -80,7 +81,8 @@ func (s *store) putForm(r PutRequest, tail int) []byte {
 	return body
 }
 
-// TestExamineHealsAForm: the MD5 of the whole, or the tags of a sealed one, find the wrong shards in both of its parts.
+// TestVerifyRepairsFormUpload checks that the object's MD5 or authentication tags identify the
+// corrupt shards in both of its parts.
 func TestExamineHealsAForm(t *testing.T) {
 	for name, c := range map[string]struct {
 		way   string
@@ -112,7 +114,8 @@ func TestExamineHealsAForm(t *testing.T) {
 	}
 }
 
-// TestExamineLeavesALostFormAlone: if no combination has the MD5, it is reported and no shard is written.
+// TestVerifyDoesNotModifyUnrecoverableFormUpload checks that if no combination of shards matches
+// the MD5, the object is reported as corrupt and no shard is rewritten.
 func TestExamineLeavesALostFormAlone(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)
@@ -125,7 +128,8 @@ func TestExamineLeavesALostFormAlone(t *testing.T) {
 	})
 }
 
-// TestFailedReadHealsAForm, so that the client's next attempt succeeds.
+// TestFailedReadRepairsFormUpload checks that the client's retry succeeds after a checksum
+// mismatch.
 func TestFailedReadHealsAForm(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)

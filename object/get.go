@@ -15,18 +15,19 @@ import (
 	"holdfast/seal"
 )
 
-// found is a version that a reader may see.
+// resolvedVersion is a version that has been looked up for reading.
 type found struct {
 	target
 	manifest *metapb.Manifest
-	key      *seal.ObjectKey // nil for plain objects, and for those of the server's keys until openManaged
-	Info                     // without a checksum as long as that is sealed
+	key      *seal.ObjectKey // nil if unencrypted; for server-managed keys, nil until loadManagedKey is called
+	Info                     // an encrypted checksum is omitted until the key is loaded
 
-	elsewhere *Elsewhere // where the data is, if not here
-	wrong     *wrongData // gets what turns out to be stored wrong when the version is read; may be nil
+	elsewhere *Elsewhere // set if the data is read from another store
+	wrong     *wrongData // if not nil, collects the data that reads find to be corrupt
 }
 
-// Head describes a version. The customer's key and the conditions are checked as in Get.
+// Head returns the metadata of a version. It checks the SSE-C key and the conditions in the same
+// way as Get.
 func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reading, error) {
 	reading, err := e.open(ctx, r, &metapb.GetVersion{WithoutParts: r.PartNumber == 0 && !r.WithParts, PlaceTo: 1}, r.Checksums || r.WithParts)
 	if err != nil {
@@ -37,8 +38,9 @@ func (e *Engine) Head(ctx context.Context, r GetRequest) (*Reading, error) {
 	return reading, nil
 }
 
-// Get opens an object or a range of it. Where a condition or the range refuses it (kind.NotModified,
-// PreconditionFailed, InvalidRange), or it is a delete marker, a closed Reading beside the error tells the object's Info.
+// Get opens an object or a range of it. If the version is a delete marker, or the error is
+// kind.NotModified, kind.PreconditionFailed or kind.InvalidRange, Get also returns a closed Reader
+// that holds the object's Info.
 func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reading, error) {
 	q := &metapb.GetVersion{}
 	if rg := r.Range; rg != nil && !rg.IsSuffix && rg.Last >= rg.First && rg.First >= 0 {
@@ -47,7 +49,8 @@ func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reading, error) {
 	return e.open(ctx, r, q, true)
 }
 
-// open finds a version and what of it is asked for. Without plaintext, the KMS is not needed.
+// openReader looks up a version and selects the requested bytes. It calls the KMS only if
+// needPlaintext is set.
 func (e *Engine) open(ctx context.Context, r GetRequest, q *metapb.GetVersion, plaintext bool) (*Reading, error) {
 	f, err := e.find(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, q, r.PartNumber > 0 || r.WithParts)
 	if err != nil && f.DeleteMarker {
@@ -76,7 +79,7 @@ func (e *Engine) open(ctx context.Context, r GetRequest, q *metapb.GetVersion, p
 	return reading, nil
 }
 
-// WriteTo sends the selected bytes and returns how many were sent.
+// WriteTo writes the selected bytes to w and returns the number of bytes written.
 func (r *Reading) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
 	if r.body == nil {
 		return 0, nil
@@ -84,10 +87,10 @@ func (r *Reading) WriteTo(ctx context.Context, w io.Writer) (int64, error) {
 	return r.body(ctx, w)
 }
 
-// Close forgets the object's key.
+// Close zeroes the object's encryption key.
 func (r *Reading) Close() { r.key.Zero() }
 
-// choose sets the selected bytes from the request's range or part number.
+// selectBytes sets the byte range of r from the range or part number in the request.
 func (r *Reading) choose(m *metapb.Manifest, q GetRequest) error {
 	if q.WithParts {
 		if err := r.tellParts(m); err != nil {
@@ -129,7 +132,8 @@ func (r *Reading) choosePart(m *metapb.Manifest, number int) error {
 	return kind.New(kind.InvalidPartNumber, "The requested partnumber is not satisfiable")
 }
 
-// ofPart is a part's checksum, of the type that its object's has; nil without one.
+// partChecksumValue returns the checksum of a part, labeled with the checksum type of its object.
+// It returns nil if sum is nil.
 func ofPart(m *metapb.Manifest, p *metapb.Part, sum []byte) *ChecksumValue {
 	if sum == nil {
 		return nil
@@ -139,7 +143,7 @@ func ofPart(m *metapb.Manifest, p *metapb.Part, sum []byte) *ChecksumValue {
 	return v
 }
 
-// tellParts lists the parts of a multipart object.
+// fillPartList sets r.PartList if the object is multipart.
 func (r *Reading) tellParts(m *metapb.Manifest) error {
 	if !m.Multipart {
 		return nil
@@ -155,7 +159,7 @@ func (r *Reading) tellParts(m *metapb.Manifest) error {
 	return nil
 }
 
-// resolve turns the range into offset and length in an object of size bytes.
+// resolve converts the range to an offset and length within an object of the given size.
 func (r *Range) resolve(size int64) (first, length int64, err error) {
 	unsatisfiable := kind.New(kind.InvalidRange, "The requested range is not satisfiable")
 	if r.IsSuffix {
@@ -178,10 +182,12 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 	return r.First, last - r.First + 1, nil
 }
 
-// find asks the group for a version. Nothing is told of one that a customer's key seals unless that key opens it; a key of
-// the server stays closed until openManaged. Of a delete marker it tells the Info beside the error.
+// findVersion looks up a version in its group. It returns nothing about an SSE-C object unless c is
+// the correct key. Server-managed keys stay wrapped until loadManagedKey is called. For a delete
+// marker, it returns the Info along with the error.
 //
-// all: parts count, so an object that is imported has to be here.
+// If requireLocal is set, the caller needs the parts, so an object that is being imported is copied
+// to this cluster first.
 func (e *Engine) find(ctx context.Context, bucket, key, version string, c *seal.CustomerKey, q *metapb.GetVersion, all bool) (found, error) {
 	t, err := e.target(ctx, bucket, key)
 	if err != nil {
@@ -196,13 +202,14 @@ func (e *Engine) find(ctx context.Context, bucket, key, version string, c *seal.
 		return found{}, err
 	}
 	if m.Origin != nil {
-		q.PlaceFrom, q.PlaceTo = from, to // asked again
+		q.PlaceFrom, q.PlaceTo = from, to // restore the range for the second query
 		return e.fetch(ctx, t, m, c, q, all)
 	}
 	return e.opened(ctx, t, m, c)
 }
 
-// opened is a version that is here.
+// resolveLocalVersion returns the resolvedVersion for a manifest whose data is stored in this
+// cluster.
 func (e *Engine) opened(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey) (found, error) {
 	f := found{target: t, manifest: m, Info: infoOf(t, m)}
 	if f.SSE.Method == 0 || c != nil {
@@ -213,7 +220,7 @@ func (e *Engine) opened(ctx context.Context, t target, m *metapb.Manifest, c *se
 	return f, nil
 }
 
-// openManaged asks the KMS for the key of what find has found, if that has one.
+// loadManagedKey unwraps the object key of f through the KMS if f uses SSE-S3 or SSE-KMS.
 func (e *Engine) openManaged(ctx context.Context, f *found) error {
 	if f.SSE.Method == 0 {
 		return nil
@@ -221,7 +228,7 @@ func (e *Engine) openManaged(ctx context.Context, f *found) error {
 	return e.openKey(ctx, f, nil)
 }
 
-// openKey opens a version's key, and with it the checksum.
+// loadObjectKey unwraps the object key of f and uses it to decrypt the checksum.
 func (e *Engine) openKey(ctx context.Context, f *found, c *seal.CustomerKey) error {
 	m := f.manifest
 	key, err := e.unlock(ctx, m.Envelope, c, f.target, m.VersionId)
@@ -240,7 +247,7 @@ func (e *Engine) openKey(ctx context.Context, f *found, c *seal.CustomerKey) err
 	return nil
 }
 
-// infoOf is all but the checksum, which may be sealed.
+// infoFromManifest returns the Info for m. It omits the checksum, which may be encrypted.
 func infoOf(t target, m *metapb.Manifest) Info {
 	i := Info{
 		Bucket: t.name, Key: t.key, Size: int64(m.Size), ETag: m.Etag, Modified: modified(m.ModifiedMs),
@@ -260,7 +267,7 @@ func infoOf(t target, m *metapb.Manifest) Info {
 	return i
 }
 
-// stream sends bytes [off, off+n) of an object to w.
+// streamObject writes bytes [off, off+n) of an object to w.
 func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer) (int64, error) {
 	if f.elsewhere != nil {
 		out := &counter{w: w}
@@ -301,7 +308,8 @@ func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer)
 	return out.n, nil
 }
 
-// streamPart sends bytes [off, off+n) of a part to w, and notes in wrong if shards of it were stored wrong.
+// streamPart writes bytes [off, off+n) of a part to w. If it finds corrupt shards, it appends the
+// part's data ID to corrupt.
 func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.Part, off, n int64, w io.Writer, wrong *wrongData) error {
 	k, stream, err := dataKey(key, p)
 	if err != nil {
@@ -313,7 +321,7 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	}
 	out := &counter{w: w}
 	end := off + n
-	bad := map[int]fanout.Verdict{} // by stripe, where shards are wrong
+	bad := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
 	defer func() {
 		if ref, err := refOf(p); err == nil && len(bad) > 0 {
 			e.mend(ref, bad, wrong)
@@ -323,10 +331,11 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 		for off < end {
 			sent, err := e.around(ctx, k, stream, p, off, end-off, out, bad)
 			if off += sent; err != nil || sent == 0 {
-				break // the ordinary way has the better error
+				break // fall back to a normal read, which reports a better error
 			}
 		}
-		maps.DeleteFunc(bad, func(_ int, v fanout.Verdict) bool { return len(v.Wrong) == 0 }) // it was doubted without reason
+		// drop stripes that turned out to be intact
+		maps.DeleteFunc(bad, func(_ int, v fanout.Verdict) bool { return len(v.Wrong) == 0 })
 		if off == end {
 			if len(bad) == 0 && n == int64(p.Size) {
 				e.Trust(id.Data(p.DataId))
@@ -360,11 +369,12 @@ func (e *Engine) streamPart(ctx context.Context, key *seal.ObjectKey, p *metapb.
 	}
 }
 
-// streamTries is how often a part is looked for: shards that were moved stay where they were for a
-// minute, and a large part may take longer than that.
+// maxPlacementLookups limits how often a read looks up the placement of a part. Moved shards stay
+// at their old location for a minute, and reading a large part can take longer.
 const streamTries = 4
 
-// lookAgain is the part with its shards where they are now; nil if they are where they were.
+// refreshPlacement returns a copy of p with its current placement, or nil if the shards have not
+// moved.
 func (e *Engine) lookAgain(ctx context.Context, p *metapb.Part) (*metapb.Part, error) {
 	data, err := id.FromBytes[id.Data](p.DataId)
 	if err != nil {
@@ -379,7 +389,7 @@ func (e *Engine) lookAgain(ctx context.Context, p *metapb.Part) (*metapb.Part, e
 	return moved, nil
 }
 
-// streamShards sends bytes [off, off+n) of a part that has shards.
+// streamShards writes bytes [off, off+n) of an erasure-coded part to w.
 func (e *Engine) streamShards(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer) error {
 	ref, err := refOf(p)
 	if err != nil {
@@ -425,7 +435,7 @@ func refOf(p *metapb.Part) (fanout.Ref, error) {
 	return fanout.NewRef(data, p.Placement)
 }
 
-// counter counts what was sent.
+// countingWriter counts the bytes written to w.
 type counter struct {
 	w io.Writer
 	n int64

@@ -6,7 +6,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// TestARefusedReadTellsTheObject, so that nobody has to ask again for what a 304 or 416 shows.
+// TestRejectedReadReturnsInfo checks that the headers of a 304 or 416 response need no second
+// lookup.
 func TestARefusedReadTellsTheObject(t *testing.T) {
 	s := newStore(t)
 	etag := s.put("k", s.bytes(10), nil).ETag

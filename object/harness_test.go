@@ -23,11 +23,11 @@ import (
 	"holdfast/seal"
 )
 
-// placeAll puts shard i on drive i.
+// fixedPlacer places shard i on drive i.
 type placeAll struct {
 	drives []id.Drive
 	full   bool
-	none   bool // no drive takes shards
+	none   bool // no drive accepts shards
 	left   []id.Drive
 }
 
@@ -56,7 +56,7 @@ func newStore(t *testing.T) *store {
 	return newStoreInline(t, 0)
 }
 
-// newStoreInline has an inlineLimit.
+// newStoreWithInlineLimit returns a test store whose engine uses the given inlineLimit.
 func newStoreInline(t *testing.T, inline int) *store {
 	t.Helper()
 	var drives []node.Drive
@@ -66,7 +66,8 @@ func newStoreInline(t *testing.T, inline int) *store {
 	return newStoreOn(t, client.NewDrives(drives...), drives, inline)
 }
 
-// newStoreOn has these drives; routes leads to them, and may be changed. inline is the engine's inlineLimit.
+// newStoreWithDrives returns a test store that reaches drives through routes, which the test may
+// modify. The inline argument is the engine's inlineLimit.
 func newStoreOn(t *testing.T, routes *client.Drives, drives []node.Drive, inline int) *store {
 	t.Helper()
 	s := &store{t: t, meta: metatest.New(4), rand: rand.New(rand.NewPCG(7, 7)), drives: drives, placer: &placeAll{}}
@@ -85,12 +86,13 @@ func newStoreOn(t *testing.T, routes *client.Drives, drives []node.Drive, inline
 	return s
 }
 
-// inFakeTime is for tests that count on every shard. A write goes on without a drive that is half a second late, and a refused one
-// waits even less for its shards to go. On the real clock, a busy machine makes any drive that late.
+// withFakeClock runs a test that depends on exact shard counts. A write skips any drive that is
+// half a second late, and a rejected write waits even less for its shards to be deleted. With the
+// real clock, a busy machine can delay any drive that much.
 func inFakeTime(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		defer time.Sleep(time.Hour) // the clock stops with the test, and work in the background must end first
+		defer time.Sleep(time.Hour) // let background work finish, since the fake clock stops when the test returns
 		test(t)
 	})
 }
@@ -120,7 +122,7 @@ func (s *store) bytes(n int) []byte {
 	return b
 }
 
-// customer makes a key that is all of one byte.
+// newCustomerKey returns an SSE-C key in which every byte is fill.
 func customer(t *testing.T, fill byte) *seal.CustomerKey {
 	t.Helper()
 	raw := bytes.Repeat([]byte{fill}, 32)
@@ -152,7 +154,7 @@ func (s *store) get(r GetRequest) ([]byte, *Reading, error) {
 	return out.Bytes(), reading, err
 }
 
-// census counts the shards on all drives.
+// countShards returns the number of shards on all drives.
 func (s *store) census() int {
 	s.t.Helper()
 	var n int
@@ -162,7 +164,7 @@ func (s *store) census() int {
 	return n
 }
 
-// listed are the data IDs of all shards on a drive.
+// listDataIDs returns the data IDs of all shards on a drive.
 func (s *store) listed(d node.Drive) (all []id.Data) {
 	s.t.Helper()
 	page, err := d.List(s.t.Context(), node.Shard{}, 100_000)
@@ -173,7 +175,7 @@ func (s *store) listed(d node.Drive) (all []id.Data) {
 	return all
 }
 
-// eventually waits for what another goroutine does without being waited for.
+// eventually polls until ok returns true, and fails the test after 10 seconds.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(10 * time.Second)
@@ -189,7 +191,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// failing yields some bytes, then an error.
+// failingReader reads from r and returns err instead of io.EOF.
 type failing struct {
 	r   io.Reader
 	err error

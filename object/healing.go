@@ -12,23 +12,25 @@ import (
 )
 
 const (
-	// maxHealing bounds the objects that are read again at the same time because a client got wrong bytes. Each is read and compared whole.
+	// maxConcurrentReadRepairs limits the number of read repairs in progress, because each one
+	// reads and verifies a whole object.
 	maxHealing = 2
-	// healTime bounds one of them. Larger ones are left to the deep scrub.
+	// readRepairTimeout limits the duration of one read repair. Objects that take longer are left
+	// to the deep scrub.
 	healTime = time.Hour
 )
 
-// healing is the background work for readers that got wrong bytes.
+// readRepair tracks the background repairs started by reads that detected corruption.
 type healing struct {
 	mu    sync.Mutex
-	of    map[id.Data]chan struct{} // by the first data of the object; closed at the end
+	of    map[id.Data]chan struct{} // keyed by the object's first data ID; closed when the repair finishes
 	stop  chan struct{}             // closed by Close
 	ended bool
 	tasks sync.WaitGroup
 }
 
-// disproved finds the right shards of an object whose bytes were not those of its checksum, so that the client's next attempt gets them. It waits
-// for that as long as the client does.
+// onChecksumMismatch starts repairing an object that failed checksum verification, so that the
+// client's retry succeeds. It waits until the repair finishes or ctx is done.
 func (e *Engine) disproved(ctx context.Context, f found) {
 	first := slices.IndexFunc(f.manifest.Parts, func(p *metapb.Part) bool { return len(p.DataId) == id.Size })
 	if first < 0 {
@@ -44,8 +46,8 @@ func (e *Engine) disproved(ctx context.Context, f found) {
 	}
 }
 
-// begin works in the background, unless somebody does so for the same data or for too many others. The channel is closed at the end of the work
-// for that data.
+// start runs work in the background, unless a repair of the same data is already running or the
+// concurrency limit is reached. The returned channel is closed when no repair of data is running.
 func (h *healing) begin(data id.Data, work func(context.Context)) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,7 +55,7 @@ func (h *healing) begin(data id.Data, work func(context.Context)) <-chan struct{
 		return ended
 	}
 	ended := make(chan struct{})
-	if h.ended || len(h.of) >= maxHealing { // the next reader tries again
+	if h.ended || len(h.of) >= maxHealing { // a later read will trigger the repair again
 		close(ended)
 		return ended
 	}
@@ -79,7 +81,7 @@ func (h *healing) begin(data id.Data, work func(context.Context)) <-chan struct{
 	return ended
 }
 
-// Close ends the engine's background work, and returns when it has ended.
+// Close stops the engine's background work and waits for it to finish.
 func (e *Engine) Close() {
 	h := &e.healing
 	h.mu.Lock()

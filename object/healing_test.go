@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestHealingOutlivesItsClient: one that gives up after a while would else never get the object.
+// TestReadRepairContinuesAfterClientDisconnects checks that canceling the request does not cancel
+// the repair. Otherwise a client with a short timeout could never read the object.
 func TestHealingOutlivesItsClient(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)
@@ -37,7 +38,8 @@ func TestHealingOutlivesItsClient(t *testing.T) {
 	})
 }
 
-// TestHealingIsBounded: readers of the same object wait for one settlement, others have their own up to a limit, and all end with the engine.
+// TestReadRepairConcurrencyIsLimited checks that reads of the same object share one repair, that
+// the number of repairs is limited, and that Close stops them all.
 func TestHealingIsBounded(t *testing.T) {
 	s := newStore(t)
 	h := &s.healing
@@ -53,7 +55,7 @@ func TestHealingIsBounded(t *testing.T) {
 	for n := range byte(maxHealing - 1) {
 		h.begin(id.Data{2, n}, work)
 	}
-	<-h.begin(id.Data{3}, work) // refused
+	<-h.begin(id.Data{3}, work) // rejected because the limit is reached
 	for range maxHealing {
 		<-begun
 	}

@@ -9,8 +9,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestHungDriveDuringMendHoldsUpNoScrub: a call into a local disk that hangs is deaf to its context. Each of many objects has a shard there that
-// was stored wrong; the drive is known to hang after the first.
+// TestHungDriveDuringRepairDoesNotBlockScrub gives many objects a corrupt shard on a hung drive,
+// where calls cannot be canceled. The scrub must wait for the drive only once.
 func TestHungDriveDuringMendHoldsUpNoScrub(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)

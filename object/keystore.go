@@ -9,10 +9,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// keyCollection holds the records of the built-in KMS's master keys.
+// keyCollection is the document collection that holds the master keys of the built-in KMS.
 const keyCollection = "master-keys"
 
-// KeyStore keeps the records of the built-in KMS as documents of the system group. It is a kms.Store.
+// KeyStore implements kms.Store by storing the records of the built-in KMS as documents in the
+// system group.
 type KeyStore struct{ Metadata Metadata }
 
 // Load returns all records.
@@ -28,7 +29,8 @@ func (s KeyStore) Load(ctx context.Context) ([][]byte, error) {
 	return records, nil
 }
 
-// Save writes the record of a name if the one that is there equals old (nil: none is), else kind.Conflict.
+// Save writes the named record if its current value equals old, where nil means that it must not
+// exist. Otherwise it returns kind.Conflict.
 func (s KeyStore) Save(ctx context.Context, name string, old, record []byte) error {
 	change := &metapb.DocumentChange{Collection: keyCollection, Name: name, Value: record, IfAbsent: old == nil}
 	if old != nil {

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestLargePlainObjectIsHealedByItsMD5: two wrong shards of six leave as many right ones as are needed, whatever the size of the object.
+// TestLargeUnencryptedObjectIsRepairedUsingMD5 checks that two corrupt shards out of six can be
+// repaired even in a large object.
 func TestLargePlainObjectIsHealedByItsMD5(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -18,7 +19,7 @@ func TestLargePlainObjectIsHealedByItsMD5(t *testing.T) {
 		s.put("k", body, nil)
 		s.forge(0, 0)
 		s.forge(1, 0)
-		s.forge(2, 7) // a vote decides here
+		s.forge(2, 7) // this stripe is resolved by majority vote
 		if x := s.examineAll(); x != (Examined{Read: 1}) {
 			t.Errorf("a deep scrub found %+v", x)
 		}

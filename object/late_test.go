@@ -10,7 +10,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestShardsThatWaitedTooLongAreNotNamed: the orphan sweep may have taken them by then.
+// TestSlowWriteIsNotCommitted checks that a write fails after maxCommitDelay, when the orphan sweep
+// may have deleted its shards.
 func TestShardsThatWaitedTooLongAreNotNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)

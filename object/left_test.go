@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// atEnd calls f when all of a body was read.
+// eofHookReader calls f when the underlying reader reaches EOF.
 type atEnd struct {
 	io.Reader
 	f func()
@@ -23,7 +23,8 @@ func (r atEnd) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestNoRecordNamesADriveThatLeftMeanwhile: a drive is emptied and pulled while an upload writes to it.
+// TestPlacementOmitsDriveRemovedDuringWrite covers a drive that is drained and removed while an
+// upload is writing to it.
 func TestNoRecordNamesADriveThatLeftMeanwhile(t *testing.T) {
 	s := newStore(t)
 	body := s.bytes(300_000)

@@ -41,7 +41,8 @@ func listEntry(en *metapb.Entry) ListEntry {
 	return l
 }
 
-// ListUploads returns a page of unfinished uploads and common prefixes, by key, then by the time at which they began: that of their IDs.
+// ListUploads returns a page of incomplete uploads and common prefixes, sorted by key and then by
+// upload ID, which encodes the creation time.
 func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (UploadsPage, error) {
 	b, err := e.lookup(ctx, r.Bucket)
 	if err != nil {
@@ -73,20 +74,21 @@ func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (Uploads
 	return page, nil
 }
 
-// asker fetches up to limit entries of one group, after its last entry.
+// fetchPageFunc fetches up to limit entries from one group, starting after last.
 type asker func(ctx context.Context, group uint32, last *metapb.Entry, limit int) (*metapb.Answer, error)
 
-// cursor is what is known of one group's entries.
+// groupCursor tracks the position of a listing in one group.
 type cursor struct {
 	group   uint32
 	entries []*metapb.Entry
-	last    *metapb.Entry // of what was fetched
+	last    *metapb.Entry // last entry fetched
 	more    bool          // the group has entries after last
 }
 
-// merge makes a page of at most limit entries from all groups. Each group is asked for its
-// share of the page and some more; keys spread evenly, so a second question is rare. Common prefixes do not spread:
-// a group may have all of them. So one whose share has ended in one is asked for all that is left of the page.
+// mergeListings merges the listings of all groups into a page of at most limit entries. Keys are
+// spread evenly, so each group is queried for its share of the page plus a margin, and rarely needs
+// a second query. A single group can hold all common prefixes, however. If its batch ends with one,
+// the next query requests the whole rest of the page.
 func (e *Engine) merge(ctx context.Context, limit int, ask asker) ([]*metapb.Entry, bool, error) {
 	if limit <= 0 {
 		return nil, false, nil
@@ -114,7 +116,7 @@ func (e *Engine) merge(ctx context.Context, limit int, ask asker) ([]*metapb.Ent
 			return page, true, nil
 		}
 		page = append(page, next)
-		for _, c := range cursors { // a common prefix may stand in several groups
+		for _, c := range cursors { // several groups can return the same common prefix
 			if len(c.entries) > 0 && c.entries[0].Key == next.Key && (c.entries[0] == next || next.CommonPrefix) {
 				c.entries = c.entries[1:]
 			}
@@ -122,7 +124,7 @@ func (e *Engine) merge(ctx context.Context, limit int, ask asker) ([]*metapb.Ent
 	}
 }
 
-// smallest is the first entry of all cursors; a cursor that ran dry is filled first.
+// nextMergedEntry returns the smallest entry among all cursors, after refilling any that are empty.
 func smallest(ctx context.Context, cursors []*cursor, ask asker, share, left int) (*metapb.Entry, error) {
 	var best *metapb.Entry
 	for _, c := range cursors {

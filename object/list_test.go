@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// naive lists a sorted set of keys the slow way.
+// referenceListing is a simple implementation of listing over sorted keys.
 func naive(keys []string, prefix, delimiter string) []string {
 	var out []string
 	for _, k := range keys {

@@ -20,7 +20,7 @@ var (
 	listingWrites = flag.Int("listing.writes", 150, "writes of each writer under the listings")
 )
 
-// scribe writes keys of its own, and enters what it does into the diary.
+// keyWriter modifies its own set of keys and records each change in the history.
 type scribe struct {
 	f    *fleet
 	d    *diary
@@ -28,18 +28,18 @@ type scribe struct {
 	keys []string
 }
 
-// next changes a key through any node.
+// changeRandomKey modifies a random key through a random node.
 func (s *scribe) next(t *testing.T) {
 	key := s.keys[s.rand.IntN(len(s.keys))]
 	e := s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
-	for e.life.Err() != nil { // it is down: a client would not even reach it
+	for e.life.Err() != nil { // skip nodes that are down, which a client could not reach
 		e = s.f.nodes[s.rand.IntN(len(s.f.nodes))].process.Load()
 	}
 	b := s.d.keys[key]
 	if b.doubtful {
 		return
 	}
-	var alive []int // versions that are there
+	var alive []int // indexes of the versions that still exist
 	for i := range b.versions {
 		if b.versions[i].died[0] == never {
 			alive = append(alive, i)
@@ -65,7 +65,7 @@ func (s *scribe) next(t *testing.T) {
 	b.enter(t, [2]int64{begin, s.d.tick()}, made, gone, err)
 }
 
-// enter notes a change: a version that was made, or one that went.
+// recordChange records the creation or deletion of a version.
 func (b *biography) enter(t *testing.T, when [2]int64, made string, gone int, err error) {
 	switch {
 	case err != nil:
@@ -90,16 +90,16 @@ func (b *biography) enter(t *testing.T, when [2]int64, made string, gone int, er
 	b.states = append(b.states, state{when[0], when[1], current})
 }
 
-// reader lists through one node, again and again.
+// lister repeatedly lists the bucket through one node and keeps the pages.
 type reader struct {
 	n        *fleetNode
 	d        *diary
 	rand     *rand.Rand
 	plain    []*plainPage
-	versions [][]*versionsPage // a listing each
+	versions [][]*versionsPage // one slice of pages per listing
 }
 
-// list reads all pages of a plain listing. A node that is down has none.
+// list reads all pages of a List request. It stops at the first error, since the node may be down.
 func (r *reader) list(t *testing.T) {
 	q := ListRequest{Bucket: "b", Limit: 1 + r.rand.IntN(40), Prefix: []string{"", "", "a", "b/"}[r.rand.IntN(4)], Delimiter: []string{"", "/"}[r.rand.IntN(2)]}
 	for {
@@ -137,8 +137,8 @@ func (r *reader) listVersions(t *testing.T) {
 	r.versions = append(r.versions, all)
 }
 
-// TestEveryListingHasWhatWasFinishedBefore: through every node, in pages of any size, with and without a
-// delimiter, while others write, delete and remove versions, and while the power of a node is cut.
+// TestListingsIncludeCompletedWrites lists through every node with random page sizes and
+// delimiters, while other clients write and delete versions and one node loses power.
 func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -181,7 +181,7 @@ func TestEveryListingHasWhatWasFinishedBefore(t *testing.T) {
 		readers = append(readers, r)
 		reading.Go(func() {
 			for last := false; !last; {
-				last = over.Load() // once more when all is quiet
+				last = over.Load() // list once more after the writers have finished
 				r.list(t)
 				r.listVersions(t)
 			}

@@ -10,13 +10,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestVersionsAreListedWhileReplicasArrive: a replica that takes its place below other versions moves them up. The next page misses none.
+// TestListVersionsWithReplicaInsertedBetweenPages checks that no version is skipped when an older
+// replica shifts the positions of newer versions.
 func TestVersionsAreListedWhileReplicasArrive(t *testing.T) {
 	s := newStore(t)
 	var ids []string // newest first
 	for _, now := range []metapb.Versioning{metapb.Versioning_ENABLED, metapb.Versioning_ENABLED, metapb.Versioning_SUSPENDED, metapb.Versioning_ENABLED} {
 		s.versioning(now)
-		time.Sleep(2 * time.Millisecond) // their places follow from their times
+		time.Sleep(2 * time.Millisecond) // versions are ordered by time
 		version := s.put("k", []byte("x"), nil).VersionID
 		if now == metapb.Versioning_SUSPENDED {
 			version = nullVersion
@@ -28,7 +29,8 @@ func TestVersionsAreListedWhileReplicasArrive(t *testing.T) {
 	oldest, err := s.Stat(t.Context(), "b", "k", ids[3])
 	must(t, err)
 	r := &Replica{Adoption: *adoption(1, []byte("x"))}
-	r.ID, r.Modified = id.Version(bytes.Repeat([]byte{0xff}, id.Size)), oldest.Exact // just above the oldest
+	// sorts just after the oldest version
+	r.ID, r.Modified = id.Version(bytes.Repeat([]byte{0xff}, id.Size)), oldest.Exact
 	s.accept(r)
 	rest, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", KeyAfter: "k", VersionAfter: first.NextVersion, Limit: 10})
 	must(t, err)

@@ -8,9 +8,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// placeOf finds the place of a version among those of its key, from which a page goes on. It may have been deleted
-// since a client read its ID: then the group may remember where it was. If it does not, the page begins with the key's
-// newest version. The client sees some of them twice, and misses none.
+// lookupVersionSequence returns the sequence number of a version, from which a listing resumes. If
+// the version has been deleted, the group may still know its position. Otherwise the listing
+// restarts at the key's newest version, so the client may see duplicates but never misses a
+// version.
 func (e *Engine) placeOf(ctx context.Context, t target, version string) (sequence uint64, err error) {
 	q := &metapb.GetVersion{WithoutParts: true}
 	if q.VersionId, q.NullVersion, err = parseVersion(version); err != nil {

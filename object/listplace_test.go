@@ -7,8 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestVersionsAreListedBehindADeletedOne pages as clean-up scripts do: from the plain ID of a version that they have
-// just deleted.
+// TestListVersionsResumesAfterDeletedVersion paginates as cleanup scripts do, using the ID of a
+// version that was just deleted as the marker.
 func TestVersionsAreListedBehindADeletedOne(t *testing.T) {
 	s := newStore(t)
 	s.versioning(metapb.Versioning_ENABLED)

@@ -10,10 +10,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ErrDataLost is returned, with kind.Damaged, by reads of data that an operator has given up.
+// ErrDataLost is returned, wrapped in kind.Damaged, when reading data that an operator has marked
+// as lost.
 var ErrDataLost = errors.New("the object's data was lost with its drives and has been given up")
 
-// checkNotGivenUp returns ErrDataLost if bytes [off, off+n) include a part whose record references
+// checkDataNotLost returns ErrDataLost if bytes [off, off+n) include a part whose record references
 // too few drives to ever be read again.
 func checkNotGivenUp(parts []*metapb.Part, off, n int64) error {
 	for _, p := range parts {
@@ -33,21 +34,23 @@ func checkNotGivenUp(parts []*metapb.Part, off, n int64) error {
 	return nil
 }
 
-// LostVersion is a version that cannot be read: too few of its shards are on drives that serve.
+// LostVersion describes a version that cannot be read because too few of its shards are on online
+// drives.
 type LostVersion struct {
 	Bucket    string    `json:"bucket"`
 	Key       string    `json:"key"`
 	VersionID string    `json:"version_id"`
 	Size      int64     `json:"size"`
 	Modified  time.Time `json:"modified"`
-	// Shards of the part that has the fewest are here, and Needed would have to be.
+	// Shards is the number of available shards in the worst-affected part, and Needed is the number
+	// required to read it.
 	Shards int `json:"shards"`
 	Needed int `json:"needed"`
-	// Away: enough of them are on drives that may come back.
+	// Away is set if the version becomes readable again once offline drives return.
 	Away bool `json:"away"`
 }
 
-// LostPlace is where a look for lost versions goes on.
+// LostCursor is the position at which a scan for lost versions resumes.
 type LostPlace struct {
 	Bucket   string `json:"bucket"`
 	Group    uint32 `json:"group"`
@@ -55,17 +58,18 @@ type LostPlace struct {
 	Sequence uint64 `json:"sequence"`
 }
 
-// LostPage is a part of all versions.
+// LostPage is one page of results from FindLostVersions.
 type LostPage struct {
 	Lost   []LostVersion
-	Looked int        // at how many versions
-	Next   *LostPlace // nil: that was all
+	Looked int        // number of versions checked
+	Next   *LostPlace // nil at the end of the scan
 }
 
-// Serving says of a drive whether it serves now, and whether it may do so again.
+// DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
 type Serving func(d id.Drive) (now, again bool)
 
-// Lost looks for versions that cannot be read, in one bucket or in all ("").
+// FindLostVersions scans one page of versions for those that cannot be read. If bucket is empty,
+// the scan covers all buckets.
 func (e *Engine) Lost(ctx context.Context, bucket string, from *LostPlace, serving Serving) (*LostPage, error) {
 	if from == nil {
 		from = &LostPlace{Bucket: bucket, Group: 1}
@@ -78,7 +82,7 @@ func (e *Engine) Lost(ctx context.Context, bucket string, from *LostPlace, servi
 		from = &LostPlace{Bucket: next, Group: 1}
 	}
 	page, err := e.lostIn(ctx, *from, serving)
-	if kind.Is(err, kind.NoSuchBucket) && bucket == "" { // deleted meanwhile
+	if kind.Is(err, kind.NoSuchBucket) && bucket == "" { // the bucket was deleted during the scan
 		page, err = &LostPage{}, nil
 	}
 	if err != nil || page.Next != nil || bucket != "" {
@@ -99,7 +103,7 @@ func (e *Engine) bucketAfter(ctx context.Context, name string) (string, error) {
 	return buckets[0].Name, nil
 }
 
-// lostIn looks at a page of the versions of a bucket that one group owns.
+// findLostInGroup scans one page of a bucket's versions in a single group.
 func (e *Engine) lostIn(ctx context.Context, at LostPlace, serving Serving) (*LostPage, error) {
 	b, err := e.lookup(ctx, at.Bucket)
 	if err != nil {
@@ -139,16 +143,17 @@ func (e *Engine) lostIn(ctx context.Context, at LostPlace, serving Serving) (*Lo
 	return page, nil
 }
 
-// lostParts is nil if enough shards of all parts are on drives that serve.
+// assessDataLoss returns the shard counts of an unreadable version, or nil if every part has enough
+// shards on online drives.
 func lostParts(m *metapb.Manifest, serving Serving) (l *LostVersion) {
 	for _, p := range m.Parts {
 		if p.Placement.GetLayout() == nil {
-			continue // it is in the record
+			continue // inline data
 		}
 		here, later, needed := 0, 0, int(p.Placement.Layout.K)
 		for _, raw := range p.Placement.Drives {
 			d, err := id.FromBytes[id.Drive](raw)
-			if err != nil { // never written
+			if err != nil { // this shard was never written
 				continue
 			}
 			now, again := serving(d)
@@ -174,7 +179,8 @@ func lostParts(m *metapb.Manifest, serving Serving) (l *LostVersion) {
 	return l
 }
 
-// GiveUp has the records of a lost version forget the drives that do not come back, so that these can go. The version stays, without data.
+// MarkVersionLost removes permanently lost drives from the data records of a version, so that the
+// drives can be retired. The version remains, but its data cannot be read.
 func (e *Engine) GiveUp(ctx context.Context, l *LostVersion, serving Serving) error {
 	t, err := e.target(ctx, l.Bucket, l.Key)
 	if err != nil {
@@ -202,7 +208,8 @@ func (e *Engine) GiveUp(ctx context.Context, l *LostVersion, serving Serving) er
 			c.Swaps = append(c.Swaps, &metapb.Swap{Index: uint32(i), From: raw, To: to})
 		}
 		_, err := e.cfg.Metadata.Apply(ctx, t.group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_SwapDrives{SwapDrives: c}})
-		if err != nil && !kind.Is(err, kind.NotFound) && !kind.Is(err, kind.Conflict) { // deleted, or repaired after all
+		// ignore data that was deleted or repaired in the meantime
+		if err != nil && !kind.Is(err, kind.NotFound) && !kind.Is(err, kind.Conflict) {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// withKeys gives the engine a KMS over the store's own metadata.
+// enableKMS configures the engine with a built-in KMS backed by the store's metadata.
 func (s *store) withKeys() *kms.Builtin {
 	s.t.Helper()
 	shared, err := secret.Parse("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=")
@@ -28,7 +28,7 @@ func (s *store) withKeys() *kms.Builtin {
 	return k
 }
 
-// ways are all ways to encrypt an object.
+// encryptionModes returns a request template for each encryption mode.
 func ways(t *testing.T) map[string]PutRequest {
 	return map[string]PutRequest{
 		"plain":   {},
@@ -90,7 +90,8 @@ func TestCopiesGoFromEveryEncryptionToEveryOther(t *testing.T) {
 		_, err := s.Put(t.Context(), src)
 		must(t, err)
 		for to, dst := range ways(t) {
-			for _, key := range []string{"from " + from + " to " + to, src.Key} { // to another key, and onto itself
+			// copy to another key and onto itself
+			for _, key := range []string{"from " + from + " to " + to, src.Key} {
 				before := s.census()
 				_, err := s.Copy(t.Context(), CopyRequest{Bucket: "b", Key: key, Customer: dst.Customer, SSE: dst.SSE, Replace: true,
 					Source: Source{Bucket: "b", Key: src.Key, Customer: src.Customer}})
@@ -135,7 +136,7 @@ func TestPartsAreSealedWithTheKeyOfTheServer(t *testing.T) {
 	}
 }
 
-// noKMS is an outage of the KMS.
+// unavailableKMS simulates a KMS outage.
 type noKMS struct{}
 
 func (noKMS) Wrap(context.Context, *seal.ObjectKey, seal.SSE, kms.Place) (seal.Managed, error) {
@@ -177,7 +178,7 @@ func TestOnlyWhatTellsOfThePlaintextNeedsTheKMS(t *testing.T) {
 		claim.Parts = []CompletePart{{Number: 1, ETag: p.ETag, ChecksumAlgorithm: metapb.Checksum_CRC32C, Checksum: p.Checksum.Value}}
 		_, err = s.CompleteUpload(t.Context(), claim)
 		wantKind(t, err, kind.Unavailable)
-		for range 2 { // a client may ask again
+		for range 2 { // clients may retry the completion
 			_, err = s.CompleteUpload(t.Context(), done)
 			must(t, err)
 		}

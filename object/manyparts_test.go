@@ -15,13 +15,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// measured are groups that are reached by messages between nodes.
+// sizeCheckingMetadata fails the test if a command or response is too large to be sent between
+// nodes.
 type measured struct {
 	Metadata
 	t *testing.T
 }
 
-// maxAnswer is what is safely below the largest message between nodes, in bytes.
+// maxResponseSize is a size in bytes safely below the limit for messages between nodes.
 const maxAnswer = replica.MaxCommand + 1<<20
 
 func (m measured) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
@@ -39,7 +40,8 @@ func (m measured) Ask(ctx context.Context, group uint32, q *metapb.Query) (*meta
 	return a, err
 }
 
-// synthetic is a part of the widest scheme, as large in metadata as a sealed one with a checksum. It has no shards.
+// newSyntheticPart returns a part record of the largest realistic size, with the widest scheme,
+// encryption and a checksum. It has no actual shards.
 func synthetic(t *testing.T, group uint32, number int) *metapb.Part {
 	t.Helper()
 	data, err := id.NewData(group, rand.Reader)
@@ -54,8 +56,8 @@ func synthetic(t *testing.T, group uint32, number int) *metapb.Part {
 	return p
 }
 
-// TestObjectsOfTheMostPartsFitIntoMessages: they are read, in whole and in ranges, and get new metadata in place, from nodes
-// that do not lead their group.
+// TestMaxPartsObjectFitsMessageLimits checks that full reads, range reads and metadata updates of
+// an object with 10,000 parts stay within the message size limits between nodes.
 func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

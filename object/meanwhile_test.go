@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// meanwhile does something while shards are written.
+// putHookShards runs a callback just before shards are written.
 type meanwhile struct {
 	Shards
 	do func()
@@ -24,8 +24,8 @@ func (m meanwhile) Put(ctx context.Context, spec fanout.PutSpec, src io.Reader) 
 	return m.Shards.Put(ctx, spec, src)
 }
 
-// TestALongWriteKeepsWhatVersioningKeepsByItsEnd: versioning is enabled while the body is on its way, and the version that
-// was there before stays.
+// TestWriteUsesVersioningStateAtCommit checks that the previous version is kept if versioning is
+// enabled during the upload.
 func TestALongWriteKeepsWhatVersioningKeepsByItsEnd(t *testing.T) {
 	for _, before := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_SUSPENDED} {
 		for name, write := range map[string]func(s *store) (PutResult, error){
@@ -53,7 +53,8 @@ func TestALongWriteKeepsWhatVersioningKeepsByItsEnd(t *testing.T) {
 	}
 }
 
-// TestAWriteRefusedByFullMetadataLeavesNoShards: nothing was proposed, so nothing can name them.
+// TestFullMetadataErrorDeletesShards checks that shards are deleted after kind.Full. The command
+// was never proposed, so no record can reference them.
 func TestAWriteRefusedByFullMetadataLeavesNoShards(t *testing.T) {
 	s := newStore(t)
 	up := s.upload("u", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
@@ -65,8 +66,8 @@ func TestAWriteRefusedByFullMetadataLeavesNoShards(t *testing.T) {
 	eventually(t, "their shards are gone", func() bool { return s.census() == 0 })
 }
 
-// TestALongWriteIsAnnouncedByTheRulesOfItsEnd: who has replication rules set while data is on its way gets that, too. What is there already is looked
-// through only once.
+// TestWriteUsesReplicationRulesAtCommit checks that replication rules set during an upload apply to
+// that upload. Existing objects are scanned only once, so it would otherwise never be replicated.
 func TestALongWriteIsAnnouncedByTheRulesOfItsEnd(t *testing.T) {
 	rules := func(b *BucketInfo) *metapb.Outgoing {
 		if len(b.Documents[DocumentReplication]) == 0 {

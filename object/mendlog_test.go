@@ -10,7 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestMendLogsWhatWasWrong: a shard on a drive, or only a block in the read cache.
+// TestRepairLogsCorruptionSource checks that the log distinguishes a corrupt shard from a corrupt
+// block in the read cache.
 func TestMendLogsWhatWasWrong(t *testing.T) {
 	s := newStore(t)
 	s.put("k", s.bytes(100_000), nil)

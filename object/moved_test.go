@@ -14,7 +14,7 @@ import (
 	"holdfast/seal"
 )
 
-// movingWriter calls move once, behind the first bytes.
+// movingWriter calls move once, after the first write.
 type movingWriter struct {
 	bytes.Buffer
 	move func()
@@ -29,8 +29,8 @@ func (w *movingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// TestALongReadFollowsShardsThatWereMoved: more shards than parity makes up for are moved, and deleted
-// where they were, while an object is read.
+// TestReadFollowsMovedShards moves more shards than parity can cover, and deletes the originals,
+// while an object is being read.
 func TestALongReadFollowsShardsThatWereMoved(t *testing.T) {
 	for name, c := range map[string]*seal.CustomerKey{"plain": nil, "sealed": customer(t, 3)} {
 		s := newStore(t)
@@ -63,7 +63,7 @@ func TestALongReadFollowsShardsThatWereMoved(t *testing.T) {
 		if _, err := reading.WriteTo(t.Context(), w); err != nil || !bytes.Equal(w.Bytes(), body) {
 			t.Errorf("%s: %d bytes of %d, %v", name, w.Len(), len(body), err)
 		}
-		for _, d := range extra { // lost where they are now as well: an error, and soon
+		for _, d := range extra { // with the new copies lost too, the read must fail promptly
 			must(t, d.Delete(t.Context(), []node.Shard{{Data: dataOf(t, s), Index: 0}, {Data: dataOf(t, s), Index: 1}, {Data: dataOf(t, s), Index: 2}}))
 		}
 		reading, err = s.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", Customer: c})

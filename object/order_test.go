@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestNewVersionsHaveLaterTimes, whatever the clocks of fronts show: another cluster that gets the versions later has them by their times.
+// TestVersionTimesIncreaseDespiteClockSkew checks that newer versions get later timestamps even if
+// the clock goes backward, because a replication target orders versions by time.
 func TestNewVersionsHaveLaterTimes(t *testing.T) {
 	s := newStore(t)
 	s.versioned()

@@ -11,14 +11,15 @@ import (
 	"holdfast/seal"
 )
 
-// Origins are the stores that hold data of versions which are here without it.
+// Origins provides access to the stores that still hold the data of imported versions.
 type Origins interface {
-	// Fetch brings the data of a version here with Engine.Fill, and returns nil. If that takes long it may return where the
-	// data can be read meanwhile, unless all of it has to be here. customer is the key of the request, nil without one.
+	// Fetch copies the data of a version into this cluster with Engine.FillData and returns nil. If
+	// that would take long and requireLocal is false, it may instead return a RemoteObject to read
+	// from. The customer argument is the request's SSE-C key, or nil.
 	Fetch(ctx context.Context, v *AwayVersion, customer *seal.CustomerKey, all bool) (*Elsewhere, error)
 }
 
-// AwayVersion is a version whose data is at another store.
+// RemoteVersion describes a version whose data is still in another store.
 type AwayVersion struct {
 	Bucket, Key string
 	ID          id.Version
@@ -28,22 +29,22 @@ type AwayVersion struct {
 	Origin      *metapb.Origin
 }
 
-// Elsewhere is how an object can be read from another store.
+// RemoteObject reads an object directly from another store.
 type Elsewhere struct {
 	Headers, Metadata map[string]string
 	StorageClass      string
 	Checksum          *ChecksumValue
-	// Read writes n bytes from off on.
+	// Read writes n bytes starting at off to w.
 	Read func(ctx context.Context, off, n int64, w io.Writer) error
 }
 
-// UseOrigins says where data that is not here is fetched from.
+// SetOrigins sets the source from which the data of remote versions is fetched.
 func (e *Engine) UseOrigins(o Origins) { e.origins.Store(&o) }
 
-// HoldsOrigins reports whether all nodes know versions without data.
+// SupportsRemoteVersions reports whether all nodes support versions whose data is in another store.
 func (e *Engine) HoldsOrigins() bool { return e.level() >= release.Sources }
 
-// adoptRecord stores a version without its data.
+// adoptWithoutData stores only the metadata of a version.
 func (e *Engine) adoptRecord(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	if !e.HoldsOrigins() {
 		return kind.New(kind.Unbuilt, "object: not all nodes of the cluster can keep a version without its data: finish the upgrade first")
@@ -56,7 +57,8 @@ func (e *Engine) adoptRecord(ctx context.Context, t target, a *Adoption, c *meta
 	return e.commitWithinQuota(ctx, t, cmd, growth(cmd))
 }
 
-// Fill stores the data of a version that is here without it. kind.Conflict: it has its data by now. kind.NoSuchVersion: it is gone.
+// FillData stores the data of a remote version. It returns kind.Conflict if the version already has
+// its data, and kind.NoSuchVersion if it has been deleted.
 func (e *Engine) Fill(ctx context.Context, a *Adoption) error {
 	t, err := e.target(ctx, a.Bucket, a.Key)
 	if err != nil {
@@ -70,7 +72,8 @@ func (e *Engine) Fill(ctx context.Context, a *Adoption) error {
 	return e.adoptWhole(ctx, t, &filling, nil)
 }
 
-// Away describes a version whose data is not here; nil if it is.
+// LookupRemoteVersion returns the description of a version whose data is in another store, or nil
+// if the data is local.
 func (e *Engine) Away(ctx context.Context, bucket, key string, version id.Version) (*AwayVersion, error) {
 	t, err := e.target(ctx, bucket, key)
 	if err != nil {
@@ -91,7 +94,8 @@ func awayVersion(t target, m *metapb.Manifest) (*AwayVersion, error) {
 	return &AwayVersion{Bucket: t.name, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
 }
 
-// fetch finds a version whose data is at another store: here, once that has brought it, or there.
+// resolveRemoteVersion prepares a version whose data is in another store for reading. The result
+// refers to the local copy if the data could be fetched, and to the other store if not.
 func (e *Engine) fetch(ctx context.Context, t target, m *metapb.Manifest, c *seal.CustomerKey, q *metapb.GetVersion, all bool) (found, error) {
 	switch {
 	case m.Origin.Customer && c == nil:

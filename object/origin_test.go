@@ -12,12 +12,12 @@ import (
 	"holdfast/seal"
 )
 
-// otherStore has the data of versions, by ID.
+// fakeOrigin is an import source that holds version data by ID.
 type otherStore struct {
 	e       *Engine
 	data    map[id.Version][]byte
 	fetched int
-	slow    bool // it answers before the data is here, if it may
+	slow    bool // serve reads remotely instead of copying the data, where allowed
 }
 
 func (o *otherStore) adoption(v *AwayVersion, customer *seal.CustomerKey) *Adoption {
@@ -37,7 +37,7 @@ func (o *otherStore) Fetch(ctx context.Context, v *AwayVersion, customer *seal.C
 	return nil, o.e.Fill(ctx, o.adoption(v, customer))
 }
 
-// putAway stores versions 1 to n without their data.
+// putRemoteVersions stores versions 1 to n without their data.
 func putAway(t *testing.T, s *store, n byte, customer bool) *otherStore {
 	t.Helper()
 	o := &otherStore{e: s.Engine, data: map[id.Version][]byte{}}
@@ -53,7 +53,8 @@ func putAway(t *testing.T, s *store, n byte, customer bool) *otherStore {
 	return o
 }
 
-// TestReadBringsDataHere: versions keep their order, times and tags, and each is fetched once.
+// TestReadFetchesRemoteData checks that each version is fetched once and keeps its order, time and
+// tags.
 func TestReadBringsDataHere(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -85,7 +86,8 @@ func TestReadBringsDataHere(t *testing.T) {
 	}
 }
 
-// TestReadBeforeDataIsHere: ranges and copies work while the data is at the other store.
+// TestReadDirectlyFromOrigin checks that range reads and copies work while the data is still in the
+// other store.
 func TestReadBeforeDataIsHere(t *testing.T) {
 	s := newStore(t)
 	o := putAway(t, s, 1, false)
@@ -95,7 +97,7 @@ func TestReadBeforeDataIsHere(t *testing.T) {
 	if err != nil || !bytes.Equal(got, body[10:100]) || reading.Metadata["from"] != "there" {
 		t.Errorf("%d bytes, %+v, %v", len(got), reading, err)
 	}
-	for _, key := range []string{"copy", "k"} { // onto itself there is no data to share
+	for _, key := range []string{"copy", "k"} { // a copy onto itself has no local data to share
 		_, err = s.Copy(t.Context(), CopyRequest{Source: Source{Bucket: "b", Key: "k"}, Bucket: "b", Key: key, Replace: true})
 		must(t, err)
 		if got, _, err = s.get(GetRequest{Key: key}); err != nil || !bytes.Equal(got, body) {
@@ -104,7 +106,8 @@ func TestReadBeforeDataIsHere(t *testing.T) {
 	}
 }
 
-// TestLateDataIsRefused: a version that was deleted or filled meanwhile does not come back, and no shard is left.
+// TestFillRejectsDeletedOrFilledVersion checks that a late FillData neither restores a deleted
+// version nor leaves shards behind.
 func TestLateDataIsRefused(t *testing.T) {
 	s := newStore(t)
 	s.versioned()
@@ -126,7 +129,8 @@ func TestLateDataIsRefused(t *testing.T) {
 	eventually(t, "no other shard is left", func() bool { return s.census() == shards })
 }
 
-// TestClientsKeySealsWhatItFetched: what only a client can read at the other store is stored under the same key.
+// TestFetchedSSECDataKeepsCustomerKey checks that SSE-C data from the other store is stored under
+// the same customer key.
 func TestClientsKeySealsWhatItFetched(t *testing.T) {
 	s := newStore(t)
 	o := putAway(t, s, 1, true)

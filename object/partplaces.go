@@ -8,12 +8,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxPlaced is how many parts come with their placements in one answer. All 10,000 of an object would not fit into a
-// message between nodes.
+// maxPlacementsPerQuery limits the number of part placements in one response. The placements of
+// 10,000 parts would not fit in a message between nodes.
 const maxPlaced = 4000
 
-// placeTo ends the range [from, to) of an object, all for 0, where the parts in it may be more than maxPlaced: but for
-// the last, none is smaller than MinPartSize.
+// clampPlacementRange returns an end offset for the range [from, to) that covers no more than about
+// maxPlacementsPerQuery parts. It relies on every part except the last being at least MinPartSize.
+// If to is 0, the range extends to the end of the object.
 func placeTo(from, to uint64) uint64 {
 	most := from + maxPlaced*MinPartSize
 	if to == 0 {
@@ -22,7 +23,8 @@ func placeTo(from, to uint64) uint64 {
 	return min(to, most)
 }
 
-// placeRest fills in the placements of the parts in [from, to) that are not in m yet.
+// loadMissingPlacements fetches the placements that m lacks for the parts in the byte range [from,
+// to).
 func (e *Engine) placeRest(ctx context.Context, t target, m *metapb.Manifest, from, to uint64) error {
 	var rest []*metapb.Part
 	end := uint64(0)

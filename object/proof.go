@@ -10,22 +10,26 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// proof passes on a plain object that is read whole, and keeps back its last piece until its checksum is right. So wrong bytes never
-// look like a complete answer, even if they were wrong before their shards got checksums.
+// verifyingWriter forwards an unencrypted object to w, but withholds the final write until the
+// object's checksum has been verified. Corrupt data therefore never appears as a complete response,
+// even if it was corrupted before its shards were checksummed.
 type proof struct {
 	w    io.Writer
 	sum  hash.Hash
 	want []byte
-	left int64 // bytes to come
+	left int64 // bytes not yet written
 	err  error
 
-	// Of a composite checksum, which is that of the parts' checksums.
-	whole hash.Hash // nil: it is no such one
+	// The fields below are used for composite checksums, which are computed over the part
+	// checksums.
+	whole hash.Hash // nil unless the checksum is composite
 	parts []*metapb.Part
-	part  uint64 // bytes of parts[0] that have come
+	part  uint64 // bytes of parts[0] written so far
 }
 
-// prove returns nil for what it cannot prove: a range, an object without a checksum, and a sealed one, whose tags do it.
+// newVerifyingWriter returns a writer that verifies f against its checksum. It returns nil for
+// range reads, for objects without a checksum, and for encrypted objects, which are verified by
+// their authentication tags.
 func (f *found) prove(off, n int64, w io.Writer) *proof {
 	c := f.manifest.Checksum
 	p := &proof{w: w, sum: c.GetAlgorithm().NewHash(), want: c.GetValue(), left: n}

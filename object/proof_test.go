@@ -7,7 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestWrongBytesAreNoCompleteAnswerWhateverTheChecksum: AWS's SDKs send CRC32 by default.
+// TestReadDetectsCorruptionWithAnyChecksum covers several algorithms, including CRC32, which the
+// AWS SDKs send by default.
 func TestWrongBytesAreNoCompleteAnswerWhateverTheChecksum(t *testing.T) {
 	for _, a := range []metapb.Checksum_Algorithm{metapb.Checksum_CRC64NVME, metapb.Checksum_CRC32, metapb.Checksum_SHA256} {
 		s := newStore(t)
@@ -25,7 +26,8 @@ func TestWrongBytesAreNoCompleteAnswerWhateverTheChecksum(t *testing.T) {
 	}
 }
 
-// TestCompositeChecksumsAreProved: the checksum of an upload in parts is that of the parts' checksums.
+// TestReadVerifiesCompositeChecksum covers multipart objects, whose checksum is computed over the
+// part checksums.
 func TestCompositeChecksumsAreProved(t *testing.T) {
 	t.Parallel()
 	for _, a := range []metapb.Checksum_Algorithm{metapb.Checksum_CRC32, metapb.Checksum_SHA1} {

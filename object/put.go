@@ -10,7 +10,8 @@ import (
 	"holdfast/seal"
 )
 
-// Put stores one object; doc.go tells the way. An object that comes without a checksum gets a CRC64NVME, as on AWS.
+// Put stores an object, as described in the package documentation. As on AWS, an object uploaded
+// without a checksum gets a CRC64NVME.
 func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
 	version, err := id.Random[id.Version](e.cfg.Rand)
 	if err != nil {
@@ -61,7 +62,7 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 	return e.publish(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.proto(), Versioning: t.versioning}, s.sum)
 }
 
-// newManifest describes an object of one part.
+// newManifest returns the manifest of a single-part object.
 func newManifest(version id.Version, a Attributes, p *metapb.Part) *metapb.Manifest {
 	return &metapb.Manifest{
 		VersionId: version[:], NullVersion: true, Size: p.Size, Etag: p.Etag, ModifiedMs: p.ModifiedMs,
@@ -70,14 +71,14 @@ func newManifest(version id.Version, a Attributes, p *metapb.Part) *metapb.Manif
 	}
 }
 
-// objectChecksum puts the value into an object's checksum. It is sealed under the object's key, so that it is read
-// without opening a part's.
+// setObjectChecksum stores sum in c and returns c. The value is encrypted with the object key, if
+// any, so that it can be read without unwrapping the key of a part.
 func (e *Engine) objectChecksum(c *metapb.Checksum, sum []byte, key *seal.ObjectKey) (_ *metapb.Checksum, err error) {
 	c.Value, c.Sealed, err = keepSum(key, checksumLabel, sum, e.cfg.Rand)
 	return c, err
 }
 
-// publish commits a version and deletes its new shards if it was refused.
+// commitVersion commits a version, and deletes its new shards if the commit is rejected.
 func (e *Engine) publish(ctx context.Context, t target, m *metapb.Manifest, put *metapb.PutVersion, sum []byte) (PutResult, error) {
 	if put.Manifest = m; !put.Fill {
 		put.Order = t.order
@@ -109,7 +110,8 @@ func putResult(m *metapb.Manifest, sum []byte) PutResult {
 	return r
 }
 
-// modified is a Last-Modified in whole seconds, as HTTP has it.
+// lastModifiedTime converts Unix milliseconds to a Last-Modified time, which HTTP limits to whole
+// seconds.
 func modified(ms int64) time.Time { return time.Unix(min(ms, maxReportedMs)/1000, 0).UTC() }
 
 func (c Condition) proto() *metapb.Condition {

@@ -36,7 +36,7 @@ const (
 // quotaGate admits this node's writes to one bucket that has a quota.
 type quotaGate struct {
 	users     int           // guarded by quotaGates.mu
-	measuring chan struct{} // held by the request that measures
+	measuring chan struct{} // held by the request that is measuring
 
 	mu                sync.Mutex
 	measured          []uint64 // per group: bytes of versions and parts at the last measurement

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// known is every shard that a record or the garbage list of some group names.
+// referencedDataIDs returns the data IDs referenced by the records or garbage list of any group.
 func (s *store) known() map[id.Data]bool {
 	s.t.Helper()
 	all := map[id.Data]bool{}
@@ -32,8 +32,9 @@ func (s *store) known() map[id.Data]bool {
 	return all
 }
 
-// TestOfManyWhoEndAnUploadOneWins: completions with different parts, an abortion and another attempt of a part at the
-// same time leave one whole object or none, whose parts are those of one completion, and no shard that nobody knows.
+// TestConcurrentCompleteAndAbortHaveOneWinner races two completions with different parts, an abort
+// and a part upload. The result must be either no object or the object from one completion, with no
+// orphaned shards.
 func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 	rounds := 60
 	if testing.Short() {
@@ -62,7 +63,7 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 				res[i], errs[i] = s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
 			})
 		}
-		do(func() { _ = s.AbortUpload(t.Context(), "b", "k", up) }) // who comes too late is told so
+		do(func() { _ = s.AbortUpload(t.Context(), "b", "k", up) }) // fails if a completion wins
 		do(func() {
 			_, err := s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "k", UploadID: up, Number: 1, Body: bytes.NewReader(another), Size: int64(len(another))})
 			if err != nil && !kind.Is(err, kind.NoSuchUpload) {

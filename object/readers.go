@@ -9,8 +9,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// readers are the requests that read shards now. Their objects may be replaced or deleted meanwhile, and they read on to
-// the end. What is kept for each is the list of parts that it has in its hands anyway.
+// activeReads tracks the requests that are currently reading shards, so that they can finish even
+// if their object is replaced or deleted. Each entry only points to the part list that the request
+// already holds.
 type readers struct {
 	mu sync.Mutex
 	of map[*holder]struct{}
@@ -18,7 +19,7 @@ type readers struct {
 
 type holder struct{ parts []*metapb.Part }
 
-// begin enters who reads the parts; end takes it out again.
+// register records a read of parts and returns a function that removes the entry.
 func (r *readers) begin(parts []*metapb.Part) (end func()) {
 	if !slices.ContainsFunc(parts, func(p *metapb.Part) bool { return len(p.DataId) > 0 }) {
 		return func() {}
@@ -40,7 +41,8 @@ func (r *readers) all() []*holder {
 	return slices.Collect(maps.Keys(r.of))
 }
 
-// Reading returns those of the data IDs that belong to objects which requests of this process read now.
+// FilterInUse returns the subset of ids that belong to objects currently being read by this
+// process.
 func (e *Engine) Reading(ids []id.Data) (read []id.Data) {
 	asked := make(map[id.Data]struct{}, len(ids))
 	for _, d := range ids {
@@ -49,11 +51,11 @@ func (e *Engine) Reading(ids []id.Data) (read []id.Data) {
 	for _, r := range e.readers.all() {
 		for _, p := range r.parts {
 			if len(p.DataId) != id.Size {
-				continue // it is inlined
+				continue // inline part
 			}
 			d := id.Data(p.DataId)
 			if _, ok := asked[d]; ok {
-				delete(asked, d) // once is enough
+				delete(asked, d) // report each ID only once
 				read = append(read, d)
 			}
 		}

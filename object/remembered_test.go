@@ -16,7 +16,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestRememberedWrongBlockIsForgotten: a front remembers a wrong block; then its drive is lost, and repair rebuilds the shard right.
+// TestCorruptCachedBlockIsEvicted caches a corrupt block, then fails its drive and rebuilds the
+// shard correctly. Later reads must not use the cached block.
 func TestRememberedWrongBlockIsForgotten(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		var drives []node.Drive

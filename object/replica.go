@@ -14,19 +14,23 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DocumentReplication is the setting of a bucket that has its replication rules.
+// DocumentReplication is the name of the bucket setting that holds the replication rules.
 const DocumentReplication = "replication"
 
-// DocumentReplicaStore is the setting with the target of rules that name none, as on AWS.
+// DocumentReplicaStore is the name of the bucket setting that holds the default replication target.
+// It applies to AWS-style rules, which do not specify a target.
 const DocumentReplicaStore = "replication-target"
 
-// DocumentReplicaBy is the setting with the unique ID of the user that set replication rules for objects under SSE-KMS.
+// DocumentReplicaBy is the name of the bucket setting that holds the unique ID of the user who
+// configured the replication of SSE-KMS objects.
 const DocumentReplicaBy = "replication-by"
 
-// ReplicaEvent begins the names of events that say which versions another store is to get.
+// ReplicaEvent is the name prefix of the events that queue a version for replication.
 const ReplicaEvent = "Replica:"
 
-// orderOf is the order of new versions in a bucket. Another cluster has them by their times, and may get them at any later time.
+// versionOrder returns the ordering rule for new versions in a bucket. Any versioned bucket may be
+// replicated later, and the destination sorts versions by time, so their timestamps must follow the
+// commit order.
 func (e *Engine) orderOf(b *bucketRecord) metapb.Order {
 	if b.Versioning != metapb.Versioning_ENABLED || e.level() < release.Outbox {
 		return metapb.Order_COMMIT
@@ -34,7 +38,8 @@ func (e *Engine) orderOf(b *bucketRecord) metapb.Order {
 	return metapb.Order_AFTER
 }
 
-// replicationOf is the status of a new version: it is pending if another cluster is to get it.
+// initialReplicationStatus returns replication.Pending if any subscriber in o is a replication
+// target, and "" otherwise.
 func replicationOf(o *metapb.Outgoing) string {
 	for _, s := range o.GetSubscribers() {
 		if strings.HasPrefix(s.Name, ReplicaEvent) {
@@ -51,7 +56,7 @@ func (a *Adoption) status() string {
 	return ""
 }
 
-// Subscribe adds a receiver to the events of a command, which may have none yet.
+// AddSubscriber appends s to the subscribers in o and returns o, allocating it if it is nil.
 func Subscribe(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 	if o == nil {
 		o = &metapb.Outgoing{Keep: outbox.Keep, KeepAll: outbox.KeepAll}
@@ -60,10 +65,10 @@ func Subscribe(o *metapb.Outgoing, s *metapb.Subscriber) *metapb.Outgoing {
 	return o
 }
 
-// ReplicaExisting is the event of a version that is replicated because its bucket is looked through.
+// ReplicaExisting is the event for an existing version that a bucket scan queued for replication.
 const ReplicaExisting = ReplicaEvent + "Existing"
 
-// PostReplicas announces versions of a bucket to a store.
+// QueueForReplication adds existing versions of a bucket to the outbox of a replication target.
 func (e *Engine) PostReplicas(ctx context.Context, bucket, store string, versions []VersionEntry) error {
 	if e.level() < release.Outbox {
 		return errOlderNodes()
@@ -99,19 +104,22 @@ func errOlderNodes() error {
 	return kind.New(kind.Unavailable, "object: nothing is replicated before the upgrade of the cluster is finished")
 }
 
-// Replica is a version of another cluster, as it is there now.
+// Replica describes the current state of a version in another cluster.
 type Replica struct {
 	Adoption
-	// First is the number of the first part in Parts, and Count how many parts the object has. 0: it was put at once.
+	// First is the part number of Parts[0]. Count is the total number of parts, or 0 if the object
+	// is not multipart.
 	First, Count int
-	Changed      time.Time // last change of tags or locks; zero: none
-	// Least is how a new version is protected at least, whatever it is in the other cluster; nil: not at all.
+	Changed      time.Time // last change to tags or locks; zero if none
+	// MinRetention, if not nil, is the minimum retention for a new version, regardless of its
+	// retention in the source cluster.
 	Least *Retention
-	// LiftLocks: the other cluster may also end legal holds and governance retention. Otherwise it can only add protection.
+	// LiftLocks allows the source cluster to remove legal holds and governance retention. Otherwise
+	// it can only add protection.
 	LiftLocks bool
 }
 
-// locks is what the replica may do to those of the version that is here.
+// lockPolicy returns whether the replica may remove the locks of the local version.
 func (r *Replica) locks() metapb.Locks {
 	if r.LiftLocks {
 		return metapb.Locks_LIFT
@@ -119,7 +127,8 @@ func (r *Replica) locks() metapb.Locks {
 	return metapb.Locks_KEEP
 }
 
-// stricter is a retention that protects as both do: the stricter mode until the later date. nil is none.
+// stricterRetention combines a and b into a retention with the stricter mode and the later date.
+// Either may be nil.
 func stricter(a, b *Retention) *Retention {
 	switch {
 	case a == nil:
@@ -134,11 +143,12 @@ func stricter(a, b *Retention) *Retention {
 	return both
 }
 
-// Accept makes a version here what it is in another cluster. If r lacks data that is needed for that, missing is the number of the first
-// part which is not here. 0 means that the version is here.
+// AcceptReplica creates or updates a local version to match a version from another cluster. If r
+// lacks data that is required, it returns the number of the first missing part. It returns 0 once
+// the version is stored.
 //
-// Versions take their place by their times, and of the changes to one version the last one counts. So clusters that replicate to each
-// other end up with the same.
+// Versions are ordered by modification time, and the latest change to a version wins, so clusters
+// that replicate to each other converge.
 func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error) {
 	t, err := e.target(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -169,7 +179,7 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 	if err := e.checkNotFuture("version", r.Modified); err != nil {
 		return 0, err
 	}
-	r.Null = r.Null && !r.DeleteMarker // a marker hides what is older, and replaces nothing
+	r.Null = r.Null && !r.DeleteMarker // a delete marker hides older versions but never replaces the null version
 	if r.Null {
 		switch own, err := e.version(ctx, t, nullVersion, &metapb.GetVersion{WithoutParts: true}); {
 		case own != nil:
@@ -199,12 +209,14 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 	return 0, e.acceptChange(ctx, t, r)
 }
 
-// keptOut refuses a null version, of which each cluster keeps its own.
+// errNullVersionConflict returns the error for a null version whose key already exists in this
+// cluster. Each cluster keeps its own null version.
 func (r *Replica) keptOut() error {
 	return kind.New(kind.InvalidRequest, "The destination bucket has versions of this key, and keeps them instead of the null version")
 }
 
-// acceptChange takes tags and locks over, if they have changed there since they changed here.
+// applyReplicaTagsAndLocks applies the tags and locks of r if they changed more recently than the
+// local ones.
 func (e *Engine) acceptChange(ctx context.Context, t target, r *Replica) error {
 	if r.Changed.IsZero() {
 		return nil

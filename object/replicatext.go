@@ -15,18 +15,20 @@ import (
 	"holdfast/seal"
 )
 
-// replicaText is a replica as clusters tell each other of it, beside its data.
+// replicaJSON is the description of a version that one cluster sends to another along with the
+// data.
 type replicaText struct {
-	ID           string            `json:"id"`
-	Null         bool              `json:"null,omitempty"`
-	Marker       bool              `json:"delete_marker,omitempty"`
-	ModifiedMs   int64             `json:"modified_ms"`
-	ChangedMs    int64             `json:"changed_ms,omitempty"`
-	ETag         string            `json:"etag,omitempty"`
-	Size         int64             `json:"size,omitempty"`
-	Count        int               `json:"parts,omitempty"` // how many it has; 0: it was put at once
-	First        int               `json:"first_part,omitempty"`
-	Sizes        []int64           `json:"part_sizes,omitempty"` // of the parts that come with this description, from First on
+	ID         string `json:"id"`
+	Null       bool   `json:"null,omitempty"`
+	Marker     bool   `json:"delete_marker,omitempty"`
+	ModifiedMs int64  `json:"modified_ms"`
+	ChangedMs  int64  `json:"changed_ms,omitempty"`
+	ETag       string `json:"etag,omitempty"`
+	Size       int64  `json:"size,omitempty"`
+	Count      int    `json:"parts,omitempty"` // total number of parts; 0 if not multipart
+	First      int    `json:"first_part,omitempty"`
+	// sizes of the parts in this request, starting at First
+	Sizes        []int64           `json:"part_sizes,omitempty"`
 	Encryption   bool              `json:"encryption,omitempty"`
 	Algorithm    string            `json:"checksum_algorithm,omitempty"`
 	Type         string            `json:"checksum_type,omitempty"`
@@ -41,11 +43,12 @@ type replicaText struct {
 	HoldReleased bool              `json:"legal_hold_released,omitempty"`
 }
 
-// lastMs is the last time that HTTP and XML can tell, in Unix milliseconds: the end of the year 9999.
+// maxTimestampMs is the end of the year 9999 in Unix milliseconds, the latest time that HTTP and
+// XML dates can represent.
 const lastMs = 253_402_300_799_999
 
-// ReplicaText describes a version for another cluster. count is how many parts it has, 0 if it was put at once; parts are those that come
-// with the description.
+// EncodeReplica encodes the description of a version for another cluster. The count is its total
+// number of parts, or 0 if it is not multipart, and parts lists the parts sent in the same request.
 func ReplicaText(i *Info, count int, parts []PartInfo) (string, error) {
 	t := replicaText{
 		Count: count,
@@ -71,7 +74,8 @@ func ReplicaText(i *Info, count int, parts []PartInfo) (string, error) {
 	return base64.StdEncoding.EncodeToString(b), err
 }
 
-// ParseReplica reads what another cluster says of a version. body has its data; nil: there is none.
+// ParseReplica decodes a description created by EncodeReplica. The body holds the version's data,
+// and is nil if none was sent.
 func ParseReplica(bucket, key, text string, body io.Reader) (*Replica, error) {
 	bad := func(why string) error {
 		return kind.New(kind.InvalidArgument, "The description of the replica is not valid: %s. Do both clusters run the same version?", why)
@@ -121,7 +125,7 @@ func ParseReplica(bucket, key, text string, body io.Reader) (*Replica, error) {
 	return r, nil
 }
 
-// partsOf cuts a body into parts that are read one after the other.
+// splitIntoParts divides body into parts of the given sizes, which must be read in order.
 func partsOf(body io.Reader, first int, sizes []int64) []AdoptedPart {
 	parts := make([]AdoptedPart, len(sizes))
 	for i, n := range sizes {

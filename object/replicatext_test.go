@@ -13,7 +13,8 @@ import (
 	"holdfast/seal"
 )
 
-// TestReplicasOfOlderClusters: a cluster of a later version understands what this one sends.
+// TestParseReplicaCompatibility pins the wire format, so that later releases can parse what this
+// release sends.
 func TestReplicasOfOlderClusters(t *testing.T) {
 	const text = `{"id":"01020304050607080910111213141516","modified_ms":1797849312210,"changed_ms":1797849312476,"etag":"e-3","size":9,"parts":3,"first_part":2,"part_sizes":[3,4],
 		"encryption":true,"checksum_algorithm":"CRC32","checksum_type":"FULL_OBJECT","checksum":"AAAAAA==","headers":{"Content-Type":"text/plain"},"metadata":{"a":"b"},
@@ -46,7 +47,8 @@ func TestReplicasOfOlderClusters(t *testing.T) {
 	}
 }
 
-// TestWrongPartsComeAgain: parts that do not make up the version are dropped, and do not keep it from arriving.
+// TestMismatchedReplicaPartsAreResent checks that parts that do not add up to the version are
+// discarded, so that replication can still succeed.
 func TestWrongPartsComeAgain(t *testing.T) {
 	s := newStore(t)
 	_, err := s.UpdateBucket(t.Context(), "b", BucketChange{Versioning: metapb.Versioning_ENABLED.Enum()})
@@ -64,7 +66,7 @@ func TestWrongPartsComeAgain(t *testing.T) {
 	}
 }
 
-// FuzzParseReplica: whatever the other side says is refused, or has parts that can be read.
+// FuzzParseReplica checks that any input is either rejected or yields readable parts.
 func FuzzParseReplica(f *testing.F) {
 	for _, text := range []string{"{}", `{"id":"01020304050607080910111213141516","modified_ms":1,"size":3}`, `{"id":"01020304050607080910111213141516","modified_ms":1,"size":3,"parts":2,"first_part":1,"part_sizes":[1,-2]}`,
 		`{"id":"01020304050607080910111213141516","modified_ms":1,"size":1,"parts":1,"part_sizes":[1]}`} {

@@ -8,12 +8,13 @@ import (
 	"holdfast/internal/kind"
 )
 
-// metBuckets is the context of a request, with the buckets that it has met.
+// bucketPinContext is a request context that records the ID of each bucket the request has
+// accessed.
 type metBuckets struct {
 	context.Context
 	mu  sync.Mutex
 	all []metBucket
-	one [1]metBucket // where all begins: most requests meet one
+	one [1]metBucket // initial backing array for pinned; most requests access one bucket
 }
 
 type metBucket struct {
@@ -23,7 +24,7 @@ type metBucket struct {
 
 type metKey struct{}
 
-// Value is for context.Context.
+// Value implements context.Context.
 func (m *metBuckets) Value(key any) any {
 	if key == (metKey{}) {
 		return m
@@ -31,15 +32,17 @@ func (m *metBuckets) Value(key any) any {
 	return m.Context.Value(key)
 }
 
-// SameBuckets is a context for one request. All that is done with it concerns the buckets that it has met first: one that was deleted since, and
-// made anew by whomever, does not exist for it. So rights that were decided for a bucket are not used on another one.
+// WithPinnedBuckets returns a request context that binds each bucket name to the first bucket it
+// resolves to. If that bucket is deleted and recreated, operations with this context report that it
+// does not exist. This prevents permissions checked for one bucket from being applied to another.
 func SameBuckets(ctx context.Context) context.Context {
 	m := &metBuckets{Context: ctx}
 	m.all = m.one[:0]
 	return m
 }
 
-// sameBucket refuses a bucket if the request has met another one of its name.
+// checkPinnedBucket pins name to the given bucket ID. It returns kind.NoSuchBucket if ctx has
+// already pinned name to a different bucket.
 func sameBucket(ctx context.Context, name string, bucket id.Bucket) error {
 	m, ok := ctx.Value(metKey{}).(*metBuckets)
 	if !ok {

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// TestARequestStaysWithItsBucket: what was authorised for a bucket does nothing to one that was made under its name since.
+// TestPinnedRequestCannotAccessRecreatedBucket checks that a request authorized for one bucket
+// cannot affect a new bucket with the same name.
 func TestARequestStaysWithItsBucket(t *testing.T) {
 	s := newStore(t)
 	old := SameBuckets(t.Context())

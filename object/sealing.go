@@ -12,13 +12,14 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Keys makes and opens envelopes of objects whose keys the server keeps; *kms.Envelopes does.
+// Keys wraps and unwraps object keys with server-managed master keys. It is implemented by
+// *kms.Envelopes.
 type Keys interface {
 	Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p kms.Place) (seal.Managed, error)
 	Unwrap(ctx context.Context, m seal.Managed, p kms.Place) (*seal.ObjectKey, error)
 }
 
-// sealing is how a new object is to be encrypted. The zero sealing is not at all.
+// encryptionSpec specifies how to encrypt a new object. The zero value means no encryption.
 type sealing struct {
 	customer *seal.CustomerKey
 	sse      seal.SSE
@@ -26,7 +27,7 @@ type sealing struct {
 
 func (s sealing) none() bool { return s.customer == nil && s.sse.Method == 0 }
 
-// same reports whether an object that is sealed as m is would be sealed by the same kind of key.
+// sameMethod reports whether s uses the same encryption method as env.
 func (s sealing) same(env *metapb.Envelope) bool {
 	return s.none() == (env == nil) && seal.Method(env.GetMethod()) == s.sse.Method
 }
@@ -35,7 +36,8 @@ func (t target) place(v id.Version) kms.Place {
 	return kms.Place{Binding: seal.Binding{Bucket: t.bucket, Key: t.key, Version: v}, BucketName: t.name}
 }
 
-// newEnvelope draws an object key and wraps it for a version. For a plain object both are nil.
+// newEnvelope generates an object key and wraps it for version v. It returns a nil key and envelope
+// if s specifies no encryption.
 func (e *Engine) newEnvelope(ctx context.Context, s sealing, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
 	if s.none() {
 		return nil, nil, nil
@@ -75,8 +77,9 @@ func errNoKeys() error {
 	return kind.New(kind.Unbuilt, "Encryption with keys of the server is not set up here")
 }
 
-// unlock opens a version's envelope: with the customer's key, by the rows of the SSE-C table for reads, or with the
-// key that the server keeps. The object's key is nil for a plain object.
+// unwrapObjectKey unwraps the object key in env with the SSE-C key c or with a server-managed key.
+// It returns the S3 errors for reads if c is missing or not applicable. For an unencrypted object
+// the key is nil.
 func (e *Engine) unlock(ctx context.Context, env *metapb.Envelope, c *seal.CustomerKey, t target, version []byte) (*seal.ObjectKey, error) {
 	managed := env.GetMethod() != 0
 	switch {
@@ -119,7 +122,8 @@ func (e *Engine) unlockManaged(ctx context.Context, env *metapb.Envelope, t targ
 	}, t.place(v))
 }
 
-// sseOf is what an envelope says to clients. Its context is nobody's business.
+// sseFromEnvelope returns the encryption settings to report to clients. It omits the encryption
+// context, which is private.
 func sseOf(env *metapb.Envelope) seal.SSE {
 	if env.GetMethod() == 0 {
 		return seal.SSE{}
@@ -131,15 +135,17 @@ func sseOf(env *metapb.Envelope) seal.SSE {
 	return s
 }
 
-// sealedByCustomer reports whether an envelope opens with a customer's key only.
+// isSSEC reports whether env can be unwrapped only with a customer-provided key.
 func sealedByCustomer(env *metapb.Envelope) bool { return env != nil && env.Method == 0 }
 
-// showsMD5 reports whether the ETag of what is sealed so is the MD5 of the plaintext: as on AWS, that of SSE-S3 is.
+// hasMD5ETag reports whether the ETag of an object with this envelope is the MD5 of its plaintext.
+// As on AWS, this is true for unencrypted and SSE-S3 objects.
 func showsMD5(env *metapb.Envelope) bool {
 	return env == nil || seal.Method(env.Method) == seal.SSES3
 }
 
-// unlockUpload is unlock for the parts of an upload, whose rows of the table differ.
+// unwrapUploadKey is like unwrapObjectKey, but returns the errors that S3 uses for multipart
+// uploads.
 func (e *Engine) unlockUpload(ctx context.Context, u *metapb.Upload, c *seal.CustomerKey, t target) (*seal.ObjectKey, error) {
 	key, err := e.unlock(ctx, u.Envelope, c, t, u.VersionId)
 	switch kind.Of(err) {
@@ -151,7 +157,8 @@ func (e *Engine) unlockUpload(ctx context.Context, u *metapb.Upload, c *seal.Cus
 	return key, err
 }
 
-// dataKey opens a part's data key; nil for plain objects.
+// unwrapDataKey returns the data key and stream ID of a part. The key is nil for an unencrypted
+// object.
 func dataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, error) {
 	if len(p.StreamId) != id.Size {
 		return nil, [16]byte{}, kind.New(kind.Damaged, "part %d has no stream ID", p.Number)
@@ -167,13 +174,13 @@ func dataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, erro
 	return k, stream, nil
 }
 
-// smallSealer is a key of an object or of a part.
+// smallSealer is an object key or data key that can encrypt small values.
 type smallSealer interface {
 	*seal.ObjectKey | *seal.DataKey
 	SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error)
 }
 
-// keepSum is a checksum as a record keeps it: in the clear, or sealed if there is a key.
+// encodeChecksum returns the stored form of a checksum, which is encrypted unless key is nil.
 func keepSum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (plain, sealed []byte, err error) {
 	if key == nil {
 		return sum, nil, nil
@@ -182,7 +189,8 @@ func keepSum[K smallSealer](key K, label string, sum []byte, rand io.Reader) (pl
 	return nil, sealed, err
 }
 
-// objectSum opens an object's checksum: nil without one, or when it is sealed and key is nil.
+// decodeObjectChecksum returns the raw value of an object checksum. It returns nil if there is
+// none, or if it is encrypted and key is nil.
 func objectSum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
 	switch {
 	case c == nil || c.Algorithm == metapb.Checksum_NONE:
@@ -195,7 +203,8 @@ func objectSum(c *metapb.Checksum, key *seal.ObjectKey) ([]byte, error) {
 	return openedSum(key.OpenSmall(checksumLabel, c.Sealed))
 }
 
-// partSum opens a part's checksum: nil without one, or when it is sealed and key is nil.
+// decodePartChecksum returns the raw checksum of a part. It returns nil if there is none, or if it
+// is encrypted and key is nil.
 func partSum(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {
@@ -216,13 +225,13 @@ func openPartSum(p *metapb.Part, key *seal.ObjectKey, label string, sealed []byt
 	return openedSum(k.OpenSmall(label, sealed))
 }
 
-// hasCRC reports whether partCRC finds something, given the key.
+// hasCRC reports whether p has a CRC64NVME, which may be encrypted.
 func hasCRC(p *metapb.Part) bool {
 	return p.Checksum.GetAlgorithm() == metapb.Checksum_CRC64NVME || len(p.Checksum.GetCrc64Nvme()) > 0
 }
 
-// partCRC opens a part's CRC64NVME, from which that of the object is combined: nil as in partSum, and for parts that
-// earlier versions stored without one.
+// decodePartCRC returns the CRC64NVME of a part, from which the object's CRC is derived. It returns
+// nil if the CRC is encrypted and key is nil, or if an older release stored the part without one.
 func partCRC(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 	c := p.Checksum
 	switch {

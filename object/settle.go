@@ -14,13 +14,14 @@ import (
 	"holdfast/seal"
 )
 
-// settleTime bounds the search for what became of a command: an election, and a little more.
+// resolveOutcomeTimeout limits the time spent determining the outcome of a command. It is slightly
+// longer than a leader election.
 const settleTime = 5 * time.Second
 
-// settle finds out, where a read can tell, whether a command took effect whose answer was lost with
-// the node that had it. Only what is found counts: a command that is not there may have been undone
-// since by another, or be on its way still. So the error stays, unless the work is there, or the
-// command is one that takes effect once however often it is said.
+// resolveOutcome tries to determine whether a command was applied after its response was lost. Only
+// a positive result is conclusive, because a command whose effect is not visible may still be in
+// flight or may have been overwritten. The original error is therefore returned unless the effect
+// is found or the command is idempotent and can be retried.
 func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err error) (*metapb.Result, error) {
 	var u *replica.UnknownError
 	if !errors.As(err, &u) || ctx.Err() != nil {
@@ -43,10 +44,10 @@ func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err 
 			return &metapb.Result{}, nil
 		}
 	case *metapb.Command_AbortUpload:
-		return e.cfg.Metadata.Apply(ctx, t.group, cmd) // that it is gone is an answer too
+		return e.cfg.Metadata.Apply(ctx, t.group, cmd) // NoSuchUpload is also a definite result
 	case *metapb.Command_CreateUpload, *metapb.Command_CompleteUpload:
-		// Said twice they take effect once: an upload ends once, and nobody knows it before its creation
-		// is answered. A refusal tells nothing of the first attempt.
+		// These commands are idempotent: an upload is completed only once, and no client knows its
+		// ID before creation returns. A rejected retry proves nothing about the first attempt.
 		if res, again := e.cfg.Metadata.Apply(ctx, t.group, cmd); again == nil {
 			return res, nil
 		}
@@ -54,20 +55,20 @@ func (e *Engine) settle(ctx context.Context, t target, cmd *metapb.Command, err 
 	return nil, err
 }
 
-// ask asks about a key.
+// queryKey sends q to the group that owns the key of t.
 func (e *Engine) ask(ctx context.Context, t target, q *metapb.Query) (*metapb.Answer, error) {
 	q.Bucket, q.Key = t.bucket[:], t.key
 	return e.cfg.Metadata.Ask(ctx, t.group, q)
 }
 
-// completedBefore answers a completion that is asked for again: the upload is no more, but the
-// version that it became is there (it has the upload's ID), and has the parts that are named.
+// replayCompletion returns the result for a repeated CompleteUpload request. The upload no longer
+// exists, so it looks for a version with the upload's ID and the requested parts.
 func (e *Engine) completedBefore(ctx context.Context, t target, r CompleteRequest) (PutResult, error) {
 	upload, err := id.Parse[id.Upload](r.UploadID)
 	if err != nil {
 		return PutResult{}, errNoSuchUpload()
 	}
-	// Placements are not needed; 1 has but the first part's looked up.
+	// Placements are not needed, so limit the lookup to the first part.
 	a, err := e.ask(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: upload[:], PlaceTo: 1}}})
 	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
 		return PutResult{}, errNoSuchUpload()

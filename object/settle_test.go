@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// losing is metadata whose next answers are lost after, or before, the command took effect.
+// lossyMetadata drops the responses to the next few commands, either before or after applying them.
 type losing struct {
 	Metadata
 	lose  int
@@ -63,7 +63,7 @@ func TestACompletionAskedForAgainAnswersAsTheFirst(t *testing.T) {
 			_, err = s.CompleteUpload(t.Context(), other)
 			wantKind(t, err, kind.SSECPartMismatch)
 		}
-		s.put(r.Key, s.bytes(10), nil) // replaced: the version left no trace
+		s.put(r.Key, s.bytes(10), nil) // replacing the object removes the completed version
 		_, err = s.CompleteUpload(t.Context(), r)
 		wantKind(t, err, kind.NoSuchUpload)
 	}
@@ -80,7 +80,7 @@ func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
 			lost()
 			_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(body), Size: int64(n)})
 			if !l.apply {
-				wantKind(t, err, kind.Unavailable) // it may come yet
+				wantKind(t, err, kind.Unavailable) // the command could still be applied later
 				continue
 			}
 			must(t, err)
@@ -108,7 +108,8 @@ func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
 	}
 }
 
-// TestARefusedWriteDoesNotWaitForADriveThatHangs: its shards go without it, on the others at once.
+// TestRejectedWriteDoesNotWaitForHungDrive checks that a rejected write returns even though one
+// drive hangs while deleting its shard.
 func TestARefusedWriteDoesNotWaitForADriveThatHangs(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)

@@ -14,23 +14,27 @@ import (
 )
 
 const (
-	// maxDecoded bounds what is decoded to find the right shards of one part, in bytes: each combination of shards costs the part's size. It is
-	// enough for 5 GiB in 4+2 and for 128 MiB in 12+4, and takes minutes of CPU.
+	// maxSearchDecodeBytes limits the bytes decoded in one search for corrupt shards. Each
+	// combination of shards costs the size of the part. The limit is enough for 5 GiB with 4+2 or
+	// 128 MiB with 12+4, and takes minutes of CPU time.
 	maxDecoded = 256 << 30
-	// maxVariants bounds the memory of a search to some tens of MiB. The combinations of the parts under one MD5 multiply.
+	// maxCandidates limits the memory of a search to tens of MiB. The number of combinations
+	// multiplies with each part covered by the same MD5.
 	maxVariants = 100_000
 )
 
-// settlePlain finds the shards of plain parts that were stored wrong, by their MD5, and has them rebuilt. Where the shards of a stripe
-// contradict each other, most votes count if there is a majority. Else, or if the MD5 refutes it, each combination is tried, the same one in
-// all such stripes of a part. right is whether the parts were read right.
+// findCorruptShards uses the MD5 of unencrypted parts to identify their corrupt shards, and starts
+// rebuilding them. For inconsistent stripes it first tries a majority vote among the shards. If
+// there is no majority or the MD5 does not match, it tries every combination of shards, using the
+// same one for all inconsistent stripes of a part. The md5Matched argument reports whether a normal
+// read of the parts matched the MD5.
 func (e *Engine) settlePlain(ctx context.Context, span md5Span, right bool, sink io.Writer, noted *wrongData) error {
 	var search shardSearch
 	for _, votes := range []bool{true, false} {
 		search = shardSearch{votes: votes, variants: []*variant{{sum: md5.New()}}}
 		for _, p := range span.parts {
 			if err := e.tryShards(ctx, &search, p, sink); right && kind.Is(err, kind.Damaged) {
-				return nil // the search gave up: undecided, as below
+				return nil // the search hit its limit; treat it as inconclusive, as below
 			} else if err != nil {
 				return err
 			}
@@ -38,7 +42,7 @@ func (e *Engine) settlePlain(ctx context.Context, span md5Span, right bool, sink
 		if i := slices.IndexFunc(search.variants, func(v *variant) bool { return span.matches(v.sum) }); i >= 0 {
 			wrong := search.variants[i].wrong
 			for _, ref := range search.refs {
-				// If wrong bytes were read from right shards, they are in a cache.
+				// If intact shards produced a bad read, the corruption is in a cache.
 				if stripes := wrong.verdicts(ref.Data); len(stripes) > 0 || wrong == nil && !right {
 					e.mend(ref, stripes, noted)
 				}
@@ -49,7 +53,7 @@ func (e *Engine) settlePlain(ctx context.Context, span md5Span, right bool, sink
 			break
 		}
 	}
-	if right { // nothing is lost yet, and the scrub counts it as undecided
+	if right { // the data is still readable, and the scrub reports it as unresolved
 		return nil
 	}
 	if len(search.refs) == 0 {
@@ -58,16 +62,17 @@ func (e *Engine) settlePlain(ctx context.Context, span md5Span, right bool, sink
 	return kind.New(kind.Damaged, "no combination of the shards of %s has the MD5 of part %d", search.refs[0].Data, span.parts[0].Number)
 }
 
-// shardSearch reads parts once, by all combinations of their shards at the same time.
+// shardSearch evaluates all combinations of shards in a single pass over the parts.
 type shardSearch struct {
-	votes    bool         // a majority decides
-	voted    bool         // one has decided somewhere
-	refs     []fanout.Ref // of the parts so far that have shards
+	votes    bool         // resolve inconsistent stripes by majority vote
+	voted    bool         // at least one stripe was resolved by a vote
+	refs     []fanout.Ref // erasure-coded parts searched so far
 	variants []*variant
-	decoded  int64 // bytes
+	decoded  int64 // bytes decoded so far
 }
 
-// tryShards adds the next part to a search. Each variant goes on with all combinations: other shards may be wrong than in the part before.
+// searchPart extends the search by one part. Each candidate starts again with all shard
+// combinations, because different shards may be corrupt in each part.
 func (e *Engine) tryShards(ctx context.Context, search *shardSearch, p *metapb.Part, sink io.Writer) error {
 	if len(p.DataId) == 0 {
 		for _, v := range search.variants {
@@ -100,7 +105,8 @@ func (e *Engine) tryShards(ctx context.Context, search *shardSearch, p *metapb.P
 	return nil
 }
 
-// add has all variants go on through stripe n, and closes it. It returns the data that one of them tells.
+// searchStripe extends all candidates by stripe n and closes s. It returns the stripe data as
+// decoded by one of the candidates.
 func (search *shardSearch) add(ctx context.Context, ref fanout.Ref, n int, s *fanout.Stripe) ([]byte, error) {
 	defer s.Close()
 	at := stripeID{ref.Data, n}
@@ -126,27 +132,28 @@ func (search *shardSearch) add(ctx context.Context, ref fanout.Ref, n int, s *fa
 	return data, nil
 }
 
-// variant is what some combinations of shards have told so far: the same.
+// candidate is a group of shard combinations that have all decoded to the same data so far.
 type variant struct {
-	sets  [][]int // of the part that is being read
+	sets  [][]int // shard combinations for the current part
 	sum   hash.Hash
 	wrong *wrongStripe
 }
 
-// stripeID names a stripe among those of several parts.
+// stripeID identifies a stripe within a multi-part search.
 type stripeID struct {
 	data id.Data
 	n    int
 }
 
-// wrongStripe is one in which shards are wrong if a variant is right, and those before it, which variants share.
+// corruptStripe is a node in a linked list of the stripes that a candidate considers corrupt.
+// Candidates share the nodes from before they diverged.
 type wrongStripe struct {
 	at      stripeID
 	verdict fanout.Verdict
 	before  *wrongStripe
 }
 
-// verdicts are those on one part, by stripe.
+// verdictsFor returns the verdicts for the given data ID, keyed by stripe number.
 func (w *wrongStripe) verdicts(data id.Data) map[int]fanout.Verdict {
 	all := map[int]fanout.Verdict{}
 	for ; w != nil; w = w.before {
@@ -164,9 +171,10 @@ func (v *variant) add(at stripeID, data []byte, verdict fanout.Verdict) {
 	}
 }
 
-// split has the combinations of a variant go on by themselves where they tell different data of a stripe. It returns the last of these, too.
+// split divides v into one candidate for each distinct decoding of the stripe. It also returns the
+// data decoded last.
 func (v *variant) split(stripe stripeID, s *fanout.Stripe) (all []*variant, last []byte) {
-	var accused [][]int // by each of all: who accuses the same shards tells the same data
+	var accused [][]int // parallel to all; combinations that find the same shards corrupt decode to the same data
 	for _, set := range v.sets {
 		data, verdict, err := s.By(set)
 		if err != nil {

@@ -12,9 +12,10 @@ import (
 	"holdfast/seal"
 )
 
-// PutWithTail is Put for a body whose length shows only at its end, as that of a browser's form does. r.Size is a length
-// that it surely has. When so much is stored, tail is asked for what remains, which is short. The object has two parts in
-// storage, and is one of PutObject to all who read it.
+// PutWithTail is like Put for a body whose exact length is not known in advance, such as a browser
+// form upload. It stores r.Size bytes, a lower bound on the length, and then calls tail for the
+// short remainder. The object is stored in up to two parts but appears to readers as a single-part
+// object.
 func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]byte, error)) (PutResult, error) {
 	t, err := e.target(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -57,7 +58,8 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, tail func() ([]b
 	return e.publish(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.proto(), Versioning: t.versioning}, sum)
 }
 
-// join describes the object that the pieces are, and holds them against the client's claims.
+// buildJoinedManifest returns the manifest and checksum of the object formed by pieces, after
+// verifying the digests sent by the client.
 func (e *Engine) join(version id.Version, pieces []stored, r *PutRequest, whole *digests, key *seal.ObjectKey, showMD5 bool) (*metapb.Manifest, []byte, error) {
 	m := newManifest(version, r.Attributes, pieces[0].part)
 	for _, s := range pieces[1:] {
@@ -74,7 +76,8 @@ func (e *Engine) join(version id.Version, pieces []stored, r *PutRequest, whole 
 	return m, sum, err
 }
 
-// storePieces stores the sure part of a body and its tail. whole sees all of it. What it returns beside an error is stored.
+// storeBodyAndTail stores the body and its tail as separate parts, and feeds both to objectDigests.
+// On error it returns the parts stored so far, which the caller must discard.
 func (e *Engine) storePieces(ctx context.Context, c content, whole *digests, tail func() ([]byte, error)) ([]stored, error) {
 	c.number, c.body = 1, io.TeeReader(c.body, digestWriter{whole})
 	first, err := e.store(ctx, c)

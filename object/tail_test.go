@@ -12,7 +12,7 @@ import (
 	"holdfast/seal"
 )
 
-// An object whose length showed at its end is read, described and copied as any other.
+// An object stored with PutWithTail can be read and copied like any other.
 func TestBodyWithTailIsOneObject(t *testing.T) {
 	s := newStore(t)
 	for name, c := range map[string]*seal.CustomerKey{"plain": nil, "sealed": customer(t, 7)} {

@@ -24,7 +24,8 @@ import (
 
 var everyPair = flag.Bool("faults.all", false, "harm every pair of drives in every pair of ways, and not a sample")
 
-// wreck is a way to harm a drive: what it does to the copy of its directory, and to what reads it.
+// driveFault is a failure mode of a drive. It can modify a copy of the drive's directory or
+// intercept its file system calls.
 type wreck struct {
 	name  string
 	files func(t *testing.T, p *pairs, i int, dir string)
@@ -69,7 +70,7 @@ func wrecks(hold chan struct{}) []wreck {
 	}
 }
 
-// edit changes every file that has shards.
+// editShardFiles returns a fault that applies change to every file that contains shards.
 func edit(change func([]byte) []byte) func(*testing.T, *pairs, int, string) {
 	return func(t *testing.T, _ *pairs, _ int, dir string) {
 		for _, part := range []string{"shards", "blobs"} {
@@ -87,7 +88,7 @@ func edit(change func([]byte) []byte) func(*testing.T, *pairs, int, string) {
 	}
 }
 
-// pairs are six drives on disk, as they were once and as they are now, and what is on them.
+// faultFixture holds six on-disk drives, an older snapshot of each, and the objects stored on them.
 type pairs struct {
 	*store
 	routes    *client.Drives
@@ -144,11 +145,12 @@ func newPairs(t *testing.T) *pairs {
 	return p
 }
 
-// harm puts harmed copies of drives in the place of the good ones, until mend is called.
+// injectFaults replaces the given drives with faulty copies until restore is called.
 func (p *pairs) harm(at []int, how []wreck) (mend func()) {
 	var opened []*drive.Drive
 	var good []node.Drive
-	base, err := os.MkdirTemp(filepath.Dir(p.dirs[0]), "harmed") // gone with mend: there may be hundreds
+	// removed by restore, since a run can create hundreds
+	base, err := os.MkdirTemp(filepath.Dir(p.dirs[0]), "harmed")
 	must(p.t, err)
 	for n, i := range at {
 		name := id.Drive{byte(i + 1)}
@@ -164,7 +166,7 @@ func (p *pairs) harm(at []int, how []wreck) (mend func()) {
 			how[n].files(p.t, p, i, dir)
 		}
 		faulty := vfs.NewFaulty(vfs.OS{}, nil)
-		if d, err := openDrive(p.t, dir, i, faulty); err == nil { // a drive that does not open is one that is not there
+		if d, err := openDrive(p.t, dir, i, faulty); err == nil { // a drive that fails to open counts as missing
 			faulty.Decide(how[n].call)
 			opened = append(opened, d)
 			p.routes.Add(d)
@@ -175,13 +177,14 @@ func (p *pairs) harm(at []int, how []wreck) (mend func()) {
 			p.routes.Add(d)
 		}
 		for _, d := range opened {
-			_ = d.Close() // some are out
+			_ = d.Close() // drives that were taken offline may return an error
 		}
 		must(p.t, os.RemoveAll(base))
 	}
 }
 
-// read compares everything, and a range of it. Errors are for who expects them.
+// verifyAllObjects reads every object and fails the test if any returned data is corrupt. It
+// returns read errors to the caller, which may expect them.
 func (p *pairs) read(what string) (err error) {
 	for key, body := range p.bodies {
 		got, _, e := p.get(GetRequest{Key: key})
@@ -195,8 +198,9 @@ func (p *pairs) read(what string) (err error) {
 	return err
 }
 
-// TestTwoFaultsOnRealDrivesChangeNothing: whatever is wrong with any two of six drives, every object is read. With a third
-// one gone it is read or refused, and never wrong.
+// TestReadsSurviveAnyTwoDriveFaults checks that every object stays readable when any two of six
+// drives are faulty. With a third drive missing, a read may fail but must never return corrupt
+// data.
 func TestTwoFaultsOnRealDrivesChangeNothing(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -206,7 +210,7 @@ func TestTwoFaultsOnRealDrivesChangeNothing(t *testing.T) {
 		for b := range a {
 			for x := range wrecks(nil) {
 				for y := range wrecks(nil) {
-					if n++; !*everyPair && n%101 != 0 { // a prime: all ways have their turn
+					if n++; !*everyPair && n%101 != 0 { // a prime stride covers every kind of fault
 						continue
 					}
 					hold := make(chan struct{})

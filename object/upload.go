@@ -11,9 +11,9 @@ import (
 	"holdfast/seal"
 )
 
-// CreateUpload begins a multipart upload and returns its ID. The object to be has it as its version ID,
-// which is needed now, because the parts' keys are wrapped for it, and later by a client that asks
-// again what became of its completion.
+// CreateUpload starts a multipart upload. The upload ID also becomes the version ID of the
+// completed object. It must be chosen now because the keys of the parts are bound to it, and it
+// lets a repeated completion request find its result.
 func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (UploadInfo, error) {
 	t, err := e.target(ctx, r.Bucket, r.Key)
 	if err != nil {
@@ -56,7 +56,7 @@ func errNoSuchUpload() error {
 	return kind.New(kind.NoSuchUpload, "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed.")
 }
 
-// upload finds an upload, with its parts if withParts.
+// lookupUpload returns the record of an upload, and its parts if withParts is set.
 func (e *Engine) upload(ctx context.Context, bucket, key, uploadID string, withParts bool) (target, *metapb.Upload, []*metapb.Part, error) {
 	t, err := e.target(ctx, bucket, key)
 	if err != nil {
@@ -77,13 +77,13 @@ func (e *Engine) upload(ctx context.Context, bucket, key, uploadID string, withP
 	return t, a.Upload, a.Parts, nil
 }
 
-// PutPart stores one attempt of a part; the last one counts.
+// PutPart stores a part. If the same part number is uploaded more than once, the last upload wins.
 func (e *Engine) PutPart(ctx context.Context, r PartRequest) (PartInfo, error) {
 	info, _, err := e.putPart(ctx, r, nil)
 	return info, err
 }
 
-// putPart is PutPart, with the upload.
+// putPart implements PutPart and also returns the upload record.
 func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFunc) (PartInfo, *metapb.Upload, error) {
 	if r.Number < 1 || r.Number > MaxParts {
 		return PartInfo{}, nil, kind.New(kind.InvalidArgument, "Part number must be an integer between 1 and 10000, inclusive")
@@ -154,8 +154,9 @@ func (e *Engine) partGrowth(ctx context.Context, t target, u *metapb.Upload, p *
 	return p.Size - min(p.Size, uint64(sizeOf(a.Parts))), nil
 }
 
-// partChecksum settles the checksum of a part: the upload's algorithm holds for all of them. The object of an upload
-// without an algorithm gets a CRC64NVME, so each part has one too, beside whatever the client sends (combine).
+// choosePartChecksum returns the checksum to compute for a part. The upload's algorithm applies to
+// all of its parts. If the upload has none, the object gets a CRC64NVME, and combine reports
+// whether the part needs one in addition to the client's checksum.
 func partChecksum(u *metapb.Upload, c *Checksum) (_ *Checksum, combine bool, _ error) {
 	none := u.ChecksumAlgorithm == metapb.Checksum_NONE
 	switch {
@@ -179,7 +180,7 @@ func partInfo(p *metapb.Part, sum []byte) PartInfo {
 	return i
 }
 
-// CopyPart stores a part from another object.
+// CopyPart stores a part whose data is copied from another object.
 func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, error) {
 	src, err := e.openSource(ctx, r.Source)
 	if err != nil {
@@ -206,13 +207,14 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 	part, u, err := e.putPart(ctx, PartRequest{Bucket: r.Bucket, Key: r.Key, UploadID: r.UploadID, Number: r.Number,
 		Body: body, Size: length, Customer: r.Customer}, preview)
 	part.SourceVersionID = src.VersionID
-	if u.GetChecksumAlgorithm() == metapb.Checksum_NONE { // as on AWS, which tells who uploads a part
+	// in this case AWS returns a checksum only for uploaded parts
+	if u.GetChecksumAlgorithm() == metapb.Checksum_NONE {
 		part.Checksum = nil
 	}
 	return part, err
 }
 
-// AbortUpload drops an upload and its parts.
+// AbortUpload deletes an upload and its parts.
 func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) error {
 	t, u, _, err := e.upload(ctx, bucket, key, uploadID, false)
 	if err != nil {
@@ -224,8 +226,8 @@ func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) 
 	return err
 }
 
-// ListParts returns a page of an upload's parts. They have checksums if the upload was begun with an algorithm, and, with
-// SSE-C, if its key comes.
+// ListParts returns a page of an upload's parts. Checksums are included if the upload was created
+// with a checksum algorithm and, for SSE-C, the request has the key.
 func (e *Engine) ListParts(ctx context.Context, r ListPartsRequest) (PartsPage, error) {
 	t, u, _, err := e.upload(ctx, r.Bucket, r.Key, r.UploadID, false)
 	if err != nil {

@@ -29,7 +29,8 @@ func (s *store) part(key, upload string, number int, body []byte, c *seal.Custom
 	return CompletePart{Number: number, ETag: p.ETag}
 }
 
-// summedPart is part with the checksum that the answer tells.
+// uploadPartWithChecksum uploads a part and returns a CompletePart that includes the checksum from
+// the response.
 func (s *store) summedPart(r PartRequest, body []byte) CompletePart {
 	s.t.Helper()
 	r.Bucket, r.Body, r.Size = "b", bytes.NewReader(body), int64(len(body))
@@ -47,7 +48,7 @@ func TestPartsInAnyOrderMakeTheObject(t *testing.T) {
 		var parts []CompletePart
 		var sums []byte
 		for _, i := range []int{2, 0, 1} {
-			s.part("k", up, 10*i+1, s.bytes(MinPartSize), c) // a first attempt that does not count
+			s.part("k", up, 10*i+1, s.bytes(MinPartSize), c) // replaced by the next upload
 			parts = append(parts, s.part("k", up, 10*i+1, bodies[i], c))
 		}
 		slices.SortFunc(parts, func(a, b CompletePart) int { return a.Number - b.Number })
@@ -93,7 +94,7 @@ func TestUploadChecksumsOfSealedAndPlain(t *testing.T) {
 				s.summedPart(PartRequest{Key: "k", UploadID: up, Number: 1, Customer: c}, a),
 				s.summedPart(PartRequest{Key: "k", UploadID: up, Number: 2, Customer: c}, b),
 			}
-			if c != nil { // without it the object's checksum would be lost
+			if c != nil { // the key is required to compute the object checksum
 				_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
 				wantKind(t, err, kind.SSECPartRequired)
 			}
@@ -158,7 +159,8 @@ func TestCompleteRefusesWhatDoesNotFit(t *testing.T) {
 	wantKind(t, s.AbortUpload(t.Context(), "b", "k", up), kind.NoSuchUpload)
 }
 
-// TestUploadsOfOneKeyAreListedByTime: S3 lists the uploads of a key in the order in which they began, over all pages.
+// TestUploadsOfOneKeyAreListedByTime checks that, as in S3, the uploads of a key are listed in
+// creation order across pages.
 func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
 	s := newStore(t)
 	clock := time.UnixMilli(1_800_000_000_000)

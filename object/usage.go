@@ -15,27 +15,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Usage is what a bucket has: exact, as of a moment in each group.
+// Usage holds the object counts and sizes of a bucket. The contribution of each group is exact at
+// the time that group was queried.
 type Usage struct {
-	Objects       int64 // keys that a List shows
-	Versions      int64 // without delete markers
+	Objects       int64 // keys visible in a listing
+	Versions      int64 // excludes delete markers
 	DeleteMarkers int64
-	Bytes         int64 // of all versions, as their writers sent them
-	UploadBytes   int64 // of the parts of incomplete multipart uploads; not included in Bytes
-	Quota         int64 // bytes; 0: none
+	Bytes         int64 // total logical size of all versions
+	UploadBytes   int64 // size of the parts of incomplete multipart uploads; not included in Bytes
+	Quota         int64 // in bytes; 0 means unlimited
 }
 
 const (
 	quotaDocument = "quota"
 	// MaxQuota is the largest quota of a bucket in bytes.
 	MaxQuota = int64(1) << 60
-	// quotaTries bounds how often shares of a quota are moved for one request.
+	// maxQuotaTransfers limits how often one request moves quota between groups.
 	quotaTries = 3
-	// quotaPatience is for one time. Data that no record names is deleted after a quarter of an hour: see inTime.
+	// quotaTimeout limits one quota operation. It must stay well below the 15 minutes after which
+	// unreferenced shards are deleted (see checkCommitDeadline).
 	quotaPatience = 30 * time.Second
 )
 
-// Usage sums up what the groups have of a bucket.
+// Usage returns the usage of a bucket, summed over all groups.
 func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 	b, err := e.lookup(ctx, bucket)
 	if err != nil {
@@ -61,8 +63,8 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 }
 
 // groupUsage returns the usage of a bucket in one group. The timeout applies to each page of
-// uploads. The uploads of Adopter are omitted: they either fill a version that already counts, or
-// count when they are completed.
+// uploads. Uploads started by AdoptionInitiator are omitted, because they either fill a version
+// that is already counted or are counted on completion.
 func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
 	var sum Usage
 	for after := []byte(nil); ; {
@@ -73,7 +75,9 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 		if err != nil {
 			return Usage{}, err
 		}
-		if after == nil { // with a later page, an upload completed in between would count twice
+		// Use the totals of the first page only. On a later page, an upload completed in between
+		// would be counted twice.
+		if after == nil {
 			sum = sum.plus(a.Usage)
 		}
 		sum.UploadBytes += int64(a.UploadBytes)
@@ -83,7 +87,8 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 	}
 }
 
-// signed is the writer that a command may name: older nodes would count nothing for him.
+// writerForCommand returns the writer to record in cmd and raises the command's required protocol
+// level. It returns "" while older nodes, which do not track usage per writer, are in the cluster.
 func (e *Engine) signed(cmd *metapb.Command, writer string) string {
 	if writer == "" || e.level() < release.Writers {
 		return ""
@@ -92,11 +97,12 @@ func (e *Engine) signed(cmd *metapb.Command, writer string) string {
 	return writer
 }
 
-// writersPage is how many writers a group names at once.
+// writersPageSize is the number of writers fetched from a group per query.
 const writersPage = 1000
 
-// Writers is Usage, and what each writer has of it, by his ID (see Attributes.Writer). The rest was stored by a version that did not note
-// writers, by replication or by an import.
+// UsageByWriter returns the total usage of a bucket and the usage of each writer, keyed by
+// Attributes.Writer. Data stored by replication, by an import or by an older release has no writer
+// and appears only in the total.
 func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums map[string]Usage, err error) {
 	total, err := e.Usage(ctx, bucket)
 	if err != nil || e.level() < release.Writers {
@@ -106,7 +112,7 @@ func (e *Engine) Writers(ctx context.Context, bucket string) (all Usage, sums ma
 	if err != nil {
 		return all, nil, err
 	}
-	// The other totals are read again with the writers, so that they are from the same moment.
+	// Read the other totals again along with the writers, so that both come from the same snapshot.
 	all, sums = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
 	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
@@ -140,13 +146,13 @@ func (u Usage) plus(more *metapb.Usage) Usage {
 	return u
 }
 
-// quota is a bucket's quota in bytes, 0 for none.
+// quota returns the bucket's quota in bytes, or 0 if it has none.
 func (b *bucketRecord) quota() int64 {
 	n, _ := strconv.ParseInt(string(b.Documents[quotaDocument]), 10, 64)
 	return n
 }
 
-// shares are the usages of a bucket in all groups, in their order.
+// queryQuotaShares returns the usage and quota share of a bucket in each group, in group order.
 func (e *Engine) shares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, error) {
 	shares := make([]*metapb.Usage, e.cfg.Metadata.Groups())
 	err := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
@@ -164,10 +170,10 @@ func (e *Engine) grant(ctx context.Context, b bucketRecord, group uint32, g *met
 	return e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.id[:], Op: &metapb.Command_GrantQuota{GrantQuota: g}})
 }
 
-// A bucket's quota is dealt out to the groups: each lets the bucket grow by its share and no further, whatever the
-// others do, so that the sum is never above the quota. A group that has too little for a request gets more of what the
-// others do not use. What a front had taken from one group and not yet given to another when it died is lost to the
-// bucket until its quota is set again; that errs on the side of the quota.
+// A bucket's quota is divided among the groups. Each group enforces its share independently, so the
+// total never exceeds the quota. When a share is too small for a request, unused quota is
+// transferred from other groups. If a node crashes during a transfer, that amount is unavailable
+// until the quota is set again, so a failure can only make the limit stricter.
 
 // SetQuota limits the total size of a bucket's versions and incomplete uploads; 0 removes the
 // limit. A larger bucket keeps its data, and rejects writes until it is below the quota.
@@ -208,7 +214,7 @@ func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error
 	})
 }
 
-// startQuota gives every group a share of what the bucket has there now, and returns the sum.
+// initQuotaShares sets the share of each group to its current usage and returns the total.
 func (e *Engine) startQuota(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
 	var mu sync.Mutex
 	err = e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error {
@@ -224,8 +230,8 @@ func (e *Engine) startQuota(ctx context.Context, b bucketRecord, revision uint64
 	return granted, err
 }
 
-// makeRoom moves shares of a bucket's quota to a key's group, so that it has room for bytes. kind.QuotaExceeded if all
-// groups together have not.
+// transferQuota moves unused quota to the group of t so that it can store the given number of
+// bytes. It returns kind.QuotaExceeded if all groups together have too little.
 func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 	b, err := e.lookup(ctx, t.name)
 	if err != nil {
@@ -234,7 +240,8 @@ func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 	if b.id != t.bucket {
 		return kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
-	// One at a time for all buckets: it is rare, and requests that wait here often find room made by the one before.
+	// A single lock for all buckets is enough. Transfers are rare, and a waiting request often
+	// finds that the previous transfer freed enough quota.
 	ctx, cancel := context.WithTimeout(ctx, quotaPatience)
 	defer cancel()
 	select {
@@ -267,8 +274,9 @@ func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 	return err
 }
 
-// collect takes at least need bytes from the other groups, those with most to spare first; half of what each has, if
-// that is more, so that the next request finds some too.
+// reclaimQuota takes at least need bytes of quota from the other groups, starting with those that
+// have the most unused. It takes at least half of a group's unused share, so that the next request
+// does not need another transfer.
 func (e *Engine) collect(ctx context.Context, b bucketRecord, except uint32, shares []*metapb.Usage, revision, need uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {
@@ -293,7 +301,7 @@ func (e *Engine) collect(ctx context.Context, b bucketRecord, except uint32, sha
 	return taken, nil
 }
 
-// spareOf is what a group may still let a bucket grow by.
+// unusedQuota returns the number of bytes left in a group's quota share.
 func spareOf(u *metapb.Usage) uint64 {
 	if !u.GetLimited() || u.GrantedBytes < u.Bytes {
 		return 0
@@ -305,7 +313,8 @@ func errQuotaExceeded() error {
 	return kind.New(kind.QuotaExceeded, "The bucket's quota does not allow this request.")
 }
 
-// growth returns the bytes that a command adds to the versions of its bucket. A fill adds none.
+// bytesAdded returns the number of bytes that cmd adds to the versions of its bucket. Filling in
+// the data of a remote version adds none.
 func growth(cmd *metapb.Command) uint64 {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:

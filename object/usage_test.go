@@ -44,7 +44,8 @@ func TestUsageIsExact(t *testing.T) {
 	}
 }
 
-// TestUsageOfWritersIsExact: each has the versions that he stored and that are still there.
+// TestUsageByWriterIsExact checks that each writer is charged for exactly the existing versions
+// that it stored.
 func TestUsageOfWritersIsExact(t *testing.T) {
 	s := newStore(t)
 	put := func(writer, key string, size int) {
@@ -64,7 +65,7 @@ func TestUsageOfWritersIsExact(t *testing.T) {
 		put("anna", fmt.Sprint("k", i), 1000)
 	}
 	put("ben", "k1", 300)
-	put("", "k2", 300) // as before writers were noted
+	put("", "k2", 300) // no writer, as in older releases
 	check(map[string]Usage{"anna": {Objects: 18, Versions: 18, Bytes: 18_000}, "ben": {Objects: 1, Versions: 1, Bytes: 300}})
 
 	s.versioning(metapb.Versioning_ENABLED)
@@ -81,7 +82,8 @@ func TestUsageOfWritersIsExact(t *testing.T) {
 	check(map[string]Usage{})
 }
 
-// TestWritersAreNotNotedBesideOlderNodes, which would count nothing for them.
+// TestWriterIsNotRecordedBeforeUpgrade checks that writers are omitted while older nodes, which do
+// not track them, are in the cluster.
 func TestWritersAreNotNotedBesideOlderNodes(t *testing.T) {
 	s := newStore(t)
 	level := release.Writers - 1
@@ -94,12 +96,13 @@ func TestWritersAreNotNotedBesideOlderNodes(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsLongForRoomInAQuota: the data is on the drives already, and a sweep would delete it one day.
+// TestQuotaTransferWaitTimesOut checks that a write does not wait indefinitely for quota, because
+// the orphan sweep would eventually delete its uncommitted shards.
 func TestNobodyWaitsLongForRoomInAQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		must(t, s.SetQuota(t.Context(), "b", int64(s.cfg.Metadata.Groups())*10))
-		s.quota <- struct{}{} // by a request to a group that does not answer
+		s.quota <- struct{}{} // simulate a transfer that is stuck on an unresponsive group
 		began := time.Now()
 		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.bytes(11)), Size: 11})
 		if took := time.Since(began); !kind.Is(err, kind.Unavailable) || took > time.Minute {
@@ -110,7 +113,7 @@ func TestNobodyWaitsLongForRoomInAQuota(t *testing.T) {
 	})
 }
 
-// TestAQuotaIsNeverExceededAndCanBeUsedUp puts through many keys, which are in all groups, until nothing goes any more.
+// TestQuotaIsEnforcedAndFullyUsable writes keys in all groups until the quota is exhausted.
 func TestAQuotaIsNeverExceededAndCanBeUsedUp(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		s := newStore(t)

@@ -16,7 +16,8 @@ import (
 
 const nullVersion = "null"
 
-// versionText is a version's ID as the S3 API shows it; "" in a bucket that never had versioning.
+// formatVersionID returns the version ID as shown by the S3 API. It is empty in a bucket that has
+// never had versioning enabled.
 func versionText(m *metapb.Manifest, v metapb.Versioning) string {
 	switch {
 	case m == nil || v == metapb.Versioning_UNVERSIONED && m.NullVersion:
@@ -27,8 +28,8 @@ func versionText(m *metapb.Manifest, v metapb.Versioning) string {
 	return hex.EncodeToString(m.VersionId)
 }
 
-// newVersionText is versionText of a version that was just put: AWS shows the ID of a null version of a suspended
-// bucket to who reads it, not to who writes it.
+// formatNewVersionID returns the version ID to report for a write. If versioning is suspended, AWS
+// reports the ID "null" for reads but no ID for writes.
 func newVersionText(version []byte, v metapb.Versioning) string {
 	if v != metapb.Versioning_ENABLED {
 		return ""
@@ -36,8 +37,8 @@ func newVersionText(version []byte, v metapb.Versioning) string {
 	return hex.EncodeToString(version)
 }
 
-// committedVersionText returns what newVersionText returned when m was committed, regardless of the
-// bucket's current versioning.
+// formatCommittedVersionID returns what formatNewVersionID returned when m was committed,
+// regardless of the bucket's current versioning state.
 func committedVersionText(m *metapb.Manifest) string {
 	if m.GetNullVersion() {
 		return ""
@@ -45,7 +46,7 @@ func committedVersionText(m *metapb.Manifest) string {
 	return hex.EncodeToString(m.GetVersionId())
 }
 
-// proto is nil for nil.
+// toProto converts r to its stored form. It returns nil if r is nil.
 func (r *Retention) proto() *metapb.Retention {
 	if r == nil {
 		return nil
@@ -65,8 +66,8 @@ func protectionOf(m *metapb.Manifest) Protection {
 	return p
 }
 
-// Update changes tags, locks or ACL of a version in place, and describes it. kind.AccessDenied where a lock
-// forbids it, kind.MethodNotAllowed for a delete marker.
+// Update changes the tags, locks or ACL of a version in place and returns its new Info. It returns
+// kind.AccessDenied if a lock forbids the change, and kind.MethodNotAllowed for a delete marker.
 func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 	t, err := e.target(ctx, r.Bucket, r.Key)
 	if err == nil {
@@ -97,8 +98,8 @@ func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 	return infoOf(t, res.Manifest), nil
 }
 
-// NoteReplicated stores how the replication of versions of a bucket went. Requests name their keys and versions, and have nothing but the
-// fields for that.
+// RecordReplicationStatus stores the replication status of several versions in a bucket. Only the
+// key, version ID and replication fields of each update are used.
 func (e *Engine) NoteReplicated(ctx context.Context, bucket string, all []UpdateRequest) error {
 	b, err := e.lookup(ctx, bucket)
 	if err != nil {
@@ -127,8 +128,8 @@ func (e *Engine) NoteReplicated(ctx context.Context, bucket string, all []Update
 	return nil
 }
 
-// Stat describes a version without its key: what tags, locks and ACL need. A delete marker is an error as in Head,
-// with its Info beside it.
+// Stat returns the Info of a version without requiring its encryption key, which is enough for tag,
+// lock and ACL operations. Like Head, it returns both an Info and an error for a delete marker.
 func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, error) {
 	t, err := e.target(ctx, bucket, key)
 	if err != nil {
@@ -141,7 +142,8 @@ func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, e
 	return infoOf(t, m), err
 }
 
-// ListVersions returns a page of versions, delete markers and common prefixes, by key, newest first.
+// ListVersions returns a page of versions, delete markers and common prefixes, by key, newest
+// first.
 func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (VersionsPage, error) {
 	b, err := e.lookup(ctx, r.Bucket)
 	if err != nil {
@@ -184,8 +186,9 @@ func versionEntry(en *metapb.Entry) VersionEntry {
 	return v
 }
 
-// place finds where a page begins among the versions of its first key. A marker that a page gave out says so
-// itself, because the version that it names may be gone by now; of a plain version ID the group is asked.
+// resolveVersionMarker returns the position among the versions of r.KeyAfter at which a page
+// starts. A marker from a previous page encodes the position, because its version may have been
+// deleted since. A plain version ID is looked up in the group.
 func (e *Engine) place(ctx context.Context, b bucketRecord, r ListVersionsRequest) (sequence uint64, version []byte, err error) {
 	if r.VersionAfter == "" {
 		return 0, nil, nil
@@ -209,7 +212,8 @@ func (e *Engine) place(ctx context.Context, b bucketRecord, r ListVersionsReques
 	return sequence, nil, err
 }
 
-// version asks a key's group for a version. Of a delete marker the manifest is told beside the error.
+// queryVersion fetches the manifest of a version from its group. For a delete marker it returns
+// both the manifest and an error.
 func (e *Engine) version(ctx context.Context, t target, version string, q *metapb.GetVersion) (m *metapb.Manifest, err error) {
 	if version != "" {
 		if q.VersionId, q.NullVersion, err = parseVersion(version); err != nil {
@@ -238,7 +242,8 @@ func (e *Engine) version(ctx context.Context, t target, version string, q *metap
 	return m, nil
 }
 
-// parseVersion takes a version ID of the S3 API. Clients that knew the object on MinIO name it by a UUID with dashes.
+// parseVersionID parses an S3 version ID. It also accepts the UUID form with dashes, which clients
+// use for objects imported from MinIO.
 func parseVersion(s string) (version []byte, null bool, err error) {
 	if s == "null" {
 		return nil, true, nil

@@ -17,7 +17,8 @@ func (s *store) versioning(v metapb.Versioning) {
 	must(s.t, err)
 }
 
-// versions are all versions of the bucket, read in pages; behind each page the versions in it go if remove.
+// listAllVersions lists all versions in the bucket in pages of the given size. If remove is set, it
+// deletes the versions on each page before fetching the next.
 func (s *store) versions(limit int, remove bool) (all []string) {
 	s.t.Helper()
 	r := ListVersionsRequest{Bucket: "b", Limit: limit}
@@ -79,7 +80,8 @@ func TestVersionsAreReadListedAndRemovedByTheirIDs(t *testing.T) {
 	if r == nil || !r.DeleteMarker {
 		t.Errorf("a delete marker is not told: %+v", r)
 	}
-	// A page begins behind a plain version ID too; pages go on when what they ended with is gone.
+	// A plain version ID also works as a marker, and pagination continues after the marker's
+	// version is deleted.
 	page, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", KeyAfter: "k", VersionAfter: two.VersionID, Limit: 1})
 	if err != nil || page.Entries[0].VersionID != one.VersionID {
 		t.Errorf("behind %s: %+v %v", two.VersionID, page, err)
@@ -159,7 +161,8 @@ func TestLocksTagsAndACLsBelongToAVersion(t *testing.T) {
 	wantKind(t, err, kind.InvalidBucketState)
 }
 
-// TestReleasedHoldOfNewVersions covers the two other ways in which a version learns that a hold was declined.
+// TestNewVersionKeepsHoldReleased checks that Put and multipart uploads both store the HoldReleased
+// flag.
 func TestReleasedHoldOfNewVersions(t *testing.T) {
 	s := newStore(t)
 	declined := Attributes{Protection: Protection{HoldReleased: true}}
@@ -177,7 +180,8 @@ func TestReleasedHoldOfNewVersions(t *testing.T) {
 	}
 }
 
-// TestAChangeMeetsTheVersionThatItNames: also the null version, by the ID that each object has, and none that took its place.
+// TestUpdateByIdentityAffectsOnlyThatVersion checks that a change addressed by Identity works on a
+// null version and never applies to a version that replaced it.
 func TestAChangeMeetsTheVersionThatItNames(t *testing.T) {
 	for _, v := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_SUSPENDED, metapb.Versioning_ENABLED} {
 		s := newStore(t)

@@ -8,7 +8,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Waiting lists events of a bucket that wait for a target, up to limit in each group, oldest first.
+// PendingEvents returns a bucket's events that have not yet been delivered to target. It returns up
+// to limit events per group, oldest first.
 func (e *Engine) Waiting(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error) {
 	b, err := e.lookup(ctx, bucket)
 	if err != nil || e.level() < release.Outbox {

@@ -1,16 +1,18 @@
-// Package durability estimates how likely erasure-coded data is lost within a year: arithmetic about failures that are
-// independent of each other, of drives and of whole nodes. What it leaves out, such as bugs, operators and
-// fires that take everything, is more likely than what it finds for a good scheme.
+// Package durability estimates the probability of losing erasure-coded data within a year, assuming
+// that drives and nodes fail independently. For a good scheme, causes outside this model, such as
+// bugs, operator errors and site disasters, are more likely than the estimated loss.
 //
-// A shard is away from the moment its drive or node fails until it is rebuilt elsewhere, Repair later on average. In
-// the long run a drive is therefore away with probability u = Repair / (Repair + 1/AFR), a node likewise,
-// and data is lost by the failure that takes more than m of its k+m shards away. The rate of that is the sum, over
-// all states in which at most m are away, of the state's probability times the rates of the failures that are one too
-// many. For drives alone it is the textbook's
+// A shard is unavailable from the time its drive or node fails until it is rebuilt elsewhere, which
+// takes Repair on average. In the steady state, a drive is therefore unavailable with probability u
+// = Repair / (Repair + 1/AFR), and the same holds for a node. Data is lost when a failure makes
+// more than m of its k+m shards unavailable. The loss rate is a sum over all states with at most m
+// unavailable shards. Each term is the probability of the state times the rate of the failures that
+// would exceed m. For drive failures alone, this gives the standard formula
 //
 //	rate = C(n, m) · u^m · (1−u)^(n−m) · (n−m) · AFR, n = k+m
 //
-// which is 1/MTTDL of the Markov chain with parallel repair where losses are rare (for m = 1, n(n−1)·AFR²·Repair).
+// When losses are rare, this equals 1/MTTDL of the Markov model with parallel repair. For m = 1 it
+// is n(n−1)·AFR²·Repair.
 package durability
 
 import (
@@ -21,31 +23,33 @@ import (
 	"holdfast/erasure"
 )
 
-// Year is that of rates.
+// Year is the time unit of all failure rates.
 const Year = 365 * 24 * time.Hour
 
-// Cluster is what is estimated.
+// Cluster holds the parameters of a durability estimate.
 type Cluster struct {
 	Scheme erasure.Scheme
 	Drives int // at least k+m
-	Nodes  int // the drives and each object's shards are spread evenly over them
-	// AFR is how many of a hundred drives fail for good in a year, over a hundred: 0.015 for 1.5 %.
+	Nodes  int // drives, and the shards of each object, are spread evenly over the nodes
+	// AFR is the annualized failure rate of a drive as a fraction, for example 0.015 for 1.5%.
 	AFR float64
-	// NodeAFR is the same of whole nodes, with all their drives; 0 leaves them out.
+	// NodeAFR is the annualized rate at which a node fails with all of its drives. Zero ignores
+	// node failures.
 	NodeAFR float64
-	// Repair is the mean time from a failure to full redundancy.
+	// Repair is the mean time from a failure until full redundancy is restored.
 	Repair time.Duration
-	// Objects is how many objects of more than the inline limit there are; each is on drives of its own choice.
+	// Objects is the number of objects larger than the inline limit. Each is placed on its drives
+	// independently.
 	Objects float64
 }
 
-// Estimate is the chance within a year.
+// Estimate holds the probabilities of data loss within one year.
 type Estimate struct {
-	Object float64 // that one certain object is lost
-	Any    float64 // that any object is lost
+	Object float64 // probability of losing a specific object
+	Any    float64 // probability of losing at least one object
 }
 
-// Estimate computes both.
+// Estimate returns the annual loss probabilities for c.
 func (c *Cluster) Estimate() (Estimate, error) {
 	n, m := c.Scheme.K+c.Scheme.M, c.Scheme.M
 	switch {
@@ -64,10 +68,10 @@ func (c *Cluster) Estimate() (Estimate, error) {
 	return e, nil
 }
 
-// yearly turns a rate a year into a chance within one.
+// annualProbability converts a rate per year to the probability of at least one event in a year.
 func yearly(rate float64) float64 { return -math.Expm1(-rate) }
 
-// spread is how many of n things each of some boxes gets.
+// spreadEvenly distributes n items over the bins and returns the count in each non-empty bin.
 func spread(n, boxes int) []int {
 	out := make([]int, min(n, boxes))
 	for i := range n {
@@ -76,27 +80,29 @@ func spread(n, boxes int) []int {
 	return out
 }
 
-// away is the share of time in which something is away that fails at a rate a year.
+// unavailability returns the fraction of time that a component with the given annual failure rate
+// is down.
 func (c *Cluster) away(rate float64) float64 {
 	repair := float64(c.Repair) / float64(Year)
 	return repair * rate / (1 + repair*rate)
 }
 
-// rate is how often a year an object with shards[i] shards on node i loses more than m.
+// objectLossRate returns the annual rate at which an object with shards[i] shards on node i loses
+// more than m of them.
 func (c *Cluster) rate(shards []int, m int) (sum float64) {
 	u, v := c.away(c.AFR), c.away(c.NodeAFR)
 	for i, s := range shards {
-		others := []float64{1} // chances that 0, 1, … shards of the other nodes are away
+		others := []float64{1} // probabilities that 0, 1, … shards on the other nodes are unavailable
 		for j, o := range shards {
 			if j != i {
 				others = convolve(others, onNode(o, u, v))
 			}
 		}
-		for here := range s + 1 { // are away while the node is up
+		for here := range s + 1 { // number of failed drives on this node while it is up
 			state := (1 - v) * binomial(s, here, u)
 			for there, p := range others {
 				if here+there > m {
-					break // lost already
+					break // the data is already lost in this state
 				}
 				if here+there == m {
 					sum += state * p * float64(s-here) * c.AFR
@@ -110,7 +116,8 @@ func (c *Cluster) rate(shards []int, m int) (sum float64) {
 	return sum
 }
 
-// onNode are the chances that 0, 1, … of a node's s shards are away.
+// nodeLossDistribution returns the probabilities that 0, 1, … of the s shards on a node are
+// unavailable.
 func onNode(s int, u, v float64) []float64 {
 	out := make([]float64, s+1)
 	for i := range out {
@@ -130,21 +137,23 @@ func convolve(a, b []float64) []float64 {
 	return out
 }
 
-// anyRate is how often a year more than m drives are away that have an object in common, by failures of drives alone.
+// anyObjectLossRate returns the annual rate at which drive failures alone make more than m shards
+// of any object unavailable.
 func (c *Cluster) anyRate(n, m int) (sum float64) {
 	u := c.away(c.AFR)
-	// A set of m+1 drives holds m+1 shards of a given object with this chance, and of some object with the next one.
+	// Compute the probability that a set of m+1 drives holds m+1 shards of a given object, and then
+	// of at least one object.
 	one := math.Exp(logChoose(n, m+1) - logChoose(c.Drives, m+1))
 	some := -math.Expm1(c.Objects * math.Log1p(-min(one, 1-1e-16)))
 	for j := m; j < c.Drives; j++ {
-		sets := math.Exp(logChoose(j, m)) // that the next failure completes
+		sets := math.Exp(logChoose(j, m)) // number of sets of m+1 failed drives that the next failure creates
 		lost := -math.Expm1(sets * math.Log1p(-min(some, 1-1e-16)))
 		sum += binomial(c.Drives, j, u) * float64(c.Drives-j) * c.AFR * lost
 	}
 	return sum
 }
 
-// nodesOnly is the part of an object's rate that nodes add.
+// nodeFailureLossRate returns the part of an object's loss rate that is due to node failures.
 func (c *Cluster) nodesOnly(rate float64, n, m int) float64 {
 	if c.NodeAFR == 0 {
 		return 0
@@ -154,7 +163,7 @@ func (c *Cluster) nodesOnly(rate float64, n, m int) float64 {
 	return max(0, rate-alone.rate(spread(n, c.Nodes), m))
 }
 
-// binomial is the chance of i successes in n tries of chance p.
+// binomial returns the probability of i successes in n trials with success probability p.
 func binomial(n, i int, p float64) float64 {
 	switch {
 	case p == 0 && i == 0:

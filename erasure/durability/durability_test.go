@@ -26,7 +26,8 @@ func estimate(t *testing.T, c Cluster) Estimate {
 	return e
 }
 
-// TestTheTextbooksFormulaHolds: for one parity shard, n(n-1)·AFR²·Repair losses a year.
+// TestEstimateMatchesStandardFormula checks that a scheme with one parity shard has
+// n(n-1)·AFR²·Repair losses per year.
 func TestTheTextbooksFormulaHolds(t *testing.T) {
 	c := Cluster{Scheme: erasure.Scheme{K: 4, M: 1}, Drives: 5, Nodes: 5, AFR: 0.02, Repair: 24 * time.Hour, Objects: 1}
 	near(t, "4+1", estimate(t, c).Object, 5*4*0.02*0.02/365, 0.01)
@@ -34,7 +35,8 @@ func TestTheTextbooksFormulaHolds(t *testing.T) {
 	near(t, "one copy", estimate(t, c).Object, 0.02, 0.02)
 }
 
-// TestTheArithmeticAgreesWithASimulation of drives and nodes that fail often.
+// TestLossRateMatchesSimulation compares the model with a simulation of drives and nodes that fail
+// frequently.
 func TestTheArithmeticAgreesWithASimulation(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []Cluster{
@@ -47,11 +49,12 @@ func TestTheArithmeticAgreesWithASimulation(t *testing.T) {
 	}
 }
 
-// simulate counts the losses a year over some failures and repairs; after a loss everything is whole again.
+// simulate runs the given number of failure and repair events and returns the losses per year. The
+// cluster is reset to full health after each loss.
 func simulate(c *Cluster, shards []int, events int) float64 {
 	r := rand.New(rand.NewPCG(1, 2))
-	node := make([]bool, len(shards)) // away
-	down := make([]int, len(shards))  // drives of a node that is up, away
+	node := make([]bool, len(shards)) // whether each node is down
+	down := make([]int, len(shards))  // number of failed drives on each node
 	repair := float64(Year) / float64(c.Repair)
 	years, losses := 0.0, 0
 	for range events {
@@ -72,7 +75,7 @@ func simulate(c *Cluster, shards []int, events int) float64 {
 			} else {
 				add(c.NodeAFR, func() { node[i] = true })
 			}
-			// Drives fail and are repaired whether their node is there or not, as the arithmetic has it.
+			// As in the model, drives fail and are repaired regardless of the state of their node.
 			add(float64(shards[i]-down[i])*c.AFR, func() { down[i]++ })
 			add(float64(down[i])*repair, func() { down[i]-- })
 		}
@@ -100,7 +103,8 @@ func simulate(c *Cluster, shards []int, events int) float64 {
 	return float64(losses) / years
 }
 
-// TestMoreObjectsAreMoreLikelyToLoseOne, up to the chance that any m+1 drives are away at once.
+// TestLossProbabilityGrowsWithObjectCount checks that the probability of any loss approaches the
+// probability that m+1 drives are down at the same time.
 func TestMoreObjectsAreMoreLikelyToLoseOne(t *testing.T) {
 	c := Cluster{Scheme: erasure.Scheme{K: 8, M: 4}, Drives: 48, Nodes: 8, AFR: 0.015, Repair: 12 * time.Hour, Objects: 1}
 	one := estimate(t, c)
