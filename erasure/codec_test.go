@@ -193,7 +193,7 @@ func TestAnyKBlocksGiveTheOthers(t *testing.T) {
 						t.Fatalf("%s, lost %v: block %d is wrong", s, lost, i)
 					}
 				case len(blocks[i]) != 0:
-					t.Fatalf("%s, lost %v: block %d was not asked for", s, lost, i)
+					t.Fatalf("%s, lost %v: block %d was reconstructed but not requested", s, lost, i)
 				}
 			}
 			if first >= 0 && &blocks[first][0] != &room[0] {
@@ -242,7 +242,7 @@ func TestTooFewBlocksAreAnError(t *testing.T) {
 	}
 	codec, _ := NewCodec(Scheme{4, 2})
 	if codec.Encode(make([][]byte, 5)) == nil || codec.Reconstruct(make([][]byte, 6), make([]bool, 4)) == nil {
-		t.Error("a wrong number of blocks was taken")
+		t.Error("an invalid number of blocks was accepted")
 	}
 }
 
@@ -255,7 +255,7 @@ func TestOneCodecAScheme(t *testing.T) {
 		t.Error("codecs are not shared by scheme")
 	}
 	if _, err := c.Get(Scheme{40, 2}); err == nil {
-		t.Error("an impossible scheme got a codec")
+		t.Error("Get accepted an invalid scheme")
 	}
 }
 

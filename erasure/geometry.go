@@ -61,7 +61,7 @@ func (l Layout) Validate() error {
 		return err
 	}
 	if l.BlockLen < 1 || l.BlockLen > node.MaxBlockLen || l.Length < 0 {
-		return fmt.Errorf("erasure: layout %s with blocks of %d and %d bytes of data is impossible", l.Scheme, l.BlockLen, l.Length)
+		return fmt.Errorf("erasure: invalid layout: scheme %s, block length %d, data length %d", l.Scheme, l.BlockLen, l.Length)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func TestRealSizesFit(t *testing.T) {
 	for _, s := range testSchemes {
 		b := int64(BlockLen(s.K))
 		if b%SealedChunk != 0 {
-			t.Fatalf("%s: blocks of %d bytes cut sealed chunks", s, b)
+			t.Fatalf("%s: block length %d is not a multiple of the sealed chunk size", s, b)
 		}
 		stripe := b * int64(s.K)
 		for _, edge := range []int64{0, SealedChunk, b, stripe, 2 * stripe, 7 * stripe, 80_000 * stripe} {
@@ -171,7 +171,7 @@ func TestImpossibleLayoutsAreRefused(t *testing.T) {
 		{K: 4, M: 2, BlockLen: 1, Length: math.MaxUint64}, {K: 1 << 31, M: 1 << 31, BlockLen: 1},
 	} {
 		if l, err := FromProto(p); err == nil {
-			t.Errorf("%v was taken as %+v", p, l)
+			t.Errorf("invalid layout %v was accepted as %+v", p, l)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // ErrInconsistentShards is returned when the blocks of a stripe are inconsistent and the corrupt
 // ones cannot be identified.
-var ErrContradiction = errors.New("the shards contradict each other, and too few are left to tell which of them are wrong")
+var ErrContradiction = errors.New("shards are inconsistent, and too few remain to identify the corrupt ones")
 
 // maxCandidateSets limits how many sets of blocks are tested for being the corrupt ones. The search
 // then takes seconds at worst, even for schemes much wider than the defaults.
@@ -21,7 +21,7 @@ const maxSuspects = 20_000
 // codeword by chance. With K or fewer blocks nothing can be compared, and the result is empty.
 func (c *Codec) Judge(blocks [][]byte) (wrong []int, err error) {
 	if len(blocks) != c.scheme.Shards() {
-		return nil, fmt.Errorf("erasure: judge %s: got %d blocks", c.scheme, len(blocks))
+		return nil, fmt.Errorf("erasure: check consistency %s: got %d blocks", c.scheme, len(blocks))
 	}
 	var here uint32
 	for i, b := range blocks {

@@ -46,7 +46,7 @@ func TestSketchesNameWrongShards(t *testing.T) {
 		}
 		slices.Sort(wrong)
 		if got, err := codec.Judge(all); err != nil || !slices.Equal(got, wrong) {
-			t.Fatalf("%s: shards %v are wrong, named are %v, %v", s, wrong, got, err)
+			t.Fatalf("%s: corrupted shards %v, but got %v, %v", s, wrong, got, err)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestJudgeNamesNobodyOnAGuess(t *testing.T) {
 			blocks[i] = nil
 		}
 		if got, err := codec.Judge(blocks); !slices.Equal(got, c.named) || !errors.Is(err, c.err) {
-			t.Errorf("without %v, %v wrong: named %v, %v", c.missing, c.wrong, got, err)
+			t.Errorf("missing %v, corrupt %v: got %v, %v", c.missing, c.wrong, got, err)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func DefaultFor(drivesPerNode []int) (Scheme, error) {
 		}
 	}
 	if best.K == 0 {
-		return best, fmt.Errorf("erasure: no scheme for drives %v", drivesPerNode)
+		return best, fmt.Errorf("erasure: no default scheme for drives per node %v", drivesPerNode)
 	}
 	best.M = max(best.M, minParity(drives))
 	best.K = min(best.K, min(drives, mostDefaultShards)-best.M)

@@ -46,11 +46,11 @@ func TestWithFourNodesAnyOneMayBeLost(t *testing.T) {
 			}
 			n := scheme.Shards()
 			if left := n - dealt(drives, n); left < scheme.K+1 {
-				t.Errorf("%v, %s: a node lost leaves %d shards, a write needs %d", drives, scheme, left, scheme.K+1)
+				t.Errorf("%v, %s: losing a node leaves %d shards, but a write needs %d", drives, scheme, left, scheme.K+1)
 			}
 			factor := replicationFactor(drives, scheme.M)
 			if left := factor - dealt(drives, factor); left <= factor/2 {
-				t.Errorf("%v, %s: a node lost leaves %d of %d replicas", drives, scheme, left, factor)
+				t.Errorf("%v, %s: losing a node leaves %d of %d replicas", drives, scheme, left, factor)
 			}
 		}
 	}
@@ -70,10 +70,10 @@ func TestWithThreeNodesReadsGoOnWithoutOne(t *testing.T) {
 		}
 		n, factor := scheme.Shards(), replicationFactor(drives, scheme.M)
 		if left := n - dealt(drives, n); left < scheme.K {
-			t.Errorf("%v, %s: a node lost leaves %d shards", drives, scheme, left)
+			t.Errorf("%v, %s: losing a node leaves %d shards", drives, scheme, left)
 		}
 		if left := factor - dealt(drives, factor); left <= factor/2 && drives[2] <= drives[0]+drives[1] {
-			t.Errorf("%v, %s: a node lost leaves %d of %d replicas", drives, scheme, left, factor)
+			t.Errorf("%v, %s: losing a node leaves %d of %d replicas", drives, scheme, left, factor)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func dealt(drives []int, n int) (most int) {
 			}
 		}
 		if best < 0 {
-			panic(fmt.Sprintf("%d on %v", n, drives))
+			panic(fmt.Sprintf("cannot place %d items on drives %v", n, drives))
 		}
 		got[best]++
 		most = max(most, got[best])

@@ -11,7 +11,7 @@ func TestSchemesParseAndPrint(t *testing.T) {
 	}
 	for _, text := range []string{"", "4", "4+", "+2", "0+2", "4+2+1", "-4+2", "4+-2", "30+3", "256+0", " 4+2", "4 + 2"} {
 		if s, err := Parse(text); err == nil {
-			t.Errorf("%q was taken as %s", text, s)
+			t.Errorf("invalid scheme %q was parsed as %s", text, s)
 		}
 	}
 }

@@ -49,10 +49,10 @@ func (a *arriving) arrived() {
 		a.s.t.Errorf("the replica has %d bytes, %v", len(got), err)
 	}
 	if all := a.s.versions(10, false); len(all) != 1 {
-		a.s.t.Errorf("there are the versions %q", all)
+		a.s.t.Errorf("got versions %q, want exactly one", all)
 	}
 	if up := a.uploads(); len(up) > 0 {
-		a.s.t.Errorf("uploads are left: %+v", up)
+		a.s.t.Errorf("leftover uploads: %+v", up)
 	}
 }
 

@@ -151,13 +151,13 @@ func (e *Engine) adoptMarker(ctx context.Context, t target, a *Adoption, c *meta
 // adoptSinglePart stores an object that was uploaded in a single request.
 func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	if len(a.Parts) != 1 {
-		return kind.New(kind.InvalidArgument, "object: %d parts of an object that was put at once", len(a.Parts))
+		return kind.New(kind.InvalidArgument, "object: a non-multipart object must have exactly 1 part, got %d", len(a.Parts))
 	}
 	var want []byte
 	if a.VerifyETag {
 		var err error
 		if want, err = hex.DecodeString(a.ETag); err != nil || len(want) != md5.Size {
-			return kind.New(kind.InvalidArgument, "object: the ETag %q is no MD5", a.ETag)
+			return kind.New(kind.InvalidArgument, "object: ETag %q is not an MD5 digest", a.ETag)
 		}
 	}
 	key, envelope, err := e.newEnvelope(ctx, a.sealing(), t, a.ID)
@@ -200,7 +200,7 @@ func (e *Engine) adoptWhole(ctx context.Context, t target, a *Adoption, c *metap
 }
 
 func errAdoptedSize(got, want int64) error {
-	return kind.New(kind.IncompleteBody, "object: the source sent %d bytes of an object of %d", got, want)
+	return kind.New(kind.IncompleteBody, "object: source sent %d bytes, expected %d", got, want)
 }
 
 // storeFromSource reads a part from its source and stores it.
@@ -243,7 +243,7 @@ func (e *Engine) adoptParts(ctx context.Context, t target, a *Adoption, c *metap
 		cmd := e.command(t)
 		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 		if _, abort := e.commit(ctx, t, cmd); abort != nil && !kind.Is(abort, kind.NoSuchUpload) {
-			e.cfg.Logger.Warn("an upload is left: abort it", "bucket", a.Bucket, "upload", upload, "error", abort)
+			e.cfg.Logger.Warn("failed to abort temporary upload; abort it manually", "bucket", a.Bucket, "upload", upload, "error", abort)
 		}
 		return err
 	}
@@ -256,7 +256,7 @@ func (e *Engine) adoptUpload(ctx context.Context, t target, a *Adoption, u *meta
 		return err
 	}
 	if whole := md5.Sum(slices.Concat(sums...)); a.VerifyETag && a.ETag != fmt.Sprintf("%x-%d", whole, len(parts)) { //nolint:gosec // see the import
-		return kind.New(kind.BadDigest, "object: the data has the ETag %x-%d, and the source says %q", whole, len(parts), a.ETag)
+		return kind.New(kind.BadDigest, "object: ETag mismatch: computed %x-%d, source reports %q", whole, len(parts), a.ETag)
 	}
 	return e.completeAdopted(ctx, t, a, u, parts, key, c)
 }

@@ -108,14 +108,14 @@ func TestAdoptRefusesWrongData(t *testing.T) {
 			a := adoption(1, s.bytes(100_000))
 			change(a)
 			if err := s.Adopt(t.Context(), a); err == nil {
-				t.Error("it was stored")
+				t.Error("Adopt succeeded, want an error")
 			}
 			page, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", Limit: 10})
 			must(t, err)
 			uploads, err := s.ListUploads(t.Context(), ListUploadsRequest{Bucket: "b", Limit: 10})
 			must(t, err)
 			if len(page.Entries)+len(uploads.Entries) != 0 {
-				t.Errorf("left: %+v, %+v", page, uploads)
+				t.Errorf("leftover versions or uploads: %+v, %+v", page, uploads)
 			}
 			if !a.Multipart { // the shards of an aborted upload are deleted later
 				eventually(t, "no shard is left", func() bool { return s.census() == 0 })

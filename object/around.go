@@ -53,7 +53,7 @@ func (e *Engine) around(ctx context.Context, k *seal.DataKey, stream [16]byte, p
 		}
 		return out.n, opener.Close()
 	}
-	return 0, kind.New(kind.Damaged, "no combination of the shards of stripe %d of %s is authentic", number, ref.Data)
+	return 0, kind.New(kind.Damaged, "stripe %d of %s fails authentication with every combination of shards", number, ref.Data)
 }
 
 // corruptDataIDs lists the data IDs in which a read found corrupt shards.
@@ -72,9 +72,9 @@ func (e *Engine) mend(ref fanout.Ref, stripes map[int]fanout.Verdict, noted *wro
 		}
 	}
 	if len(wrong) == 0 {
-		e.cfg.Logger.Warn("an object was read with wrong bytes, but its shards are right; dropping its blocks from the read cache", "data", ref.Data)
+		e.cfg.Logger.Warn("read returned corrupt data from intact shards; evicting blocks from the read cache", "data", ref.Data)
 	} else {
-		e.cfg.Logger.Error("an object's checksum shows that shards of it were stored with wrong bytes; rebuilding them", "data", ref.Data, "shards", wrong)
+		e.cfg.Logger.Error("object checksum revealed corrupt shards; rebuilding them", "data", ref.Data, "shards", wrong)
 	}
 	e.cfg.Shards.Mend(ref, stripes)
 }

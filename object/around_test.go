@@ -31,7 +31,7 @@ func (s *store) healed(body []byte) {
 			s.t.Fatalf("read %d: %d of %d bytes, %v", n, len(got), len(body), err)
 		}
 		if st := s.cfg.Shards.(*fanout.Fanout).Stats(); st.SlowBytes != 0 {
-			s.t.Errorf("%d bytes are left of slow readers, though nobody reads", st.SlowBytes)
+			s.t.Errorf("%d bytes are still charged to slow readers after all reads finished", st.SlowBytes)
 		}
 		for _, data := range s.listed(s.drives[3]) {
 			must(s.t, s.cfg.Shards.Mended(s.t.Context(), data))
@@ -91,10 +91,10 @@ func TestHungDriveHoldsUpNoReader(t *testing.T) {
 			select {
 			case err := <-done:
 				if err != nil {
-					t.Errorf("doubt %v: %v", doubt, err)
+					t.Errorf("suspect %v: %v", doubt, err)
 				}
 			case <-time.After(2 * time.Minute):
-				t.Errorf("doubt %v: the read is still waiting for the hung drive", doubt)
+				t.Errorf("suspect %v: the read is still waiting for the hung drive", doubt)
 			}
 			release()
 			cancel()
@@ -117,7 +117,7 @@ func TestExamineOfAForm(t *testing.T) {
 		all.Read, all.Damaged, all.Unread = all.Read+x.Read, all.Damaged+x.Damaged, all.Unread+x.Unread
 	}
 	if all != (Examined{Read: 1}) {
-		t.Errorf("a sound object: %+v", all)
+		t.Errorf("stats for an intact object: %+v", all)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestExamineOfALargeObjectInDoubt(t *testing.T) {
 		x, err := s.Examine(t.Context(), g+1, io.Discard, func(float64) {})
 		must(t, err)
 		if x.Damaged > 0 {
-			t.Errorf("a sound object: %+v", x)
+			t.Errorf("stats for an intact object: %+v", x)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (e *Engine) inTime(ctx context.Context, s stored) error {
 		return nil
 	}
 	e.discard(ctx, s.part)
-	return kind.New(kind.Unavailable, "the body was stored too slowly; try again")
+	return kind.New(kind.Unavailable, "storing the request body took too long; retry the request")
 }
 
 // storeBody writes a body to shards, or inline in the part record if it is small. On error it
@@ -185,7 +185,7 @@ func (e *Engine) writeShards(ctx context.Context, w *writing, data id.Data) erro
 	case w.src.err != nil:
 		return bodyError(w.src.err)
 	case missing(chosen) > scheme.M-spec.Margin && e.cfg.Placer.Full():
-		return kind.Wrap(kind.Full, err, "too few drives have room: delete objects or add space")
+		return kind.Wrap(kind.Full, err, "too few drives have free space; delete objects or add capacity")
 	default:
 		return err
 	}
@@ -208,7 +208,7 @@ func (e *Engine) leaveOut(p *metapb.Placement, drives []id.Drive, most int) erro
 		}
 	}
 	if len(left) > 0 && missing(drives)+len(left) > most {
-		return kind.New(kind.Unavailable, "drives left the cluster while the data was written to them: try again")
+		return kind.New(kind.Unavailable, "too many drives left the cluster during the write; retry the request")
 	}
 	for _, i := range left {
 		p.Drives[i] = nil
@@ -270,7 +270,7 @@ func (e *Engine) discard(ctx context.Context, p *metapb.Part) {
 	}
 	ref, err := refOf(p)
 	if err != nil {
-		e.cfg.Logger.Warn("shards of a failed write cannot be deleted; the orphan sweep will", "data", fmt.Sprintf("%x", p.DataId), "error", err)
+		e.cfg.Logger.Warn("cannot delete shards of failed write; leaving them to the orphan sweep", "data", fmt.Sprintf("%x", p.DataId), "error", err)
 		return
 	}
 	e.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)
@@ -297,7 +297,7 @@ func bodyError(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF):
 		return kind.Wrap(kind.IncompleteBody, err, "You did not provide the number of bytes specified by the Content-Length HTTP header")
 	case errors.Is(err, context.Canceled):
-		return kind.Wrap(kind.Canceled, err, "the client went away")
+		return kind.Wrap(kind.Canceled, err, "client disconnected")
 	}
 	return kind.Wrap(kind.IncompleteBody, err, "The request body could not be read to its end")
 }

@@ -74,7 +74,7 @@ func (e *Engine) ForgetBucket(name string) { e.buckets.forget(name, e.cfg.Now())
 func bucketOf(b *metapb.Bucket, now time.Time) (bucketRecord, error) {
 	incarnation, err := id.FromBytes[id.Bucket](b.Id)
 	if err != nil {
-		return bucketRecord{}, kind.Wrap(kind.Damaged, err, "the record of bucket %q", b.Name)
+		return bucketRecord{}, kind.Wrap(kind.Damaged, err, "invalid record for bucket %q", b.Name)
 	}
 	return bucketRecord{BucketInfo: infoOfBucket(b), id: incarnation, seen: now}, nil
 }

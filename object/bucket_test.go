@@ -52,10 +52,10 @@ func TestADeletedBucketIsGoneOnOtherFronts(t *testing.T) {
 	}
 	_, _ = other.HeadBucket(t.Context(), "b")
 	if slow.after != nil {
-		t.Fatal("the other front did not ask")
+		t.Fatal("the other node did not query the bucket")
 	}
 	if _, err := other.Head(t.Context(), GetRequest{Bucket: "b", Key: "k"}); err != nil {
-		t.Errorf("an object in a bucket that was made anew: %v", err)
+		t.Errorf("Head in a recreated bucket: %v", err)
 	}
 }
 
@@ -90,6 +90,6 @@ func TestAThousandLifecycleRulesFit(t *testing.T) {
 	must(t, err)
 	must(t, put([]byte(xmlio.Document(c))))
 	if err := put(make([]byte, MaxSetting+1)); !kind.Is(err, kind.EntityTooLarge) || !strings.Contains(err.Error(), "393216") {
-		t.Errorf("too large a setting: %v", err)
+		t.Errorf("oversized setting: %v", err)
 	}
 }

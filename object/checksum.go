@@ -132,7 +132,7 @@ func fullObject(a metapb.Checksum_Algorithm, parts [][]byte, sizes []uint64) ([]
 	case metapb.Checksum_CRC64NVME:
 		poly, bits = nvmePolynomial, 64
 	default:
-		return nil, fmt.Errorf("object: %s cannot be combined over parts", a)
+		return nil, fmt.Errorf("object: %s checksums of parts cannot be combined", a)
 	}
 	var crc uint64
 	for i, p := range parts {

@@ -18,15 +18,15 @@ func TestAChecksumThatCannotBeVerifiedIsRefused(t *testing.T) {
 		return err
 	}
 	if err := complete(part, &ChecksumValue{Algorithm: metapb.Checksum_CRC32C, Type: metapb.Checksum_FULL_OBJECT, Value: "AAAAAA=="}); !kind.Is(err, kind.InvalidRequest) {
-		t.Errorf("of the object: %v", err)
+		t.Errorf("object checksum: %v", err)
 	}
 	if err := complete(part, &ChecksumValue{Algorithm: metapb.Checksum_CRC64NVME, Type: metapb.Checksum_FULL_OBJECT, Value: "AAAAAAAAAAA="}); !kind.Is(err, kind.BadDigest) {
-		t.Errorf("of the object, by the algorithm that it has anyway: %v", err)
+		t.Errorf("object checksum with the default algorithm: %v", err)
 	}
 	claimed := part
 	claimed.ChecksumAlgorithm, claimed.Checksum = metapb.Checksum_CRC32, "AAAAAA=="
 	if err := complete(claimed, nil); !kind.Is(err, kind.InvalidPart) {
-		t.Errorf("of a part: %v", err)
+		t.Errorf("part checksum: %v", err)
 	}
 	if err := complete(part, nil); err != nil {
 		t.Error(err)

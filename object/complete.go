@@ -28,7 +28,7 @@ func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResu
 
 func (e *Engine) completeOnce(ctx context.Context, r CompleteRequest) (PutResult, error) {
 	if len(r.Parts) > MaxParts {
-		return PutResult{}, kind.New(kind.InvalidPart, "An upload is completed with 1 to %d parts", MaxParts)
+		return PutResult{}, kind.New(kind.InvalidPart, "An upload must be completed with 1 to %d parts", MaxParts)
 	}
 	t, u, parts, err := e.upload(ctx, r.Bucket, r.Key, r.UploadID, true)
 	if kind.Is(err, kind.NoSuchUpload) {
@@ -152,7 +152,7 @@ func multipartETag(parts []*metapb.Part, sealed bool, rand io.Reader) (string, e
 	for _, p := range parts {
 		sum, err := hex.DecodeString(p.Etag)
 		if err != nil {
-			return "", kind.Wrap(kind.Damaged, err, "the ETag of part %d", p.Number)
+			return "", kind.Wrap(kind.Damaged, err, "invalid ETag in part %d", p.Number)
 		}
 		h.Write(sum)
 	}

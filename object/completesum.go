@@ -38,7 +38,7 @@ func (e *Engine) completionKey(ctx context.Context, t target, u *metapb.Upload, 
 	}
 	key, err := e.unlockUpload(ctx, u, nil, t)
 	if err != nil { // The client did not request a checksum, so do not fail an upload that may have taken days.
-		e.cfg.Logger.Warn("an upload is completed without a checksum: its key cannot be opened", "bucket", r.Bucket, "error", err)
+		e.cfg.Logger.Warn("cannot unwrap upload key; completing upload without a checksum", "bucket", r.Bucket, "error", err)
 		return nil, nil
 	}
 	return key, nil
@@ -136,7 +136,7 @@ func checkObjectClaim(u *metapb.Upload, claim *ChecksumValue, c *metapb.Checksum
 		return nil
 	}
 	if u.ChecksumAlgorithm == metapb.Checksum_NONE && (sum == nil || claim.Algorithm != c.Algorithm) {
-		return kind.New(kind.InvalidRequest, "The %s of the object cannot be verified: the upload was not begun with that checksum algorithm (x-amz-checksum-algorithm).", claim.Algorithm)
+		return kind.New(kind.InvalidRequest, "The %s of the object cannot be verified because the upload was not created with that checksum algorithm (x-amz-checksum-algorithm).", claim.Algorithm)
 	}
 	bare := checksumText(sum, metapb.Checksum_FULL_OBJECT, 0) // the part count suffix is optional
 	if claim.Algorithm != c.Algorithm || claim.Value != bare && claim.Value != checksumText(sum, c.Type, c.Parts) {

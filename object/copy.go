@@ -158,7 +158,7 @@ func (e *Engine) pipe(ctx context.Context, src found, off, n int64) io.ReadClose
 		defer close(p.done)
 		defer func() {
 			if v := recover(); v != nil {
-				w.CloseWithError(kind.New(kind.Unknown, "object: reading a copy's source panicked: %v", v))
+				w.CloseWithError(kind.New(kind.Unknown, "object: panic while reading copy source: %v", v))
 			}
 		}()
 		_, err := e.stream(ctx, src, off, n, w)

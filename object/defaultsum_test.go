@@ -65,7 +65,7 @@ func TestPartsChecksumsMakeTheObjects(t *testing.T) {
 			whole = append(whole, body...)
 			p := s.summedPart(PartRequest{Key: name, UploadID: u.UploadID, Number: i + 1, Customer: way.Customer, Checksum: sum}, body)
 			if sum != nil && p.ChecksumAlgorithm != sum.Algorithm {
-				t.Errorf("%s: the answer to a part with %s has %s", name, sum.Algorithm, p.ChecksumAlgorithm)
+				t.Errorf("%s: part uploaded with %s returned a %s checksum", name, sum.Algorithm, p.ChecksumAlgorithm)
 			}
 			named = append(named, p)
 		}

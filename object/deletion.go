@@ -64,7 +64,7 @@ func ended(b *metapb.Bucket) bool { return b.State == metapb.Bucket_DELETING }
 func (e *Engine) takeTurn(ctx context.Context, name string, incarnation []byte) (*metapb.Bucket, error) {
 	b, err := e.mark(ctx, &metapb.MarkBucket{Name: name, Id: incarnation, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
-		return nil, kind.New(kind.Unavailable, "object: the leader of the system group is of an older version, which cannot delete buckets with this one")
+		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket: the leader of the system group runs an older, incompatible version")
 	}
 	return b, err
 }
@@ -92,7 +92,7 @@ func (e *Engine) endBucket(ctx context.Context, b *metapb.Bucket) (*metapb.Bucke
 	defer cancel()
 	openErr := e.onEveryGroup(ctx, func(ctx context.Context, group uint32) error { return e.openBucket(ctx, group, b) })
 	if openErr != nil {
-		e.cfg.Logger.Warn("a bucket whose deletion was called off stays closed in some groups until the next write to them", "bucket", b.Name, "error", openErr)
+		e.cfg.Logger.Warn("failed to reopen bucket after canceled deletion; the next write to each affected group reopens it", "bucket", b.Name, "error", openErr)
 	}
 	return nil, err
 }

@@ -94,7 +94,7 @@ func (s *store) calledOff() (goOn func()) {
 	go func() {
 		defer close(done)
 		if err := f.DeleteBucket(s.t.Context(), "b"); !kind.Is(err, kind.Unavailable) {
-			s.t.Errorf("a deletion without one of the groups: %v", err)
+			s.t.Errorf("deletion with an unavailable group: %v", err)
 		}
 	}()
 	<-reached
@@ -145,7 +145,7 @@ func TestADeletionDoesNotWaitForAGroupThatIsAway(t *testing.T) {
 	}
 	wantKind(t, f.DeleteBucket(t.Context(), "b"), kind.Unavailable)
 	if asked > 2 {
-		t.Errorf("the group was asked %d times to close and to open", asked)
+		t.Errorf("the group received %d close and open commands, want at most 2", asked)
 	}
 }
 
@@ -195,11 +195,11 @@ func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 						}
 						err = come(s.front(), t.Context())
 						if err != nil && !kind.Is(err, kind.NoSuchBucket) && !kind.Is(err, kind.BucketOwnedByYou) {
-							t.Fatalf("death at command %d: %v", n, err)
+							t.Fatalf("crash at command %d: %v", n, err)
 						}
 						err = s.front().CreateBucket(t.Context(), CreateBucketRequest{Name: "b", Owner: "root"})
 						if err != nil && !kind.Is(err, kind.BucketOwnedByYou) {
-							t.Fatalf("death at command %d, then a bucket of that name: %v", n, err)
+							t.Fatalf("crash at command %d, then CreateBucket: %v", n, err)
 						}
 						for i := range 8 {
 							must(t, s.front().putIn(t.Context(), "b", fmt.Sprint(i)))
@@ -208,7 +208,7 @@ func TestADeletionThatDiesIsSettledByWhoComesNext(t *testing.T) {
 				}
 				if ended {
 					if n < 10 {
-						t.Fatalf("a deletion has %d commands", n-1)
+						t.Fatalf("the deletion sent only %d commands", n-1)
 					}
 					return
 				}
@@ -316,7 +316,7 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 				}
 				_, err := last.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "u", UploadID: u, Number: 1, Body: strings.NewReader("x"), Size: 1})
 				if err != nil {
-					t.Fatalf("seed %d: the upload of a bucket that is still there: %v", seed, err)
+					t.Fatalf("seed %d: PutPart in a surviving bucket: %v", seed, err)
 				}
 			}
 			for _, key := range acknowledged {
@@ -331,7 +331,7 @@ func TestDeletionsCreationsAndWritesInAnyOrder(t *testing.T) {
 					err = last.putIn(t.Context(), "b", fmt.Sprint(i))
 				}
 				if err != nil {
-					t.Fatalf("seed %d: a write after all that: %v", seed, err)
+					t.Fatalf("seed %d: final write: %v", seed, err)
 				}
 			}
 		})

@@ -35,7 +35,7 @@ func TestUnmendableObjectDoesNotDisturbScrubOfOthers(t *testing.T) {
 			x.Read, x.Unread, x.Damaged = x.Read+a.Read, x.Unread+a.Unread, x.Damaged+a.Damaged
 		}
 		if x != (Examined{Read: 1}) {
-			t.Errorf("the sound object was not found right: %+v", x)
+			t.Errorf("the intact object was not verified: %+v", x)
 		}
 	})
 }

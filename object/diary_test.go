@@ -86,7 +86,7 @@ func (d *diary) judge(p *plainPage) (wrong []string) {
 	shown := map[string]string{}
 	for i, e := range p.Entries {
 		if i > 0 && e.Key <= p.Entries[i-1].Key {
-			wrong = append(wrong, fmt.Sprintf("%s stands behind %s", e.Key, p.Entries[i-1].Key))
+			wrong = append(wrong, fmt.Sprintf("%s is listed out of order after %s", e.Key, p.Entries[i-1].Key))
 		}
 		shown[e.Key] = e.ETag
 	}
@@ -103,7 +103,7 @@ func (d *diary) judge(p *plainPage) (wrong []string) {
 			continue
 		}
 		if etag := shown[key]; !b.doubtful && !slices.Contains(may, etag) {
-			wrong = append(wrong, fmt.Sprintf("%s is shown as %q, and was one of %q", key, etag, may))
+			wrong = append(wrong, fmt.Sprintf("%s is listed as %q, want one of %q", key, etag, may))
 		}
 	}
 	for common := range possible {
@@ -141,7 +141,7 @@ func (d *diary) judgeVersions(p *versionsPage, before *VersionEntry) (wrong []st
 		}
 		here := at(e)
 		if here.age > 0 {
-			wrong = append(wrong, fmt.Sprintf("version %s of %s was never made", e.VersionID, e.Key))
+			wrong = append(wrong, fmt.Sprintf("version %s of %s was never created", e.VersionID, e.Key))
 		}
 		if i > 0 && e.Key == p.Entries[i-1].Key && !behind(here, at(&p.Entries[i-1])) {
 			wrong = append(wrong, fmt.Sprintf("version %s of %s is out of order", e.VersionID, e.Key))

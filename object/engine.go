@@ -45,7 +45,7 @@ type Shards interface {
 	Get(ctx context.Context, ref fanout.Ref, off, n int64, sink func(b []byte) error) error
 	// ReadStripe reads one stripe from all of its drives.
 	ReadStripe(ctx context.Context, ref fanout.Ref, n int) (*fanout.Stripe, error)
-	Mend(ref fanout.Ref, stripes map[int]fanout.Verdict)
+	Mend(ref fanout.Ref, stripes map[int]fanout.Verdict) // rebuilds corrupt shards in the background
 	// Mended waits for any rebuild of data that is in progress.
 	Mended(ctx context.Context, data id.Data) error
 	// Discard deletes shards that no record will reference. It waits only briefly for the deletion.
@@ -92,7 +92,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Shards == nil || c.Placer == nil {
-		return fmt.Errorf("object: Config needs Metadata, Shards and Placer")
+		return fmt.Errorf("object: Config requires Metadata, Shards and Placer")
 	}
 	if err := c.Scheme.Validate(); err != nil {
 		return fmt.Errorf("object: %w", err)
@@ -259,7 +259,7 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 
 func pause(ctx context.Context, d time.Duration) error {
 	if err := beat.Pause(ctx, d); err != nil {
-		return kind.Wrap(kind.Canceled, err, "the request ended")
+		return kind.Wrap(kind.Canceled, err, "request canceled")
 	}
 	return nil
 }

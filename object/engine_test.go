@@ -114,7 +114,7 @@ func TestRewrapMovesNoDataAndOldKeyNoLongerOpens(t *testing.T) {
 		got, _, err := s.get(GetRequest{Key: key, Customer: fresh})
 		must(t, err)
 		if !bytes.Equal(got, body) {
-			t.Error("other bytes after the rewrap")
+			t.Error("the data changed after the rewrap")
 		}
 		_, _, err = s.get(GetRequest{Key: key, Customer: old})
 		wantKind(t, err, kind.SSECWrongKey)
@@ -199,7 +199,7 @@ func TestExactReaderAsksForTheEndBeforeItGivesTheLastBytes(t *testing.T) {
 	r := &exactReader{src: failing{bytes.NewReader([]byte("abcd")), bad}, left: 4}
 	b := make([]byte, 4)
 	if n, err := io.ReadFull(r, b); n == 4 || !errors.Is(err, bad) {
-		t.Fatalf("read %d bytes with error %v of a body whose end is bad", n, err)
+		t.Fatalf("read %d bytes with error %v from a body that fails at EOF", n, err)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestAFullDriveStopsNoSmallWrites(t *testing.T) {
 	s.placer.full = true
 	s.put("k1", []byte("small"), nil)
 	if s.census() == 0 {
-		t.Error("its bytes are in the metadata of the full drive")
+		t.Error("the object was inlined although a drive is full")
 	}
 	if body, _, err := s.get(GetRequest{Key: "k1"}); err != nil || string(body) != "small" {
 		t.Errorf("read %q: %v", body, err)

@@ -63,7 +63,7 @@ func (e *Engine) mayAnnounce(ctx context.Context, c *BucketChange) error {
 			break
 		}
 		if e.cfg.Now().After(end) {
-			return kind.New(kind.InvalidRequest, `Event notifications, replication and access logs are not available before the upgrade of the cluster is finished. "holdfast admin upgrade status" shows what is missing.`)
+			return kind.New(kind.InvalidRequest, `Event notifications, replication and access logs are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
 		}
 		if err := pause(ctx, levelPoll); err != nil {
 			return err
@@ -147,7 +147,7 @@ func (e *Engine) storeAccessed() {
 			post := &metapb.PostEvents{Target: box.target, Events: all[:n], Keep: outbox.Keep, KeepAll: outbox.KeepAll}
 			cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: box.bucket[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{PostEvents: post}}
 			if _, err := e.cfg.Metadata.Apply(ctx, box.group, cmd); err != nil {
-				e.cfg.Logger.Debug("events of reads are lost", "target", box.target, "events", len(all), "error", err)
+				e.cfg.Logger.Debug("failed to store read events; dropping them", "target", box.target, "events", len(all), "error", err)
 				break
 			}
 			all = all[n:]

@@ -28,17 +28,17 @@ func TestEventsWaitForTheUpgrade(t *testing.T) {
 	}
 	cmd := e.command(target{events: Subscribe(nil, &metapb.Subscriber{Target: "dr", Name: ReplicaEvent + "Put"})})
 	if cmd.Needs != 0 || cmd.Outgoing != nil {
-		t.Errorf("a command would stop the replicas of older nodes: %v", cmd)
+		t.Errorf("the command would halt replicas on older nodes: %v", cmd)
 	}
 	if err := e.PostReplicas(t.Context(), "b", "dr", nil); !kind.Is(err, kind.Unavailable) {
-		t.Errorf("existing versions are announced: %v", err)
+		t.Errorf("QueueForReplication before the upgrade: %v", err)
 	}
 	e.cfg.Level = func() release.Level { return release.Outbox }
 	if err := e.mayAnnounce(t.Context(), &change); err != nil {
 		t.Error(err)
 	}
 	if err := e.mayAnnounce(t.Context(), &BucketChange{Documents: map[string][]byte{DocumentLogging: []byte("x")}}); !kind.Is(err, kind.InvalidRequest) {
-		t.Errorf("access logs that older nodes would not write: %v", err)
+		t.Errorf("enabling access logs before the upgrade: %v", err)
 	}
 }
 

@@ -75,10 +75,10 @@ func (e *Engine) examineBucket(ctx context.Context, group uint32, bucket string,
 			case err == nil || kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion):
 			case kind.Is(err, kind.Damaged):
 				x.Damaged++
-				e.cfg.Logger.Error("an object is damaged: its bytes are not those of its checksum", "bucket", bucket, "key", en.Key, "version", versionEntry(en).VersionID, "error", err)
+				e.cfg.Logger.Error("object is corrupt: checksum mismatch", "bucket", bucket, "key", en.Key, "version", versionEntry(en).VersionID, "error", err)
 			default:
 				x.Unread++
-				e.cfg.Logger.Warn("an object could not be read by the scrub; the next deep one tries again", "bucket", bucket, "key", en.Key, "error", err)
+				e.cfg.Logger.Warn("scrub could not read object; the next deep scrub will retry", "bucket", bucket, "key", en.Key, "error", err)
 			}
 		}
 		if !a.Truncated || len(a.Entries) == 0 {
@@ -101,7 +101,7 @@ func (e *Engine) examine(ctx context.Context, t target, en *metapb.Entry, sink i
 	case sealedByCustomer(m.Envelope):
 		x.Customer++
 		if slices.ContainsFunc(m.Parts, e.doubts.has) {
-			e.cfg.Logger.Warn("shards of an object under SSE-C contradict each other: read it with its key, which has the wrong ones rebuilt",
+			e.cfg.Logger.Warn("SSE-C object has inconsistent shards; read it with its key to rebuild the corrupt ones",
 				"bucket", t.name, "key", t.key, "version", versionEntry(en).VersionID)
 		}
 		return nil
@@ -142,7 +142,7 @@ func (e *Engine) readClean(ctx context.Context, f found, sink io.Writer) (err er
 			return err
 		}
 	}
-	return kind.New(kind.Unavailable, "shards with wrong bytes are still being rebuilt")
+	return kind.New(kind.Unavailable, "corrupt shards are still being rebuilt")
 }
 
 // waitForRepairs waits until the corrupt shards of the given data have been rebuilt.
@@ -151,7 +151,7 @@ func (e *Engine) mended(ctx context.Context, all wrongData) error {
 	defer cancel()
 	for _, data := range all {
 		if err := e.cfg.Shards.Mended(limited, data); err != nil && ctx.Err() == nil {
-			return kind.Wrap(kind.Unavailable, err, "shards with wrong bytes are still being rebuilt")
+			return kind.Wrap(kind.Unavailable, err, "corrupt shards are still being rebuilt")
 		} else if err != nil {
 			return err
 		}

@@ -53,15 +53,15 @@ func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
 				all.Wait()
 				winner := slices.Index(errs[:], nil)
 				if winner < 0 {
-					t.Fatalf("nobody has won: %v", errs)
+					t.Fatalf("no write succeeded: %v", errs)
 				}
 				for i, err := range errs {
 					if i != winner && !kind.Is(err, kind.PreconditionFailed) {
-						t.Fatalf("%d has won, and %d is told %v", winner, i, err)
+						t.Fatalf("write %d won, but write %d returned %v", winner, i, err)
 					}
 				}
 				if got, _, err := s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, bodies[winner]) {
-					t.Fatalf("what is read is not what %d wrote: %v", winner, err)
+					t.Fatalf("the object does not match winning write %d: %v", winner, err)
 				}
 				if winner != 3 {
 					must(t, s.AbortUpload(t.Context(), "b", "k", up))
@@ -72,7 +72,7 @@ func TestOfManyWhoMakeAKeyOneWins(t *testing.T) {
 			for _, d := range s.drives {
 				for _, shard := range s.listed(d) {
 					if !known[shard] {
-						t.Fatalf("shard %s is on a drive, and no record or garbage names it", shard)
+						t.Fatalf("shard %s is not referenced by any record or garbage entry", shard)
 					}
 				}
 			}

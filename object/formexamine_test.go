@@ -23,7 +23,7 @@ func TestExamineOfAFormWithoutATail(t *testing.T) {
 		func() ([]byte, error) { return nil, nil })
 	must(t, err)
 	if all := s.examineAll(); all != (Examined{Read: 1}) {
-		t.Errorf("a sound object: %+v", all)
+		t.Errorf("stats for an intact object: %+v", all)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestExamineHealsAForm(t *testing.T) {
 				s.putForm(ways(t)[c.way], c.tail)
 				left := s.forgeParts(c.wrong)
 				if x := s.examineAll(); x != (Examined{Read: 1}) || len(left()) > 0 {
-					t.Errorf("%+v; wrong shards by part: %v", x, left())
+					t.Errorf("%+v; corrupt shards by part: %v", x, left())
 				}
 			})
 		})
@@ -123,7 +123,7 @@ func TestExamineLeavesALostFormAlone(t *testing.T) {
 		wrong := forged{0: {0, 1}, 1: {0, 1, 2}}
 		left := s.forgeParts(wrong)
 		if x := s.examineAll(); x != (Examined{Damaged: 1}) || !reflect.DeepEqual(left(), wrong) {
-			t.Errorf("%+v; wrong shards by part: %v", x, left())
+			t.Errorf("%+v; corrupt shards by part: %v", x, left())
 		}
 	})
 }

@@ -303,7 +303,7 @@ func (e *Engine) stream(ctx context.Context, f found, off, n int64, w io.Writer)
 		off, n = 0, n-take
 	}
 	if n > 0 {
-		return out.n, kind.New(kind.Damaged, "the parts of %q are shorter than the object", f.Key)
+		return out.n, kind.New(kind.Damaged, "the parts of %q add up to less than the object size", f.Key)
 	}
 	return out.n, nil
 }
@@ -414,11 +414,11 @@ func sendInline(k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, 
 	if k != nil {
 		var err error
 		if plain, err = seal.OpenBytes(k, stream, p.Inline); err != nil {
-			return kind.Wrap(kind.Damaged, err, "the inlined bytes of part %d", p.Number)
+			return kind.Wrap(kind.Damaged, err, "cannot decrypt inline data of part %d", p.Number)
 		}
 	}
 	if int64(len(plain)) != int64(p.Size) {
-		return kind.New(kind.Damaged, "part %d has %d inlined bytes, not %d", p.Number, len(plain), p.Size)
+		return kind.New(kind.Damaged, "part %d has %d bytes of inline data, want %d", p.Number, len(plain), p.Size)
 	}
 	_, err := w.Write(plain[off : off+n])
 	return err
@@ -427,7 +427,7 @@ func sendInline(k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, 
 func refOf(p *metapb.Part) (fanout.Ref, error) {
 	data, err := id.FromBytes[id.Data](p.DataId)
 	if err != nil {
-		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "the data ID of part %d", p.Number)
+		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "invalid data ID in part %d", p.Number)
 	}
 	if p.Placement == nil || p.Placement.Layout == nil {
 		return fanout.Ref{}, kind.New(kind.Damaged, "part %d has no placement record", p.Number)

@@ -149,7 +149,7 @@ func (s *store) get(r GetRequest) ([]byte, *Reading, error) {
 	var out bytes.Buffer
 	n, err := reading.WriteTo(s.t.Context(), &out)
 	if err == nil && (n != int64(out.Len()) || n != reading.Length) {
-		err = errors.New("WriteTo sent another number of bytes than it says")
+		err = errors.New("WriteTo returned an incorrect byte count")
 	}
 	return out.Bytes(), reading, err
 }
@@ -185,7 +185,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-deadline.C:
-			t.Fatalf("not within 10 s: %s", what)
+			t.Fatalf("timed out after 10s waiting for condition: %s", what)
 		case <-tick.C:
 		}
 	}

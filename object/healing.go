@@ -38,7 +38,7 @@ func (e *Engine) disproved(ctx context.Context, f found) {
 	}
 	ended := e.healing.begin(id.Data(f.manifest.Parts[first].DataId), func(ctx context.Context) {
 		err := e.readClean(ctx, f, io.Discard)
-		e.cfg.Logger.Error("an object was read with another checksum than it was stored with", "bucket", f.Bucket, "key", f.Key, "version", f.VersionID, "still_damaged", err)
+		e.cfg.Logger.Error("checksum mismatch while reading object", "bucket", f.Bucket, "key", f.Key, "version", f.VersionID, "still_damaged", err)
 	})
 	select {
 	case <-ended:

@@ -25,7 +25,7 @@ func TestHealingOutlivesItsClient(t *testing.T) {
 		s.disproved(ctx, f)
 		ref, err := refOf(f.manifest.Parts[0])
 		must(t, err)
-		eventually(t, "all shards are right", func() bool {
+		eventually(t, "all shards are intact", func() bool {
 			shards, sketches := s.cfg.Shards.(*fanout.Fanout), fanout.Sketches(ref, true)
 			for i := range ref.Drives {
 				if err := shards.Look(t.Context(), ref, i, sketches[i]); err != nil {
@@ -50,7 +50,7 @@ func TestHealingIsBounded(t *testing.T) {
 	}
 	first := h.begin(id.Data{1}, work)
 	if h.begin(id.Data{1}, work) != first {
-		t.Error("two settlements of the same data")
+		t.Error("started two repairs of the same data")
 	}
 	for n := range byte(maxHealing - 1) {
 		h.begin(id.Data{2, n}, work)
@@ -63,6 +63,6 @@ func TestHealingIsBounded(t *testing.T) {
 	<-first
 	<-h.begin(id.Data{1}, work)
 	if len(begun) > 0 {
-		t.Errorf("%d settlements too many", len(begun))
+		t.Errorf("%d repairs exceeded the limit", len(begun))
 	}
 }

@@ -44,7 +44,7 @@ func (s KeyStore) Save(ctx context.Context, name string, old, record []byte) err
 			}
 		}
 		if change.IfRevision == 0 {
-			return kind.New(kind.Conflict, "the record of master key %q has changed", name)
+			return kind.New(kind.Conflict, "master key %q was modified concurrently", name)
 		}
 	}
 	_, err := documents.Change(ctx, s.Metadata, change)

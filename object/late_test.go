@@ -32,7 +32,7 @@ func TestShardsThatWaitedTooLongAreNotNamed(t *testing.T) {
 			}
 		}
 		if n := s.census(); n != 0 {
-			t.Errorf("%d shards stayed behind", n)
+			t.Errorf("%d shards were not deleted", n)
 		}
 		for _, d := range s.drives {
 			d.(*nodetest.Drive).Slow(nodetest.Commit, maxUnnamed-time.Second)

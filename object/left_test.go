@@ -37,7 +37,7 @@ func TestNoRecordNamesADriveThatLeftMeanwhile(t *testing.T) {
 	must(t, upload("one", 1))
 	for _, raw := range s.manifest("one").Parts[0].Placement.Drives {
 		if d, err := id.FromBytes[id.Drive](raw); err == nil && d == s.placer.drives[0] {
-			t.Errorf("the record names %s", d)
+			t.Errorf("the placement references removed drive %s", d)
 		}
 	}
 	if got, _, err := s.get(GetRequest{Key: "one"}); err != nil || string(got) != string(body) {

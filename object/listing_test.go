@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	listingSeed   = flag.Uint64("listing.seed", 1, "seed of the listings under writes")
-	listingWrites = flag.Int("listing.writes", 150, "writes of each writer under the listings")
+	listingSeed   = flag.Uint64("listing.seed", 1, "random seed for the listing consistency test")
+	listingWrites = flag.Int("listing.writes", 150, "number of writes per writer in the listing consistency test")
 )
 
 // keyWriter modifies its own set of keys and records each change in the history.
@@ -71,7 +71,7 @@ func (b *biography) enter(t *testing.T, when [2]int64, made string, gone int, er
 	case err != nil:
 		b.doubtful = true
 		if k := kind.Of(err); k != kind.Timeout && k != kind.Unavailable && k != kind.Canceled && k != kind.Unknown {
-			t.Errorf("refused: %v", err)
+			t.Errorf("unexpected error: %v", err)
 		}
 		return
 	case gone >= 0:
@@ -227,11 +227,11 @@ func (d *diary) check(t *testing.T, readers []*reader) {
 			}
 		}
 	}
-	t.Logf("%d pages, %d of %d keys in doubt", pages, doubtful, len(d.keys))
+	t.Logf("%d pages, %d of %d keys indeterminate", pages, doubtful, len(d.keys))
 	if len(wrong) > 0 {
 		t.Errorf("%d pages were wrong; the first:\n%v", len(wrong), errors.Join(wrong[:min(len(wrong), 10)]...))
 	}
 	if pages < 50 || doubtful > len(d.keys)/3 {
-		t.Error("too little was compared")
+		t.Error("too few pages or keys were checked")
 	}
 }

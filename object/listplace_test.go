@@ -37,15 +37,15 @@ func TestVersionsAreListedBehindADeletedOne(t *testing.T) {
 		_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k", VersionID: ids[n]})
 		must(t, err)
 		if got, latest := behind(ids[n]); !slices.Equal(got, ids[n+1:]) || latest != ids[n+1] {
-			t.Errorf("behind deleted version %d: %q, latest %q; want %q", n, got, latest, ids[n+1:])
+			t.Errorf("after deleted version %d: got %q, latest %q; want %q", n, got, latest, ids[n+1:])
 		}
 	}
 	if got, _ := behind("0123456789abcdef0123456789abcdef"); !slices.Equal(got, ids[5:]) {
-		t.Errorf("behind a version that nobody remembers: %q, want all that there are", got)
+		t.Errorf("after an unknown version: got %q, want all remaining versions", got)
 	}
 	_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k", VersionID: ids[5]})
 	must(t, err)
 	if got, _ := behind(ids[5]); len(got) != 0 {
-		t.Errorf("behind the last version: %q", got)
+		t.Errorf("after the last version: got %q, want none", got)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // ErrDataLost is returned, wrapped in kind.Damaged, when reading data that an operator has marked
 // as lost.
-var ErrDataLost = errors.New("the object's data was lost with its drives and has been given up")
+var ErrDataLost = errors.New("the object's data was on failed drives and has been marked as lost")
 
 // checkDataNotLost returns ErrDataLost if bytes [off, off+n) include a part whose record references
 // too few drives to ever be read again.

@@ -58,7 +58,7 @@ func TestKeysOfTheServerSealAndOpenObjects(t *testing.T) {
 				t.Fatalf("%s of %d bytes: %d bytes, %v", name, size, len(got), err)
 			}
 			if r.SSE.Method != way.SSE.Method || r.Sealed != (name == "SSE-C") || r.SSE.KeyID != way.SSE.KeyID || r.Checksum == nil || *r.Checksum != *res.Checksum {
-				t.Errorf("%s: told as %+v", name, r.Info)
+				t.Errorf("%s: unexpected info %+v", name, r.Info)
 			}
 			if size == 300_000 {
 				part, _, err := s.get(GetRequest{Key: way.Key, Customer: way.Customer, Range: &Range{First: 70_000, Last: 140_000}})

@@ -35,7 +35,7 @@ func (m measured) Apply(ctx context.Context, group uint32, cmd *metapb.Command) 
 func (m measured) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	a, err := m.Metadata.Ask(ctx, group, q)
 	if n := proto.Size(a); n > maxAnswer {
-		m.t.Errorf("an answer of %d bytes to %T", n, q.Op)
+		m.t.Errorf("got a %d-byte response to %T", n, q.Op)
 	}
 	return a, err
 }
@@ -62,7 +62,7 @@ func TestObjectsOfTheMostPartsFitIntoMessages(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("ten thousand parts, one after the other")
+		t.Skip("uploads 10,000 parts sequentially")
 	}
 	s := newStore(t)
 	s.cfg.Metadata = measured{s.meta, t}

@@ -47,7 +47,7 @@ func TestALongWriteKeepsWhatVersioningKeepsByItsEnd(t *testing.T) {
 			must(t, err)
 			want := []string{"a:null:latest", "k:" + res.VersionID + ":latest", "k:null"}
 			if got := s.versions(10, false); !slices.Equal(got, want) {
-				t.Errorf("%s, %s before: there are %q, want %q", name, before, got, want)
+				t.Errorf("%s, initially %s: got %q, want %q", name, before, got, want)
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func TestNewVersionsHaveLaterTimes(t *testing.T) {
 	must(t, err)
 	for i := range a.Entries[1:] {
 		if newer, older := a.Entries[i].Current.ModifiedMs, a.Entries[i+1].Current.ModifiedMs; newer <= older {
-			t.Errorf("a version of %d ms is below one of %d ms", older, newer)
+			t.Errorf("the older version has time %d ms, but the newer one has %d ms", older, newer)
 		}
 	}
 	if len(a.Entries) != 4 {

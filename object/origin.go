@@ -47,7 +47,7 @@ func (e *Engine) HoldsOrigins() bool { return e.level() >= release.Sources }
 // adoptWithoutData stores only the metadata of a version.
 func (e *Engine) adoptRecord(ctx context.Context, t target, a *Adoption, c *metapb.Condition) error {
 	if !e.HoldsOrigins() {
-		return kind.New(kind.Unbuilt, "object: not all nodes of the cluster can keep a version without its data: finish the upgrade first")
+		return kind.New(kind.Unbuilt, "object: some nodes do not support versions without local data; finish the cluster upgrade first")
 	}
 	m := newManifest(a.ID, a.Attributes, &metapb.Part{})
 	m.Parts, m.Size, m.Etag, m.ModifiedMs, m.Origin = nil, uint64(a.Size), a.ETag, a.Modified.UnixMilli(), a.Origin
@@ -89,7 +89,7 @@ func (e *Engine) Away(ctx context.Context, bucket, key string, version id.Versio
 func awayVersion(t target, m *metapb.Manifest) (*AwayVersion, error) {
 	v, err := id.FromBytes[id.Version](m.VersionId)
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "a manifest's version ID")
+		return nil, kind.Wrap(kind.Damaged, err, "invalid version ID in manifest")
 	}
 	return &AwayVersion{Bucket: t.name, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
 }
@@ -105,7 +105,7 @@ func (e *Engine) fetch(ctx context.Context, t target, m *metapb.Manifest, c *sea
 	}
 	origins := e.origins.Load()
 	if origins == nil {
-		return found{}, kind.New(kind.Unavailable, "the object's data is still at %q, from which it is being imported", m.Origin.Source)
+		return found{}, kind.New(kind.Unavailable, "the object's data has not yet been imported from %q", m.Origin.Source)
 	}
 	v, err := awayVersion(t, m)
 	if err != nil {
@@ -121,7 +121,7 @@ func (e *Engine) fetch(ctx context.Context, t target, m *metapb.Manifest, c *sea
 		case err != nil:
 			return found{}, err
 		case here.Origin != nil:
-			return found{}, kind.New(kind.Unavailable, "the object's data was fetched from %q, and is not here", m.Origin.Source)
+			return found{}, kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
 		}
 		return e.opened(ctx, t, here, c)
 	}

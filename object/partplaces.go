@@ -46,7 +46,7 @@ func (e *Engine) placeRest(ctx context.Context, t target, m *metapb.Manifest, fr
 		}
 		for i, p := range page {
 			if i >= len(a.Data) || a.Data[i].Placement == nil {
-				return kind.New(kind.Unavailable, "the shards of %q were deleted while it was looked up; try again", t.key)
+				return kind.New(kind.Unavailable, "the shards of %q were deleted during the lookup; retry the request", t.key)
 			}
 			p.Placement = a.Data[i].Placement
 		}

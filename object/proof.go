@@ -53,7 +53,7 @@ func (p *proof) Write(b []byte) (int, error) {
 	touch.Reads(b)
 	p.add(b)
 	if p.left -= int64(len(b)); p.left == 0 && !bytes.Equal(p.result(), p.want) {
-		p.err = kind.New(kind.Damaged, "the object has another checksum than it was stored with; its shards are compared now: try again")
+		p.err = kind.New(kind.Damaged, "the object's data does not match its stored checksum; its shards are being checked, retry the request")
 		return 0, p.err
 	}
 	return p.w.Write(b)

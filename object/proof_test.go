@@ -17,11 +17,11 @@ func TestWrongBytesAreNoCompleteAnswerWhateverTheChecksum(t *testing.T) {
 		must(t, err)
 		s.forge(0, 0)
 		if got, _, err := s.get(GetRequest{Key: "k"}); err == nil && !bytes.Equal(got, body) {
-			t.Errorf("%s: a complete answer with wrong bytes", a)
+			t.Errorf("%s: the read succeeded with corrupt data", a)
 		}
 		_, err = s.Copy(t.Context(), CopyRequest{Bucket: "b", Key: "copy", Source: Source{Bucket: "b", Key: "k"}})
 		if got, _, _ := s.get(GetRequest{Key: "copy"}); err == nil && !bytes.Equal(got, body) {
-			t.Errorf("%s: a copy has wrong bytes, with a right checksum", a)
+			t.Errorf("%s: the copy has corrupt data with a valid checksum", a)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestCompositeChecksumsAreProved(t *testing.T) {
 		}
 		s.forge(1, 0)
 		if got, _, err := s.get(GetRequest{Key: "k"}); err == nil && !bytes.Equal(got, whole) {
-			t.Errorf("%s: a complete answer with wrong bytes", a)
+			t.Errorf("%s: the read succeeded with corrupt data", a)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 		do(func() {
 			_, err := s.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "k", UploadID: up, Number: 1, Body: bytes.NewReader(another), Size: int64(len(another))})
 			if err != nil && !kind.Is(err, kind.NoSuchUpload) {
-				t.Errorf("another attempt of a part: %v", err)
+				t.Errorf("re-uploading a part: %v", err)
 			}
 		})
 		for _, i := range s.rand.Perm(len(gates)) {
@@ -78,7 +78,7 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 		}
 		all.Wait()
 		if errs[0] == nil && errs[1] == nil {
-			t.Fatal("two completions with different parts have both made the object")
+			t.Fatal("two completions with different parts both succeeded")
 		}
 		body, r, err := s.get(GetRequest{Key: "k"})
 		switch {
@@ -94,13 +94,13 @@ func TestOfManyWhoEndAnUploadOneWins(t *testing.T) {
 		}
 	}
 	if won == 0 || lost == 0 {
-		t.Errorf("%d rounds were won and %d aborted: one of them was not tried", won, lost)
+		t.Errorf("%d rounds completed and %d aborted; want both outcomes", won, lost)
 	}
 	known := s.known()
 	for _, d := range s.drives {
 		for _, shard := range s.listed(d) {
 			if !known[shard] {
-				t.Fatalf("shard %s is on a drive, and no record or garbage names it", shard)
+				t.Fatalf("shard %s is not referenced by any record or garbage entry", shard)
 			}
 		}
 	}

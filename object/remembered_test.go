@@ -38,7 +38,7 @@ func TestRememberedWrongBlockIsForgotten(t *testing.T) {
 		d.Forge(node.Shard{Data: data}, 0)
 		for range 3 {
 			if got, _, err := s.get(GetRequest{Key: "k"}); err == nil && !bytes.Equal(got, body) {
-				t.Fatal("wrong bytes are a complete answer")
+				t.Fatal("the read succeeded with corrupt data")
 			}
 		}
 		l := erasure.Layout{Scheme: erasure.Scheme{K: 4, M: 2}, Length: int64(len(body))}
@@ -57,7 +57,7 @@ func TestRememberedWrongBlockIsForgotten(t *testing.T) {
 		}
 		got, _, err := s.get(GetRequest{Key: "k"})
 		if err != nil || !bytes.Equal(got, body) {
-			t.Errorf("all shards are right, and a deep scrub found %d objects right: a client gets wrong bytes, error %v", x.Read, err)
+			t.Errorf("read failed although all shards are intact (deep scrub verified %d objects): %v", x.Read, err)
 		}
 	})
 }

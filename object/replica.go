@@ -101,7 +101,7 @@ func (e *Engine) PostReplicas(ctx context.Context, bucket, store string, version
 }
 
 func errOlderNodes() error {
-	return kind.New(kind.Unavailable, "object: nothing is replicated before the upgrade of the cluster is finished")
+	return kind.New(kind.Unavailable, "object: replication is unavailable until the cluster upgrade is finished")
 }
 
 // Replica describes the current state of a version in another cluster.
@@ -156,15 +156,15 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 	}
 	switch {
 	case e.level() < release.Replication:
-		return 0, kind.New(kind.InvalidBucketState, "The receiving cluster takes replicas when its upgrade is finished. Run there: holdfast admin upgrade finish")
+		return 0, kind.New(kind.InvalidBucketState, "The destination cluster cannot accept replicas until its upgrade is finished. On that cluster, run: holdfast admin upgrade finish")
 	case t.versioning != metapb.Versioning_ENABLED:
 		return 0, kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the destination bucket to replicate to it")
 	case !t.lockable && (r.Retention != nil || r.LegalHold):
-		return 0, kind.New(kind.InvalidBucketState, "The version is locked, and the destination bucket has no Object Lock. Enable it to replicate such versions to it")
+		return 0, kind.New(kind.InvalidBucketState, "The version is locked, but Object Lock is not enabled on the destination bucket. Enable it to replicate locked versions")
 	}
 	there, err := e.version(ctx, t, r.ID.String(), &metapb.GetVersion{WithoutParts: true})
 	if r.Changed.UnixMilli() > there.GetChangedMs() {
-		if err := e.checkNotFuture("change of tags or locks", r.Changed); err != nil {
+		if err := e.checkNotFuture("tag or lock change", r.Changed); err != nil {
 			return 0, err
 		}
 	}
@@ -212,7 +212,7 @@ func (e *Engine) Accept(ctx context.Context, r *Replica) (missing int, err error
 // errNullVersionConflict returns the error for a null version whose key already exists in this
 // cluster. Each cluster keeps its own null version.
 func (r *Replica) keptOut() error {
-	return kind.New(kind.InvalidRequest, "The destination bucket has versions of this key, and keeps them instead of the null version")
+	return kind.New(kind.InvalidRequest, "The null version was not replicated because the destination bucket already has versions of this key")
 }
 
 // applyReplicaTagsAndLocks applies the tags and locks of r if they changed more recently than the

@@ -78,25 +78,25 @@ func ReplicaText(i *Info, count int, parts []PartInfo) (string, error) {
 // and is nil if none was sent.
 func ParseReplica(bucket, key, text string, body io.Reader) (*Replica, error) {
 	bad := func(why string) error {
-		return kind.New(kind.InvalidArgument, "The description of the replica is not valid: %s. Do both clusters run the same version?", why)
+		return kind.New(kind.InvalidArgument, "The replica description is invalid: %s. Check that both clusters run the same version.", why)
 	}
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, bad("it is not base64")
+		return nil, bad("malformed base64")
 	}
 	var t replicaText
 	if err := json.Unmarshal(b, &t); err != nil {
-		return nil, bad("it is not JSON")
+		return nil, bad("malformed JSON")
 	}
 	version, err := id.Parse[id.Version](t.ID)
 	if max(t.ModifiedMs, t.ChangedMs, t.UntilMs) > lastMs || min(t.ChangedMs, t.UntilMs) < 0 || strings.ContainsFunc(t.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {
-		return nil, bad("a time or its ETag is out of range")
+		return nil, bad("timestamp out of range or malformed ETag")
 	}
 	if err != nil || t.ModifiedMs <= 0 || t.Size < 0 || t.Count < 0 || t.Count > MaxParts {
-		return nil, bad("its ID, time, size or number of parts is missing or out of range")
+		return nil, bad("ID, modification time, size or part count is missing or out of range")
 	}
 	if n := len(t.Sizes); n > 0 && (t.First < 1 || t.First > t.Count || n > t.Count-t.First+1 || slices.Min(t.Sizes) < 0) {
-		return nil, bad("its parts are out of range")
+		return nil, bad("part numbers or sizes are out of range")
 	}
 	r := &Replica{First: t.First, Count: t.Count, Adoption: Adoption{
 		Bucket: bucket, Key: key, ID: version, Null: t.Null, DeleteMarker: t.Marker, Modified: time.UnixMilli(t.ModifiedMs).UTC(), ETag: t.ETag, Size: t.Size, Multipart: t.Count > 0,

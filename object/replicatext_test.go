@@ -43,7 +43,7 @@ func TestReplicasOfOlderClusters(t *testing.T) {
 			Protection: Protection{LegalHold: true, Retention: &Retention{Mode: metapb.Retention_GOVERNANCE, Until: time.UnixMilli(1797849400000).UTC()}}},
 	}}
 	if !reflect.DeepEqual(r, want) {
-		t.Errorf("it is understood as\n%+v, want\n%+v", r, want)
+		t.Errorf("parsed as\n%+v, want\n%+v", r, want)
 	}
 }
 

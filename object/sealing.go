@@ -74,7 +74,7 @@ func (e *Engine) wrap(ctx context.Context, key *seal.ObjectKey, s sealing, t tar
 }
 
 func errNoKeys() error {
-	return kind.New(kind.Unbuilt, "Encryption with keys of the server is not set up here")
+	return kind.New(kind.Unbuilt, "Encryption with server-managed keys is not configured")
 }
 
 // unwrapObjectKey unwraps the object key in env with the SSE-C key c or with a server-managed key.
@@ -92,7 +92,7 @@ func (e *Engine) unlock(ctx context.Context, env *metapb.Envelope, c *seal.Custo
 	}
 	v, err := id.FromBytes[id.Version](version)
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "a manifest's version ID")
+		return nil, kind.Wrap(kind.Damaged, err, "invalid version ID in manifest")
 	}
 	if managed {
 		return e.unlockManaged(ctx, env, t, v)
@@ -169,7 +169,7 @@ func dataKey(key *seal.ObjectKey, p *metapb.Part) (*seal.DataKey, [16]byte, erro
 	}
 	k, err := key.OpenDataKey(p.WrappedKey, p.Number, stream)
 	if err != nil {
-		return nil, stream, kind.Wrap(kind.Damaged, err, "the sealed key of part %d", p.Number)
+		return nil, stream, kind.Wrap(kind.Damaged, err, "cannot unwrap data key of part %d", p.Number)
 	}
 	return k, stream, nil
 }
@@ -247,7 +247,7 @@ func partCRC(p *metapb.Part, key *seal.ObjectKey) ([]byte, error) {
 
 func openedSum(sum []byte, err error) ([]byte, error) {
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, fmt.Errorf("object: %w", err), "a sealed checksum")
+		return nil, kind.Wrap(kind.Damaged, fmt.Errorf("object: %w", err), "cannot decrypt checksum")
 	}
 	return sum, nil
 }

@@ -85,7 +85,7 @@ func TestACommandWhoseAnswerIsLostIsFoundByItsWork(t *testing.T) {
 			}
 			must(t, err)
 			if got, _, err := s.get(GetRequest{Key: "k"}); err != nil || !bytes.Equal(got, body) {
-				t.Fatalf("the object whose answer was lost: %v", err)
+				t.Fatalf("reading the object after a lost response: %v", err)
 			}
 		}
 		lost()
@@ -124,7 +124,7 @@ func TestARefusedWriteDoesNotWaitForADriveThatHangs(t *testing.T) {
 	case err := <-answered:
 		wantKind(t, err, kind.NoSuchKeyCondition)
 	case <-time.After(10 * time.Second):
-		t.Error("no answer while a drive hangs")
+		t.Error("Put did not return while a drive was hung")
 	}
 	release()
 	eventually(t, "no shard is left", func() bool { return s.census() == 0 })

@@ -57,9 +57,9 @@ func (e *Engine) settlePlain(ctx context.Context, span md5Span, right bool, sink
 		return nil
 	}
 	if len(search.refs) == 0 {
-		return kind.New(kind.Damaged, "part %d has another MD5 than it was stored with", span.parts[0].Number)
+		return kind.New(kind.Damaged, "part %d does not match its stored MD5", span.parts[0].Number)
 	}
-	return kind.New(kind.Damaged, "no combination of the shards of %s has the MD5 of part %d", search.refs[0].Data, span.parts[0].Number)
+	return kind.New(kind.Damaged, "no combination of the shards of %s matches the MD5 of part %d", search.refs[0].Data, span.parts[0].Number)
 }
 
 // shardSearch evaluates all combinations of shards in a single pass over the parts.
@@ -125,7 +125,7 @@ func (search *shardSearch) add(ctx context.Context, ref fanout.Ref, n int, s *fa
 		case ctx.Err() != nil:
 			return nil, kind.Wrap(kind.Canceled, ctx.Err(), "compare %s", ref.Data)
 		case search.decoded > maxDecoded || len(next) > maxVariants:
-			return nil, kind.New(kind.Damaged, "the shards of %s have too many combinations to find the right one", ref.Data)
+			return nil, kind.New(kind.Damaged, "cannot identify the corrupt shards of %s: too many combinations", ref.Data)
 		}
 	}
 	search.variants = next

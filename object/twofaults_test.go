@@ -22,7 +22,7 @@ import (
 	"holdfast/seal"
 )
 
-var everyPair = flag.Bool("faults.all", false, "harm every pair of drives in every pair of ways, and not a sample")
+var everyPair = flag.Bool("faults.all", false, "test every pair of faults on every pair of drives instead of a sample")
 
 // driveFault is a failure mode of a drive. It can modify a copy of the drive's directory or
 // intercept its file system calls.
@@ -192,7 +192,7 @@ func (p *pairs) read(what string) (err error) {
 			err = e
 		}
 		if e == nil && !bytes.Equal(got, body) || !bytes.HasPrefix(body, got) {
-			p.t.Fatalf("%s: %s has wrong bytes", what, key)
+			p.t.Fatalf("%s: %s returned corrupt data", what, key)
 		}
 	}
 	return err
@@ -236,6 +236,6 @@ func TestTwoFaultsOnRealDrivesChangeNothing(t *testing.T) {
 		}
 	}
 	if refused == 0 {
-		t.Error("three faults never were too many: nothing was harmed")
+		t.Error("no read failed with three faults, so the faults had no effect")
 	}
 }

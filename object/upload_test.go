@@ -55,7 +55,7 @@ func TestPartsInAnyOrderMakeTheObject(t *testing.T) {
 		res, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: parts})
 		must(t, err)
 		if !strings.HasSuffix(res.ETag, "-3") {
-			t.Errorf("ETag %s does not say three parts", res.ETag)
+			t.Errorf("ETag %s does not end in -3", res.ETag)
 		}
 		for _, b := range bodies {
 			sum := md5.Sum(b)
@@ -181,6 +181,6 @@ func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
 		more = page.More
 	}
 	if !slices.Equal(listed, began) {
-		t.Errorf("listed as\n%q\nbegan as\n%q", listed, began)
+		t.Errorf("got order\n%q\nwant\n%q", listed, began)
 	}
 }

@@ -179,7 +179,7 @@ func (e *Engine) grant(ctx context.Context, b bucketRecord, group uint32, g *met
 // limit. A larger bucket keeps its data, and rejects writes until it is below the quota.
 func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error {
 	if bytes < 0 || bytes > MaxQuota {
-		return kind.New(kind.InvalidArgument, "a quota is between 0 (none) and %d bytes", MaxQuota)
+		return kind.New(kind.InvalidArgument, "quota must be between 0 (unlimited) and %d bytes", MaxQuota)
 	}
 	b, err := e.lookup(ctx, bucket)
 	if err != nil {
@@ -248,7 +248,7 @@ func (e *Engine) makeRoom(ctx context.Context, t target, bytes uint64) error {
 	case e.quota <- struct{}{}:
 		defer func() { <-e.quota }()
 	case <-ctx.Done():
-		return kind.New(kind.Unavailable, "other requests are finding room in quotas; some metadata may not be available")
+		return kind.New(kind.Unavailable, "timed out waiting for other quota transfers; some metadata may be unavailable")
 	}
 	shares, err := e.shares(ctx, b)
 	if err != nil {

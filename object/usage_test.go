@@ -154,7 +154,7 @@ func TestAQuotaIsNeverExceededAndCanBeUsedUp(t *testing.T) {
 		must(t, s.SetQuota(t.Context(), "b", 0))
 		s.put("more", s.bytes(50_000), nil)
 		if s.census() != 6 {
-			t.Errorf("%d shards: what was refused was not removed", s.census())
+			t.Errorf("got %d shards; rejected writes were not cleaned up", s.census())
 		}
 	})
 }

@@ -73,24 +73,24 @@ func TestVersionsAreReadListedAndRemovedByTheirIDs(t *testing.T) {
 	r, err := s.Get(t.Context(), GetRequest{Bucket: "b", Key: "k"})
 	wantKind(t, err, kind.NoSuchKey)
 	if r == nil || !r.DeleteMarker || r.VersionID != gone.VersionID {
-		t.Errorf("a delete marker is not told: %+v", r)
+		t.Errorf("the delete marker was not returned: %+v", r)
 	}
 	r, err = s.Head(t.Context(), GetRequest{Bucket: "b", Key: "k", VersionID: gone.VersionID})
 	wantKind(t, err, kind.MethodNotAllowed)
 	if r == nil || !r.DeleteMarker {
-		t.Errorf("a delete marker is not told: %+v", r)
+		t.Errorf("the delete marker was not returned: %+v", r)
 	}
 	// A plain version ID also works as a marker, and pagination continues after the marker's
 	// version is deleted.
 	page, err := s.ListVersions(t.Context(), ListVersionsRequest{Bucket: "b", KeyAfter: "k", VersionAfter: two.VersionID, Limit: 1})
 	if err != nil || page.Entries[0].VersionID != one.VersionID {
-		t.Errorf("behind %s: %+v %v", two.VersionID, page, err)
+		t.Errorf("after %s: %+v %v", two.VersionID, page, err)
 	}
 	if got := s.versions(1, true); len(got) != len(want) {
-		t.Errorf("while versions went: %q", got)
+		t.Errorf("listing while deleting: %q", got)
 	}
 	if got := s.versions(10, false); len(got) != 0 {
-		t.Errorf("left: %q", got)
+		t.Errorf("remaining versions: %q", got)
 	}
 	must(t, s.DeleteBucket(t.Context(), "b"))
 }
@@ -108,7 +108,7 @@ func TestASuspendedBucketReplacesItsNullVersionOnly(t *testing.T) {
 	}
 	page, err := s.List(t.Context(), ListRequest{Bucket: "b", Prefix: "copy", Limit: 1})
 	if err != nil || len(page.Entries) != 1 || page.Entries[0].Modified.Nanosecond() != 0 {
-		t.Errorf("a listing has parts of seconds, and a HEAD has none: %+v, %v", page, err)
+		t.Errorf("the listing has fractional seconds, unlike HEAD: %+v, %v", page, err)
 	}
 	_, err = s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "copy", VersionID: "null"})
 	must(t, err)

@@ -108,7 +108,7 @@ func simulate(c *Cluster, shards []int, events int) float64 {
 func TestMoreObjectsAreMoreLikelyToLoseOne(t *testing.T) {
 	c := Cluster{Scheme: erasure.Scheme{K: 8, M: 4}, Drives: 48, Nodes: 8, AFR: 0.015, Repair: 12 * time.Hour, Objects: 1}
 	one := estimate(t, c)
-	near(t, "of one object", one.Any, one.Object, 0.01)
+	near(t, "single object", one.Any, one.Object, 0.01)
 	last := one.Any
 	for c.Objects = 1e3; c.Objects < 1e13; c.Objects *= 1e3 {
 		e := estimate(t, c)
@@ -118,5 +118,5 @@ func TestMoreObjectsAreMoreLikelyToLoseOne(t *testing.T) {
 		last = e.Any
 	}
 	u := c.away(c.AFR)
-	near(t, "of so many that every five drives share some", last, binomial(48, 4, u)*44*c.AFR, 0.01)
+	near(t, "every set of five drives shares an object", last, binomial(48, 4, u)*44*c.AFR, 0.01)
 }
