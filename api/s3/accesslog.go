@@ -17,15 +17,17 @@ import (
 )
 
 const (
-	// maxLogged bounds the URI in a line of an access log, and maxLoggedText its other texts, in bytes.
+	// maxLoggedURI and maxLoggedText are the maximum lengths, in bytes, of the URI and of the other
+	// strings in an access log record.
 	maxLogged     = 8 << 10
 	maxLoggedText = 1 << 10
-	// lookPatience is how long a refused request may look for its bucket, which is nearly always known.
+	// bucketLookupTimeout limits the bucket lookup that is needed to log a rejected request. The
+	// bucket is almost always cached.
 	lookPatience = 200 * time.Millisecond
 )
 
-// note writes a finished request to the audit log, and to the access logs of its buckets. After an error the client must not learn that a change
-// was made.
+// recordRequest writes a finished request to the audit log and to the access logs of its buckets.
+// If it returns an error, the client must not receive a success response.
 func (s *Server) note(c *call) error {
 	audits := s.cfg.Audit.On() && !c.other
 	bucket, source := c.loggedBucket(), c.loggedSource()
@@ -45,19 +47,21 @@ func (s *Server) note(c *call) error {
 	return s.audit(c, e)
 }
 
-// loggedBucket is the bucket of the request, if it has an access log.
+// loggedBucket returns the request's bucket if it has access logging enabled, and nil otherwise.
 func (c *call) loggedBucket() *object.BucketInfo {
 	if c.s.cfg.AccessLogs == nil || c.bucket == "" || c.other {
 		return nil
 	}
 	b := c.looked
-	if b == nil && c.route.op != "CreateBucket" && validBucket(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) { // refused before anybody looked
+	// the request was rejected before the bucket lookup
+	if b == nil && c.route.op != "CreateBucket" && validBucket(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) {
 		b = c.lookBriefly(c.bucket)
 	}
 	return hasLog(b)
 }
 
-// loggedSource is the bucket that a copy reads from, if it has an access log.
+// loggedSource returns the source bucket of a copy if it has access logging enabled, and nil
+// otherwise.
 func (c *call) loggedSource() *object.BucketInfo {
 	if c.s.cfg.AccessLogs == nil || !c.copies() || c.who == nil {
 		return nil
@@ -88,7 +92,8 @@ func (c *call) lookBriefly(bucket string) *object.BucketInfo {
 	return &b
 }
 
-// logAccess adds the request to the access log of its bucket, and each object of a DeleteObjects.
+// logAccess adds the request to the access log of its bucket. For DeleteObjects it also adds one
+// record per object.
 func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 	config, document := c.s.rulesOf(b).logging, string(b.Documents[settingLogging])
 	if config == nil {
@@ -107,7 +112,7 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 	}
 }
 
-// logSource adds what a copy read to the access log of that bucket.
+// logCopySource records the read side of a copy in the access log of the source bucket.
 func (c *call) logSource(b *object.BucketInfo, e *audit.Entry) {
 	config := c.s.rulesOf(b).logging
 	if config == nil || e.API.Source == nil {
@@ -117,7 +122,8 @@ func (c *call) logSource(b *object.BucketInfo, e *audit.Entry) {
 	c.s.cfg.AccessLogs.Add(config, string(b.Documents[settingLogging]), r)
 }
 
-// partOf is the record of a part of a request. As on AWS, what belongs to the whole is left out.
+// subRecord returns the log record for one sub-operation of a request. As on AWS, it omits the
+// fields that describe the request as a whole.
 func partOf(whole *logging.Record, operation, key, version string) *logging.Record {
 	r := *whole
 	r.Operation, r.Key, r.VersionID = operation, kind.Clip(key, object.MaxKeyLen), kind.Clip(version, maxVersionID)
@@ -150,7 +156,8 @@ func (c *call) record(b *object.BucketInfo, e *audit.Entry) *logging.Record {
 	return r
 }
 
-// turnAround is how long the server took to begin the answer, in milliseconds.
+// turnaroundMillis returns the time from the end of the request to the start of the response, in
+// milliseconds.
 func (c *call) turnAround() int64 {
 	from := c.began
 	if c.wire.last.After(from) {
@@ -162,7 +169,7 @@ func (c *call) turnAround() int64 {
 	return c.w.first.Sub(from).Milliseconds()
 }
 
-// objectSize is how large the object is that the request wrote or read, in bytes.
+// objectSize returns the size in bytes of the object that the request wrote or read.
 func (c *call) objectSize() int64 {
 	if c.w.status >= http.StatusMultipleChoices {
 		return logging.None
@@ -183,14 +190,15 @@ func (c *call) objectSize() int64 {
 	return logging.None
 }
 
-// loggedResources are the names in AWS's access logs that are not the sub-resource in capitals.
+// loggedResources maps a sub-resource to its name in AWS access logs, where that is not simply the
+// upper-case form.
 var loggedResources = map[string]string{
 	"policy": "BUCKETPOLICY", "versions": "BUCKETVERSIONS", "policyStatus": "POLICY_STATUS", "logging": "LOGGING_STATUS", "publicAccessBlock": "PUBLIC_ACCESS_BLOCK",
 	"ownershipControls": "OWNERSHIP_CONTROLS", "requestPayment": "REQUEST_PAYMENT", "object-lock": "OBJECT_LOCK_CONFIGURATION", "delete": "MULTI_OBJECT_DELETE",
 	"list-type": "BUCKET", "uploadId": "UPLOAD", "attributes": "OBJECT_ATTRIBUTES",
 }
 
-// operation is the name of the request's operation in access logs.
+// logOperationName returns the operation name used in access logs, such as REST.PUT.PART.
 func operation(c *call) string {
 	switch c.route.op {
 	case "CopyObject":

@@ -37,7 +37,8 @@ func TestTargetsOfAccessLogs(t *testing.T) {
 	b.want(204, b.do("PUT", "/logs?policy", letsLogsIn))
 	try(200, "", logInto("logs", "p/", ""))
 	try(400, refused, logInto("logs", "q/", ""))
-	b.wantError(400, refused, b.do("PUT", "/logs?logging", logInto("logs", "p/", ""))) // another source
+	// the policy does not allow this source bucket
+	b.wantError(400, refused, b.do("PUT", "/logs?logging", logInto("logs", "p/", "")))
 	try(400, "AccessControlListNotSupported", logInto("logs", "p/", grant(otherAccount.Canonical)))
 
 	b.want(200, b.do("PUT", "/lists", "", "X-Amz-Object-Ownership", "ObjectWriter"))
@@ -61,7 +62,7 @@ func TestTargetsOfAccessLogs(t *testing.T) {
 	}
 }
 
-// TestLogObjectsAreLikeUploads: what the target has for all of them holds for logs, too.
+// The target bucket's upload settings also apply to log objects.
 func TestLogObjectsAreLikeUploads(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.AccessLogs = accesslog.New(slog.New(slog.DiscardHandler)) }).fill("k")
 	b.want(200, b.do("PUT", "/logs", "", "X-Amz-Object-Ownership", "ObjectWriter", "X-Amz-Acl", "log-delivery-write"))
@@ -73,10 +74,10 @@ func TestLogObjectsAreLikeUploads(t *testing.T) {
 	b.want(404, b.do("GET", "/docs/none", ""))
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
-	b.http.Close() // the lines are there when the requests have ended
+	b.http.Close() // wait for the handlers, which add the log records
 	b.server.cfg.AccessLogs.Run(ctx, b.server.StoreLog)
 
-	// Log objects are in no log, or a bucket with its own would get a log of its log for ever.
+	// Writes of log objects are not logged, or a bucket that logs to itself would do so forever.
 	if delivered, lost := b.server.cfg.AccessLogs.Counts(); delivered != 2 || lost != 0 {
 		t.Errorf("%d lines are delivered, %d lost", delivered, lost)
 	}

@@ -11,7 +11,7 @@ import (
 	"holdfast/object"
 )
 
-// The headers of access control lists.
+// ACL request headers.
 const (
 	headerACL              = "X-Amz-Acl"
 	headerGrantRead        = "X-Amz-Grant-Read"
@@ -29,15 +29,17 @@ func (c *call) aclHeaders() acl.Headers {
 		ReadACP: c.header(headerGrantReadACP), WriteACP: c.header(headerGrantWriteACP), FullControl: c.header(headerGrantFullControl)}
 }
 
-// namesList reports whether a request says by headers who may do what.
+// hasACLHeaders reports whether the request has a canned ACL or a grant header.
 func (c *call) namesList() bool { return c.aclHeaders().Any() }
 
-// caller is the account that makes the request, as lists name it; the zero User is nobody.
+// caller returns the caller's account as an ACL user. It returns the zero User for anonymous
+// requests.
 func (c *call) caller() acl.User {
 	return acl.User{ID: c.who.Account.Canonical, Name: c.who.Account.Name}
 }
 
-// newList is the list of an object that is about to be written, and with it its owner. It is made once.
+// newObjectACL returns the ACL, including the owner, for the object being written. The result is
+// cached for the request.
 func (c *call) newList() (*acl.List, error) {
 	if c.made.list == nil && c.made.err == nil {
 		c.made.list, c.made.err = c.makeList()
@@ -52,11 +54,11 @@ func (c *call) makeList() (*acl.List, error) {
 	}
 	r, h := c.s.rulesOf(b), c.aclHeaders()
 	if h == (acl.Headers{Canned: "private"}) && !r.listsCount() && c.caller().ID == b.Owner {
-		h = acl.Headers{} // for the bucket's owner it says what holds anyway, and some clients always send it
+		h = acl.Headers{} // "private" is a no-op for the bucket owner, and some clients always send it
 	}
 	l, err := r.ownership.NewObject(h, c.caller(), c.s.user(b.Owner), grantees{c.s})
 	switch off := r.ownership.CheckSet(); {
-	case err != nil && off != nil: // rather than what is wrong with a list that would not do anyway
+	case err != nil && off != nil: // report that ACLs are disabled, which matters more than the invalid ACL
 		return nil, off
 	case err != nil:
 		return nil, err
@@ -64,8 +66,8 @@ func (c *call) makeList() (*acl.List, error) {
 	return l, r.block.CheckList(l)
 }
 
-// givesAway reports whether the list of a new object grants something to others than its owner and the
-// bucket's. A list that is wrong does not: the request fails by it.
+// grantsToOthers reports whether the ACL of a new object grants access to anyone except the object
+// owner and the bucket owner. It returns false for an invalid ACL, which fails the request later.
 func (c *call) givesAway() bool {
 	if !c.namesList() {
 		return false
@@ -83,7 +85,7 @@ func (c *call) givesAway() bool {
 	return false
 }
 
-// takeList puts the list and the owner of a new object into its attributes. What is the default is not stored.
+// applyObjectACL sets the ACL and the owner of a new object in a. Default values are not stored.
 func (c *call) takeList(a *object.Attributes) error {
 	l, err := c.newList()
 	if err != nil {
@@ -102,7 +104,7 @@ func (c *call) takeList(a *object.Attributes) error {
 	return nil
 }
 
-// newBucketList takes the list of a new bucket, and its ownership.
+// applyBucketACL copies the ACL and the object ownership setting from the headers into req.
 func (c *call) newBucketList(req *object.CreateBucketRequest) error {
 	ownership, err := acl.ParseOwnershipHeader(c.r.Header[headerOwnership])
 	if err != nil {
@@ -128,12 +130,12 @@ func (c *call) newBucketList(req *object.CreateBucketRequest) error {
 	return nil
 }
 
-// checkOwnership refuses to switch lists off where the bucket's own gives something to others.
+// checkOwnership rejects disabling ACLs while the bucket ACL grants access to other accounts.
 func checkOwnership(c *call, b *object.BucketInfo, w xmlio.Writable, _ *object.BucketChange) error {
 	return w.(acl.Ownership).CheckBucketList(c.s.rulesOf(b).list)
 }
 
-// getBucketACL sends the bucket's list. While lists are switched off it is the private one.
+// getBucketACL implements GetBucketAcl. If ACLs are disabled, it returns the private ACL.
 func (c *call) getBucketACL() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -153,7 +155,7 @@ func (c *call) getBucketACL() error {
 	return nil
 }
 
-// putBucketACL replaces the bucket's list.
+// putBucketACL implements PutBucketAcl.
 func (c *call) putBucketACL() error {
 	text, err := c.readBody(acl.MaxBytes, claimsOptional)
 	if err != nil {
@@ -174,7 +176,7 @@ func (c *call) putBucketACL() error {
 	return nil
 }
 
-// givenList is the list that a request sets, by its headers or its body.
+// parseRequestACL parses and validates the ACL in the request's headers or body.
 func (c *call) givenList(text string, target acl.Target, b *object.BucketInfo, owner acl.User) (l *acl.List, err error) {
 	r, h := c.s.rulesOf(b), c.aclHeaders()
 	if err := h.CheckOneForm(text != ""); err != nil {
@@ -190,13 +192,13 @@ func (c *call) givenList(text string, target acl.Target, b *object.BucketInfo, o
 	if err != nil {
 		return nil, err
 	}
-	if err := r.ownership.CheckSet(); err != nil { // after what is wrong with the list itself, as on AWS
+	if err := r.ownership.CheckSet(); err != nil { // AWS reports errors in the ACL itself first
 		return nil, err
 	}
 	return l, r.block.CheckList(l)
 }
 
-// getObjectACL sends an object's list.
+// getObjectACL implements GetObjectAcl.
 func (c *call) getObjectACL() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -218,7 +220,7 @@ func (c *call) getObjectACL() error {
 	return nil
 }
 
-// putObjectACL replaces an object's list.
+// putObjectACL implements PutObjectAcl.
 func (c *call) putObjectACL() error {
 	text, err := c.readBody(acl.MaxBytes, claimsOptional)
 	if err != nil {

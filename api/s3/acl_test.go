@@ -7,7 +7,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// An invalid list is reported first, as on AWS, and only then that ACLs are disabled.
+// As on AWS, an invalid ACL takes precedence over the error that ACLs are disabled.
 func TestWrongListsAreNamedBeforeOwnership(t *testing.T) {
 	const grant = `<AccessControlPolicy><Owner><ID>OWNER</ID></Owner><AccessControlList><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="Group"><URI>http://acs.amazonaws.com/groups/s3/None</URI></Grantee>` +
 		`<Permission>READ</Permission></Grant></AccessControlList></AccessControlPolicy>`
@@ -16,7 +16,7 @@ func TestWrongListsAreNamedBeforeOwnership(t *testing.T) {
 		body   string
 		header []string
 		code   string
-		names  string // an element of the answer
+		names  string // element expected in the response
 	}{
 		{"", []string{"x-amz-acl", "fake-acl"}, "InvalidArgument", "<ArgumentName>x-amz-acl</ArgumentName><ArgumentValue>fake-acl</ArgumentValue>"},
 		{"", []string{"x-amz-grant-write", `fakekey="1234"`}, "InvalidArgument", "<ArgumentName>x-amz-grant-write</ArgumentName>"},
@@ -36,7 +36,8 @@ func TestWrongListsAreNamedBeforeOwnership(t *testing.T) {
 	}
 }
 
-// A bucket's list lets others write new objects, and delete those that they own. AWS refuses the rest.
+// As on AWS, WRITE permission in the bucket ACL lets other accounts create objects and delete only
+// their own.
 func TestListsLetOthersDeleteTheirOwn(t *testing.T) {
 	b := newBench(t, as(rootOf(otherAccount)))
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
@@ -51,9 +52,9 @@ func TestListsLetOthersDeleteTheirOwn(t *testing.T) {
 		}
 		b.want(204, b.doAs(c, "DELETE", "/docs/none", ""))
 		b.want(200, b.doAs(c, "PUT", "/docs/theirs", "x"))
-		b.want(204, b.do("DELETE", "/docs/theirs", "")) // the bucket's owner may delete everything
+		b.want(204, b.do("DELETE", "/docs/theirs", "")) // the bucket owner can delete any object
 		b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, "s3:DeleteObject")))
-		b.want(204, b.doAs(c, "DELETE", "/docs/owners", "")) // and so may whom a policy lets
+		b.want(204, b.doAs(c, "DELETE", "/docs/owners", "")) // so can a caller that the policy allows
 		b.want(204, b.do("DELETE", "/docs?policy", ""))
 	}
 }

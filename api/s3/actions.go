@@ -8,31 +8,32 @@ import (
 	"holdfast/identity/policy"
 )
 
-// scope is what a need is about.
+// scope identifies the type of resource that a requirement applies to.
 type scope uint8
 
 const (
 	ofAccount scope = iota // the caller's own account
 	ofBucket
-	ofObject // an object that is there: its owner and its list have a say
-	ofWrite  // a key in a bucket: the bucket's owner and list decide
-	ofSource // the object that a copy reads
+	ofObject // an existing object; its owner and ACL are considered
+	ofWrite  // a key in a bucket; only the bucket's owner and ACL are considered
+	ofSource // the source object of a copy
 )
 
-// need is an action that an operation needs.
+// requirement describes a permission that an operation requires.
 type need struct {
 	action  string
-	version string // instead of action where a version is named by its ID; "" if the same
+	version string // replaces action if the request has a version ID; optional
 	of      scope
-	grant   acl.Permission   // by which a list allows it; "" for none
-	with    []string         // it is for requests that have one of these headers; nil for all
-	when    func(*call) bool // and only if; nil is always
-	own     bool             // the owner's account alone may, whatever the bucket's policy allows
-	entry   *doomed          // the entry of a DeleteObjects that is decided about; nil for the request
-	at      *lookedAt        // takes the object if a deletion is decided by whose it is; may be nil
+	grant   acl.Permission   // ACL permission that grants the action, if any
+	with    []string         // if set, applies only to requests with one of these headers
+	when    func(*call) bool // if set, applies only when it returns true
+	own     bool             // restricted to the owner's account, regardless of the bucket policy
+	entry   *doomed          // the DeleteObjects entry being authorized, or nil
+	at      *lookedAt        // if set, receives the object whose owner authorized a delete
 }
 
-// signedOnly are the operations that no policy and no list opens to the anonymous, with AWS's refusals.
+// anonymousDenials maps the operations that always require authentication to the AWS error message
+// for anonymous callers. No policy or ACL can override this.
 var signedOnly = map[string]string{
 	opCreateBucket:                  msgSignIn,
 	"PutBucketAcl":                  msgSignIn,
@@ -51,8 +52,8 @@ const (
 	msgSignInForOwnership = "s3:PutBucketOwnershipControls does not support Anonymous requests!"
 )
 
-// needs is what each operation needs, all of it. An operation of S3 that is not here is not built, and is
-// refused to the anonymous.
+// operationRequirements returns the requirements of each operation, all of which must be met. S3
+// operations missing from the map are not implemented and are denied to anonymous callers.
 func needs() map[string][]need {
 	all := map[string][]need{
 		opListBuckets:  {{action: policy.ListAllMyBuckets}},
@@ -92,7 +93,8 @@ func needs() map[string][]need {
 		"DeleteObjects":           {{action: policy.DeleteObject, of: ofWrite, grant: acl.Write, when: (*call).outsideNobodyAllows}},
 	}
 	for op, action := range bucketActions {
-		// Whom a policy lets do everything must not take the bucket by another policy.
+		// An account that was granted s3:* must not be able to take over the bucket by replacing
+		// its policy.
 		own := action == policy.GetBucketPolicy || action == policy.PutBucketPolicy || action == policy.DeleteBucketPolicy
 		all[op] = []need{{action: action, of: ofBucket, own: own}}
 	}
@@ -103,11 +105,13 @@ var (
 	readNeed   = need{action: policy.GetObject, version: policy.GetObjectVersion, of: ofObject, grant: acl.Read}
 	sourceNeed = need{action: policy.GetObject, version: policy.GetObjectVersion, of: ofSource, grant: acl.Read}
 	deleteNeed = need{action: policy.DeleteObject, version: policy.DeleteObjectVersion, of: ofWrite, grant: acl.Write}
-	// compareNeed is for a delete whose condition tells what the object is.
+	// requireReadToCompare applies to conditional deletes, whose result reveals information about
+	// the object.
 	compareNeed = need{action: readNeed.action, version: readNeed.version, of: readNeed.of, grant: readNeed.grant, with: []string{ifMatch, ifSize, ifModified}, when: (*call).comparesContent}
 	listNeed    = need{action: policy.ListBucket, of: ofBucket, grant: acl.Read}
 	bypassNeed  = need{action: policy.BypassGovernanceRetention, of: ofWrite}
-	// taggingNeed is for a new object with tags, whether the request names them or a copy brings them.
+	// requireTagging applies when a new object has tags, either from the request or from the copy
+	// source.
 	taggingNeed = need{action: policy.PutObjectTagging, of: ofWrite, grant: acl.Write}
 
 	createNeeds = []need{
@@ -118,7 +122,8 @@ var (
 	}
 	writeNeeds = []need{
 		{action: policy.PutObject, of: ofWrite, grant: acl.Write},
-		// Whom a list lets write says who may read what it writes, and tags it.
+		// WRITE permission in the bucket ACL also allows setting the ACL and tags of the new
+		// object.
 		{action: policy.PutObjectAcl, of: ofWrite, grant: acl.Write, with: listHeaders, when: (*call).givesAway},
 		{action: taggingNeed.action, of: taggingNeed.of, grant: taggingNeed.grant, with: []string{headerTagging}},
 		{action: policy.PutObjectRetention, of: ofWrite, with: []string{headerLockMode, headerLockUntil}},
@@ -126,7 +131,7 @@ var (
 	}
 )
 
-// isFor reports whether a request needs n.
+// appliesTo reports whether the request must meet requirement n.
 func (n *need) isFor(c *call) bool {
 	named := func(header string) bool { return c.header(header) != "" }
 	return (n.with == nil || slices.ContainsFunc(n.with, named)) && (n.when == nil || n.when(c))
@@ -136,7 +141,8 @@ func (c *call) lockHeaders() lock.Headers {
 	return lock.Headers{Mode: c.header(headerLockMode), Until: c.header(headerLockUntil), Hold: c.header(headerLockHold)}
 }
 
-// bucketActions are the operations on a bucket that need one action, which no list can grant.
+// bucketActions maps bucket operations to the single action that they require. ACLs cannot grant
+// these actions.
 var bucketActions = map[string]string{
 	"GetBucketAccelerateConfiguration": policy.GetAccelerateConfiguration, "PutBucketAccelerateConfiguration": policy.PutAccelerateConfiguration,
 	"GetBucketCors": policy.GetBucketCORS, "PutBucketCors": policy.PutBucketCORS, "DeleteBucketCors": policy.PutBucketCORS,

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// elements are those of an error, by name.
+// elements returns the elements of an error response by name.
 func (r reply) elements() map[string]string {
 	var e struct {
 		All []struct {
@@ -22,14 +22,15 @@ func (r reply) elements() map[string]string {
 	return all
 }
 
-// The answers are those that AWS gave to the same requests. SDKs decide by status and code, and some read the elements.
+// The expected responses were recorded from AWS. SDKs depend on the status and code, and some also
+// read the detail elements.
 func TestErrorsAreThoseOfAWS(t *testing.T) {
 	b := ten(t)
 	b.engine.objects["docs/ten"].partLens, b.engine.objects["docs/ten"].Parts = []int64{4, 6}, 2
 	for _, row := range []struct {
 		method, target, body, headers string // headers: name=value, separated by |
 		status                        int
-		code, elements                string // elements: likewise
+		code, elements                string // elements: same format as headers
 	}{
 		{"GET", "/none/k", "", "", 404, "NoSuchBucket", "BucketName=none"},
 		{"GET", "/docs/none", "", "", 404, "NoSuchKey", "Key=none"},
@@ -89,7 +90,7 @@ func TestErrorsAreThoseOfAWS(t *testing.T) {
 	}
 }
 
-// Whatever is wrong with a request, its secrets do not come back.
+// Error responses must never include an SSE-C key from the request.
 func TestErrorsEchoNoSecret(t *testing.T) {
 	b := ten(t)
 	const key, sum = "c2VjcmV0IHNlY3JldCBzZWNyZXQgc2VjcmV0IHNlY3I=", "AAAAAAAAAAAAAAAAAAAAAA=="
@@ -125,7 +126,7 @@ func TestLegalHoldIsOffOnlyAfterItWasSet(t *testing.T) {
 	b := newBench(t)
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-bucket-object-lock-enabled", "true"))
 	b.want(200, b.do("PUT", "/docs/k", "x"))
-	hold := func(status string) { // with its checksum, as every client has it
+	hold := func(status string) { // with Content-MD5, as real clients send it
 		t.Helper()
 		body := "<LegalHold><Status>" + status + "</Status></LegalHold>"
 		b.want(200, b.do("PUT", "/docs/k?legal-hold", body, "Content-MD5", md5Of(body)))

@@ -9,19 +9,23 @@ import (
 	"holdfast/internal/kind"
 )
 
-// A request is authorised before its body is read, and the client may take hours to send that. So what takes effect when the body is here is
-// decided again then, by the rights, the keys and the settings of that time.
+// A request is authorized before its body is read, but the client may take hours to send the body.
+// The request is therefore authorized again when the body is complete, using the current
+// permissions, access keys and bucket settings.
 
 const (
-	// defaultDecisionAge is how long a decision holds for a body that is on its way.
+	// defaultDecisionAge is how long an authorization decision stays valid while the body is being
+	// received.
 	defaultDecisionAge = time.Second
-	// defaultDocumentTime is how long a client may take to send a document, or the fields of a form: two megabytes at 35 KB/s.
+	// defaultDocumentTime is the time limit for receiving a document or the fields of a form. It
+	// allows 2 MB at 35 KB/s.
 	defaultDocumentTime = time.Minute
 )
 
-// arrived is for a request whose body is here.
+// onBodyReceived must be called when the whole body has been read. It authorizes the request again
+// if the previous decision has expired.
 func (c *call) arrived() error {
-	// The client has done its part, so nobody ends the request as a slow one.
+	// The client has finished sending, so the request must no longer be aborted for being slow.
 	if c.wire.long {
 		c.s.bodies.Remove(&c.wire)
 	}
@@ -39,11 +43,12 @@ func (c *call) arrived() error {
 	return c.authorise()
 }
 
-// identifyAgain finds out what the caller's credentials stand for now. A session that has run out meanwhile is no reason to refuse what it
-// began, as on AWS.
+// refreshIdentity looks up the caller's credentials again. As on AWS, a request is not rejected
+// because its session expired after it started.
 func (c *call) identifyAgain() error {
 	was, _ := c.identity.Who.(*access.Identity)
-	if c.identity.Anonymous || was != nil && !was.Ends.IsZero() && !c.s.cfg.Now().Before(was.Ends) { // as planned
+	// the session expired normally
+	if c.identity.Anonymous || was != nil && !was.Ends.IsZero() && !c.s.cfg.Now().Before(was.Ends) {
 		return nil
 	}
 	find := c.s.cfg.Credentials
@@ -68,7 +73,7 @@ func (c *call) identifyAgain() error {
 	return nil
 }
 
-// sessionToken is that of the request: in a field of a form, a header, or the query.
+// sessionToken returns the request's session token from a form field, the query or a header.
 func (c *call) sessionToken() string {
 	if c.formToken != "" {
 		return c.formToken
@@ -82,7 +87,8 @@ func (c *call) sessionToken() string {
 	return c.header(name)
 }
 
-// arrival is a body that hands out its last byte when the request may go on.
+// reauthReader wraps an upload body and returns the last byte only if the request is still
+// authorized.
 type arrival struct {
 	io.Reader
 	c    *call
@@ -99,17 +105,18 @@ func (a *arrival) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// openContent is open for bytes that are stored as they come.
+// openContent is like openBody, but for object data that is streamed to storage. The returned
+// reader checks authorization again at the end of the body.
 func (c *call) openContent() (io.Reader, int64, func() map[string]string, error) {
 	body, size, trailers, err := c.open()
-	if err == nil && size == 0 { // its end was read already
+	if err == nil && size == 0 { // an empty body is already complete
 		err = c.arrived()
 	}
 	c.content = arrival{body, c, size}
 	return &c.content, size, trailers, err
 }
 
-// came is when the request came, by which policies judge it.
+// requestTime returns the time used to evaluate policies. It is fixed on the first call.
 func (c *call) came() time.Time {
 	if c.at.IsZero() {
 		c.at = c.s.cfg.Now()

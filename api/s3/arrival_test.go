@@ -19,9 +19,10 @@ import (
 	"holdfast/object"
 )
 
-// changing is what the key of the tests stands for. From the second look of a request on, which comes behind its body, that is later.
+// changingCredentials simulates an access key that changes during a request. The second lookup,
+// which happens after the body, returns the identity in later.
 type changing struct {
-	later atomic.Pointer[access.Identity] // nil: the key is gone
+	later atomic.Pointer[access.Identity] // nil means that the key was deleted
 	looks atomic.Int32
 	off   atomic.Bool
 }
@@ -36,7 +37,8 @@ func (k *changing) lookup(ctx context.Context, key string) (sigv4.Credentials, b
 	return c, known && who != nil, err
 }
 
-// withBodies sends a request of each kind that has a body, and reports which were refused.
+// sendRequestsWithBodies sends one request of each type that has a body, and returns the names of
+// those that were denied and those that succeeded.
 func withBodies(b *bench, k *changing) (refused, done []string) {
 	b.t.Helper()
 	k.off.Store(true)
@@ -80,8 +82,8 @@ func withBodies(b *bench, k *changing) (refused, done []string) {
 	return refused, done
 }
 
-// TestRightsAreThoseOfWhenTheBodyIsHere: whoever holds back the end of a request finishes nothing with rights or a key that are gone, nor in a bucket
-// that is somebody else's by then.
+// A client that delays the end of a request must not be able to complete it after its permissions
+// or key were revoked, or after the bucket changed owner.
 func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -106,7 +108,7 @@ func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
 	}
 }
 
-// TestADocumentHasItsTime, however steadily it comes; the file of a form may take longer.
+// A document has an overall time limit, independent of the idle timeout.
 func TestADocumentHasItsTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,7 +116,7 @@ func TestADocumentHasItsTime(t *testing.T) {
 		b.server.cfg.documentTime = 50 * time.Millisecond
 		b.serveInMemory((*httptest.Server).Start)
 		c := b.raw(b.request("PUT", "/docs?tagging", ""), 1000)
-		_ = c.SetDeadline(time.Now().Add(20 * time.Second)) // the client's patience, far above that of the server
+		_ = c.SetDeadline(time.Now().Add(20 * time.Second)) // client timeout, much longer than the server's
 		_, _ = io.WriteString(c, "<Tagging>")
 		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 		if err != nil || resp.StatusCode != 400 {
@@ -123,7 +125,8 @@ func TestADocumentHasItsTime(t *testing.T) {
 	})
 }
 
-// countingEngine tells how many uploads could be ended as slow ones when one has come.
+// countingEngine reports, after it has read a body, how many uploads can still be aborted for being
+// slow.
 type countingEngine struct {
 	*fakeEngine
 	left func() int
@@ -136,7 +139,7 @@ func (e *countingEngine) Put(ctx context.Context, r object.PutRequest) (object.P
 	return object.PutResult{ETag: "x"}, err
 }
 
-// TestAnUploadThatIsHereIsNotEnded, however slow its client was: what remains is ours to do.
+// Once the body has been received, the upload must not be aborted, however slow the client was.
 func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
 	t.Parallel()
 	e := &countingEngine{fakeEngine: newFake(), seen: make(chan int, 1)}
@@ -157,7 +160,8 @@ func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
 	}
 }
 
-// TestTagsByS3ControlNeedTheAuditLog, as all changes do where it is required.
+// Like other changes, S3 Control tag updates are rejected while a required audit log is
+// unavailable.
 func TestTagsByS3ControlNeedTheAuditLog(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -184,7 +188,7 @@ func TestTagsByS3ControlNeedTheAuditLog(t *testing.T) {
 	b.want(200, b.control(&testCredentials, "GET", tagsOfDocs, ""))
 }
 
-// TestAnUploadOutlastsThePlannedEndOfItsKey, as a session may: it was not revoked.
+// As with sessions, a key that expires during an upload is not treated as revoked.
 func TestAnUploadOutlastsThePlannedEndOfItsKey(t *testing.T) {
 	t.Parallel()
 	var looks atomic.Int32
@@ -195,7 +199,7 @@ func TestAnUploadOutlastsThePlannedEndOfItsKey(t *testing.T) {
 			who := rootOf(rootAccount)
 			who.Ends = time.Unix(1, 0)
 			found.Who = who
-			return found, known && looks.Add(1) != 2, err // the second look would come behind the body
+			return found, known && looks.Add(1) != 2, err // a second lookup, after the body, would fail
 		}
 	}).fill()
 	looks.Store(0)

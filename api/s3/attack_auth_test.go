@@ -23,20 +23,21 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// open makes bucket docs everybody's: there a request that lost its authentication on the way would do anything.
+// makePublic grants everyone full access to the bucket "docs", so that a request wrongly treated as
+// anonymous would succeed.
 func (b *bench) open() *bench {
 	b.t.Helper()
 	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, everyS3)))
 	return b
 }
 
-// signHash signs in the header with the hash of the body.
+// signHash signs r with an Authorization header that covers the SHA-256 of the body.
 func signHash(r *http.Request, body string) {
 	sum := sha256.Sum256([]byte(body))
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, hex.EncodeToString(sum[:]))
 }
 
-// chunked frames a body as aws-chunked and signs the request for it.
+// chunkedSigner returns a function that encodes a body as aws-chunked and signs the request.
 func chunked(payload string, query bool) func(*http.Request, string) {
 	return func(r *http.Request, body string) {
 		r.Header.Set("X-Amz-Decoded-Content-Length", strconv.Itoa(len(body)))
@@ -58,7 +59,7 @@ func chunked(payload string, query bool) func(*http.Request, string) {
 	}
 }
 
-// proofs are all ways to authenticate a request with a body.
+// signers holds every way to sign a request that has a body.
 var proofs = map[string]func(r *http.Request, body string){
 	"header, unsigned":            func(r *http.Request, _ string) { signHeader(testCredentials)(r) },
 	"header, hash":                signHash,
@@ -76,7 +77,7 @@ var proofs = map[string]func(r *http.Request, body string){
 	},
 }
 
-// flipSignature changes one digit of the signature, wherever it is.
+// flipSignature changes one digit of the signature in the header or the query.
 func flipSignature(r *http.Request) {
 	if v := r.Header.Get("Authorization"); v != "" {
 		r.Header.Set("Authorization", flip(v, len(v)-1-int(testTime.Unix()%64)))
@@ -85,8 +86,8 @@ func flipSignature(r *http.Request) {
 	r.URL.RawQuery = flip(r.URL.RawQuery, strings.Index(r.URL.RawQuery, "X-Amz-Signature=")+len("X-Amz-Signature="))
 }
 
-// Every route × every form of authentication and of body, with one digit of the signature changed: 403 and nothing
-// stored, even where the anonymous might do it all.
+// For every route and signing method, a signature with one wrong digit must yield 403 and store
+// nothing, even in a public bucket.
 func TestAttack_A1_EveryFormOfEveryRouteIsVerified(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -122,7 +123,7 @@ func TestAttack_A1_EveryFormOfEveryRouteIsVerified(t *testing.T) {
 	}
 }
 
-// What is no authentication that we know is none at all, not an anonymous request.
+// A request with malformed or unsupported credentials must be rejected, not treated as anonymous.
 func TestAttack_A1_AFaultyAuthenticationIsNotAnonymous(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.PostSignatureV2 = true }).fill("k").open()
 	b.want(200, b.doAs(nil, "GET", "/docs/k", ""))
@@ -157,7 +158,7 @@ func TestAttack_A1_AFaultyAuthenticationIsNotAnonymous(t *testing.T) {
 	}
 }
 
-// namesInSource are all x-amz- headers that the code knows.
+// amzHeadersInSource returns all x-amz- header names that appear in the source code.
 func namesInSource(t *testing.T) []string {
 	t.Helper()
 	known := map[string]bool{}
@@ -183,7 +184,7 @@ func namesInSource(t *testing.T) []string {
 	return names
 }
 
-// Every x-amz- header that the code knows is refused where the signature does not cover it, in any case of letters.
+// Every known x-amz- header must be rejected if it is unsigned, in any letter case.
 func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -215,7 +216,7 @@ func TestAttack_A2_EveryNameThatCountsMustBeSigned(t *testing.T) {
 	}
 }
 
-// Who carries a signed request cannot change it: not by a second header, nor by making two of one.
+// An intermediary must not be able to alter a signed request by duplicating or splitting a header.
 func TestAttack_A4_ASignedHeaderCannotBeDoubledOrSplit(t *testing.T) {
 	b := newBench(t).fill("k", "source,x").open()
 	b.resetCalls()
@@ -224,7 +225,7 @@ func TestAttack_A4_ASignedHeaderCannotBeDoubledOrSplit(t *testing.T) {
 		{"X-Amz-Grant-Read", `id="a",id="b"`}, {"X-Amz-Website-Redirect-Location", "/a,b"}, {"X-Amz-Metadata-Directive", "COPY,x"}} {
 		r := b.request("PUT", "/docs/new", "x", row[0], row[1])
 		signHeader(testCredentials)(r)
-		r.Header[row[0]] = strings.Split(row[1], ",") // which are signed alike
+		r.Header[row[0]] = strings.Split(row[1], ",") // has the same canonical form
 		if got := b.send(r); got.StatusCode < 400 {
 			t.Errorf("%s in two: got %d", row[0], got.StatusCode)
 		}

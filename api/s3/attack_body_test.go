@@ -20,7 +20,8 @@ import (
 	"holdfast/object"
 )
 
-// drainEngine reads what it is given and keeps nothing, so that memory is what the front takes.
+// drainEngine discards the data it receives, so that tests measure only the memory used by the API
+// layer.
 type drainEngine struct {
 	*fakeEngine
 	stored atomic.Int64
@@ -62,7 +63,7 @@ func draining(t *testing.T) (*bench, *drainEngine) {
 	return b, e
 }
 
-// allocated is how many bytes f and all that serves it allocate.
+// bytesAllocated returns the number of bytes that the process allocates while f runs.
 func allocated(f func()) int64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -71,17 +72,17 @@ func allocated(f func()) int64 {
 	return int64(after.TotalAlloc - before.TotalAlloc)
 }
 
-// lie is a way in which an aws-chunked body is not what its request says.
+// malformedBody describes an aws-chunked body that is inconsistent with its request.
 type lie struct {
 	name    string
-	decoded string              // x-amz-decoded-content-length; "" is the right one, "none" is none
+	decoded string              // x-amz-decoded-content-length; "" for the correct value, "none" to omit it
 	unsized bool                // without Content-Length
-	wire    func(string) string // changes the framed body; nil leaves it
+	wire    func(string) string // if set, modifies the encoded body
 }
 
 const lieData, lieTrailer = "the bytes of the body", "x-amz-checksum-crc32:"
 
-// lies are those of a payload.
+// malformedBodies returns the test cases for a payload type.
 func lies(payload string) []lie {
 	with := func(old, by string) func(string) string {
 		return func(w string) string { return strings.Replace(w, old, by, 1) }
@@ -129,7 +130,7 @@ func lies(payload string) []lie {
 	return all
 }
 
-// tell makes the request of a lie; its head is signed as it is.
+// malformedRequest builds the request for l. Its headers are validly signed.
 func (b *bench) tell(payload, target string, l lie) *http.Request {
 	b.t.Helper()
 	r := b.request("PUT", target, "")
@@ -141,7 +142,7 @@ func (b *bench) tell(payload, target string, l lie) *http.Request {
 		}
 		r.Header.Del("Authorization")
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, payload)
-		if payload != sigv4.StreamingUnsigned { // else the chain of signatures would begin with another
+		if payload != sigv4.StreamingUnsigned { // rebuild the chunk signatures from the new seed signature
 			r.Body = io.NopCloser(strings.NewReader(sigv4test.Chunks(lieData, sigv4test.ChainOf(r, testCredentials.SecretKey), 64<<10, nil)))
 		}
 	}
@@ -157,7 +158,7 @@ func (b *bench) tell(payload, target string, l lie) *http.Request {
 	return r
 }
 
-// An aws-chunked body that is not what it says is refused, and costs no more than its bytes.
+// A malformed aws-chunked body is rejected without allocating memory for its declared size.
 func TestAttack_A3_AChunkedBodyThatLiesStoresNothing(t *testing.T) {
 	b, e := draining(t)
 	for _, payload := range []string{sigv4.StreamingPayload, sigv4.StreamingTrailer, sigv4.StreamingUnsigned} {
@@ -180,7 +181,7 @@ func TestAttack_A3_AChunkedBodyThatLiesStoresNothing(t *testing.T) {
 	}
 }
 
-// A body is never held in memory, however it is signed.
+// Bodies are streamed, not buffered, for every signing method.
 func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
@@ -210,10 +211,12 @@ func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
 	}
 }
 
-// maxTaken is what may be taken of a body that is too long, with what is under way when the answer comes.
+// maxConsumed is how much of an oversized body may be read, including data in flight when the
+// response arrives.
 const maxTaken = maxLongXML + 4<<20
 
-// endless is a body of 10 GiB, which counts what is taken of it, and breaks off when that is far too much.
+// endlessBody simulates a 10 GiB body. It counts the bytes read and fails once they far exceed
+// maxConsumed.
 type endless struct {
 	text  []byte
 	taken atomic.Int64
@@ -231,7 +234,7 @@ func (e *endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Documents are read up to their limit and no further, by every operation that takes one: not 10 GiB of XML, not a million parts.
+// Every operation stops reading a document at its size limit.
 func TestAttack_A18_DocumentsWithoutEndAreCutOff(t *testing.T) {
 	b, _ := draining(t)
 	for _, rt := range routes() {
@@ -247,7 +250,7 @@ func TestAttack_A18_DocumentsWithoutEndAreCutOff(t *testing.T) {
 		signHeader(testCredentials)(r)
 		r.Body, r.ContentLength = io.NopCloser(body), 10<<30
 		n := allocated(func() {
-			if resp, err := b.http.Client().Do(r); err == nil { // the server may be gone before it has all
+			if resp, err := b.http.Client().Do(r); err == nil { // the server may close the connection early
 				_ = resp.Body.Close()
 			}
 		})
@@ -257,7 +260,7 @@ func TestAttack_A18_DocumentsWithoutEndAreCutOff(t *testing.T) {
 	}
 }
 
-// Whatever a client asks for, pages have their limit.
+// The page size is capped regardless of the requested value.
 func TestAttack_A18_PagesAreBounded(t *testing.T) {
 	b := newBench(t).fill("k")
 	for _, q := range []string{"2147483647", "1001", "99999999999999999999", "-1"} {
@@ -275,8 +278,8 @@ func TestAttack_A18_PagesAreBounded(t *testing.T) {
 	}
 }
 
-// A policy that is all brackets costs no more than another; one that would be tried for long at every key is refused: a
-// thousand keys of one request took half a minute of everybody's time by it.
+// Deeply nested policies and policies with expensive wildcard patterns are rejected cheaply. Such a
+// pattern can take half a minute of CPU time for a request with 1,000 keys.
 func TestAttack_A18_PoliciesCannotCostMuch(t *testing.T) {
 	b := newBench(t).fill()
 	policy := func(resource string) string {

@@ -11,7 +11,7 @@ import (
 	"holdfast/seal"
 )
 
-// TestAProxyThatEncryptsAnewVouchesForNothing: it speaks TLS to us, and its client does not.
+// A proxy may use TLS to the server while its client uses plain HTTP.
 func TestAProxyThatEncryptsAnewVouchesForNothing(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")} }).fill("k")
 	b.want(400, b.do("PUT", "/docs/s", "x", append(ssec('k'), "X-Forwarded-Proto", "http")...))
@@ -24,7 +24,7 @@ func TestAProxyThatEncryptsAnewVouchesForNothing(t *testing.T) {
 	b.want(200, b.send(b.request("GET", "/docs/k", "")))
 }
 
-// swift has another object in the source's place as soon as it was looked at.
+// replacingEngine replaces the copy source immediately after each Stat.
 type swift struct{ *fakeEngine }
 
 func (e swift) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
@@ -57,7 +57,8 @@ func TestAttack_A6_ACopyIsOfWhatWasAllowed(t *testing.T) {
 	}
 }
 
-// TestAttack_A6_AChecksumIsOfThePlaintext: who may not open an object is not told a hash of it, by which guesses can be tried.
+// A caller who cannot decrypt an object must not get its plaintext checksum, which could be used to
+// test guesses.
 func TestAttack_A6_AChecksumIsOfThePlaintext(t *testing.T) {
 	who := userWith(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},{"Effect":"Deny","Action":"kms:*","Resource":"*"}]}`)
 	b := newBench(t, as(who), func(c *Config) { c.KMSNames = kmsNames }).fill("k")
@@ -70,7 +71,7 @@ func TestAttack_A6_AChecksumIsOfThePlaintext(t *testing.T) {
 	b.want(403, b.doAs(&otherCredentials, "GET", "/docs/k?attributes", "", "x-amz-object-attributes", "Checksum"))
 }
 
-// TestAttack_A19_PoliciesSeeWhatALockAsksFor: in the document as in the headers.
+// Object lock condition keys are populated from the request body as well as from the headers.
 func TestAttack_A19_PoliciesSeeWhatALockAsksFor(t *testing.T) {
 	b := newBench(t, as(userWith(t, allow("Action", "*"))))
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-bucket-object-lock-enabled", "true"))
@@ -101,13 +102,14 @@ func TestAttack_A19_PoliciesSeeWhatALockAsksFor(t *testing.T) {
 	for days, status := range map[int]int{11: 403, 9: 200} {
 		b.want(status, b.doAs(&otherCredentials, "PUT", "/docs/new", "x", "Content-Md5", md5Of("x"), "x-amz-object-lock-mode", "GOVERNANCE", "x-amz-object-lock-retain-until-date", date(days)))
 	}
-	// What the operation has to say of a document is said, whoever read it first.
+	// The handler still reports errors in a body that authorization has already read.
 	if r := b.want(400, b.doAs(&otherCredentials, "PUT", "/docs/k?retention", retention("GOVERNANCE", 5))); !strings.Contains(r.message(), "Content-MD5") {
 		t.Errorf("got %s", r.body)
 	}
 }
 
-// AWS's policy for buckets in which nothing is written over: it spares the steps of a multipart upload that end with no object.
+// This is the policy that AWS recommends to prevent overwrites. It exempts the intermediate steps
+// of a multipart upload.
 func TestAttack_A6_EveryWriteCanBeMadeConditional(t *testing.T) {
 	b := newBench(t, as(userWith(t, allow("Action", "*")))).fill("src")
 	b.want(204, b.do("PUT", "/docs?policy", strings.Replace(policyFor("Deny", everybody, "s3:PutObject"), `"Resource"`,

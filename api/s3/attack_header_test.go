@@ -12,7 +12,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// A form is signed by somebody, who may no more by it than by a request.
+// A POST form has only the permissions of its signer.
 func TestAttack_A7_AFormGivesNoRights(t *testing.T) {
 	for _, row := range []struct {
 		document string
@@ -34,7 +34,7 @@ func TestAttack_A7_AFormGivesNoRights(t *testing.T) {
 	}
 }
 
-// Where a form's file goes is said by what its policy looked at, and by nothing else.
+// A form's file is stored only under the bucket and key that were checked against the policy.
 func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	b := newBench(t).fill()
 	b.want(200, b.do("PUT", "/other", ""))
@@ -54,7 +54,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	if b.engine.objects["docs/up/../../other/k"] == nil {
 		t.Error("a key was taken for a path")
 	}
-	// Fields after the file come too late to be looked at, and too late to count.
+	// Fields after the file are not checked against the policy, so they must be ignored.
 	body, typ := newBrowserForm().body()
 	late := &bytes.Buffer{}
 	w := multipart.NewWriter(late)
@@ -79,7 +79,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	}
 }
 
-// Headers by which servers mark their own requests change nothing, on any way by which an object is made.
+// Headers that S3 servers use for internal requests have no effect on any write operation.
 func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
 	inner := []string{"X-Minio-Source-Replication-Request", "true", "X-Minio-Source-Etag", "5ea1ed", "X-Minio-Source-Mtime", "2001-01-01T00:00:00Z",
 		"X-Minio-Replication-Server-Side-Encryption-Sealed-Key", "x", "x-minio-force-delete", "true", "X-Rustfs-Source-Versionid", "1", "X-Seaweedfs-Is-Directory-Key", "1",
@@ -104,7 +104,7 @@ func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
 		for _, u := range b.engine.uploads {
 			made[marked] = append(made[marked], u.Attributes)
 		}
-		b.engine.lastDelete.Events = nil // a function, which equals none
+		b.engine.lastDelete.Events = nil // functions are never deeply equal
 		made[marked] = append(made[marked], b.engine.lastDelete, len(b.engine.objects))
 	}
 	for i := range made[true] {
@@ -114,7 +114,7 @@ func TestAttack_A8_NobodyCanSpeakAsTheServer(t *testing.T) {
 	}
 }
 
-// No value of a client becomes a header of its own, by whatever way it comes.
+// No client-supplied value can inject a response header.
 func TestAttack_A17_NoValueBecomesAHeader(t *testing.T) {
 	b := newBench(t).fill("k")
 	b.http.Client().CheckRedirect = noRedirect
@@ -150,7 +150,7 @@ func TestAttack_A17_NoValueBecomesAHeader(t *testing.T) {
 	}
 }
 
-// Another site may read with the user's credentials only where a rule names it.
+// CORS allows credentials only for origins that a rule lists explicitly.
 func TestAttack_A17_OnlyNamedOriginsMaySendCredentials(t *testing.T) {
 	b := newBench(t).fill("k")
 	for allowed, credentials := range map[string]string{"*": "", "https://good.example": "true"} {
@@ -166,7 +166,7 @@ func TestAttack_A17_OnlyNamedOriginsMaySendCredentials(t *testing.T) {
 	}
 }
 
-// No answer may be taken for something else than it says, and what the anonymous read is as it was stored.
+// Responses disable content sniffing, and anonymous callers cannot override the stored headers.
 func TestAttack_A17_AnswersAreNotSniffed(t *testing.T) {
 	b := newBench(t).fill("k", "source").open()
 	for _, rt := range routes() {

@@ -12,13 +12,13 @@ import (
 	"holdfast/seal/kms"
 )
 
-// denyIf allows all but what a condition denies.
+// denyIf returns a policy that allows everything, but denies action when the condition matches.
 func denyIf(action, condition string) string {
 	return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},`+
 		`{"Effect":"Deny","Action":"s3:%s","Resource":"*","Condition":{%s}}]}`, action, condition)
 }
 
-// A version that is denied by its ID is denied by every way to it.
+// A Deny on a version ID applies to every operation that can reach that version.
 func TestAttack_A6_ADeniedVersionIsDeniedByEveryWay(t *testing.T) {
 	const deletion = "<Delete><Object><Key>k</Key><VersionId>null</VersionId></Object></Delete>"
 	for _, denied := range []bool{true, false} {
@@ -45,7 +45,7 @@ func TestAttack_A6_ADeniedVersionIsDeniedByEveryWay(t *testing.T) {
 	}
 }
 
-// Where tags decide, they are rights: a copy brings none that its maker might not set.
+// Tags can grant access, so a copy must not carry over tags that the caller could not set.
 func TestAttack_A6_ACopyBringsNoTagsThatOneMayNotSet(t *testing.T) {
 	const replace = "x-amz-tagging-directive"
 	public := `"StringEquals":{"s3:RequestObjectTag/class":"public"}`
@@ -76,7 +76,7 @@ func TestAttack_A6_ACopyBringsNoTagsThatOneMayNotSet(t *testing.T) {
 	b.wantError(404, "NoSuchBucket", b.do("PUT", "/nobucket/copy", "", "x-amz-copy-source", "docs/source"))
 }
 
-// A form's field cannot say what the file's hash is: nothing holds it against the file.
+// The x-amz-content-sha256 form field is never verified, so it must not satisfy a policy condition.
 func TestAttack_A7_AFormCannotClaimItsHash(t *testing.T) {
 	sum := sha256.Sum256([]byte("what is allowed"))
 	hash := hex.EncodeToString(sum[:])
@@ -91,7 +91,8 @@ func TestAttack_A7_AFormCannotClaimItsHash(t *testing.T) {
 	}
 }
 
-// Master keys of SSE-KMS are used by whom policies let: the default one by who is not denied it.
+// SSE-KMS master keys require an explicit Allow, except for the default key, which is usable unless
+// denied.
 func TestAttack_A6_MasterKeysAreUsedByWhomPoliciesLet(t *testing.T) {
 	s3 := `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
 	key := func(effect, action, name string) string {
@@ -100,7 +101,7 @@ func TestAttack_A6_MasterKeysAreUsedByWhomPoliciesLet(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		statements []string
-		team, def  string // which of write, read and copy are allowed, by the key
+		team, def  string // allowed operations per key: w(rite), r(ead), c(opy)
 	}{
 		{"nothing of keys", []string{s3}, "", "wrc"},
 		{"that key", []string{s3, key("Allow", "*", "team")}, "wrc", "wrc"},
@@ -152,7 +153,8 @@ func TestADefaultKeyStaysEverybodysWhenAVaultHasTheNextOne(t *testing.T) {
 
 var kmsNames = kms.Names{Region: "us-east-1", Account: rootAccount.ID}
 
-// A bucket that is everybody's stays its owner's: as on AWS only who belongs to the owner's account reads or changes its policy.
+// As on AWS, only the owner's account can read or change a bucket policy, even if the bucket is
+// public.
 func TestAttack_A16_APublicBucketCannotBeTakenOver(t *testing.T) {
 	b := newBench(t, as(rootOf(otherAccount))).fill("k").open()
 	theirs := policyFor("Deny", `{"AWS":"`+rootAccount.ID+`"}`, everyS3)
@@ -166,7 +168,7 @@ func TestAttack_A16_APublicBucketCannotBeTakenOver(t *testing.T) {
 	b.want(200, b.do("GET", "/docs/k", ""))
 }
 
-// Only the root itself can give up its last right, to repair the bucket's policy.
+// Only the root user can waive its own permission to repair the bucket policy.
 func TestAttack_A16_AUserCannotLockTheRootOut(t *testing.T) {
 	const confirm = "x-amz-confirm-remove-self-bucket-access"
 	deny := policyFor("Deny", everybody, everyS3)
@@ -175,11 +177,11 @@ func TestAttack_A16_AUserCannotLockTheRootOut(t *testing.T) {
 	b.want(403, b.do("GET", "/docs/k", ""))
 	b.want(204, b.do("DELETE", "/docs?policy", ""))
 	b.want(200, b.do("GET", "/docs/k", ""))
-	b.want(204, b.do("PUT", "/docs?policy", deny, confirm, "True")) // as older releases of botocore write it
+	b.want(204, b.do("PUT", "/docs?policy", deny, confirm, "True")) // older botocore releases send "True"
 	b.want(403, b.do("DELETE", "/docs?policy", ""))
 }
 
-// Attributes tell of the object that was decided about, not of one that took its place.
+// GetObjectAttributes must not describe an object that replaced the authorized one.
 func TestAttack_A16_AttributesAreThoseThatWereAllowed(t *testing.T) {
 	b := newBench(t)
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))

@@ -9,7 +9,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// A signature is good for one time, region, service, method, host and path.
+// A signature is valid only for its time, region, service, method, host and path.
 func TestAttack_A4_ASignatureCannotBeUsedElsewhere(t *testing.T) {
 	b := newBench(t).fill("k")
 	at := func(d time.Duration) func(*http.Request) {
@@ -60,7 +60,8 @@ func TestAttack_A4_ASignatureCannotBeUsedElsewhere(t *testing.T) {
 	}
 }
 
-// A copy's source is parsed once: dots and what is encoded twice stay bytes of the key.
+// The copy source is decoded only once, so dot segments and double-encoded bytes remain part of the
+// key.
 func TestAttack_A6_ACopySourceIsTakenLiterally(t *testing.T) {
 	b := newBench(t).fill("k", "../k", "a%2fb", "k?versionId=1")
 	b.want(200, b.do("PUT", "/other", ""))
@@ -94,8 +95,7 @@ func TestAttack_A6_ACopySourceIsTakenLiterally(t *testing.T) {
 	}
 }
 
-// A caller without a valid signature cannot tell an object that is there from one that is not, nor a
-// key that exists from one that does not.
+// Without a valid signature, a caller cannot determine whether an object or an access key exists.
 func TestAttack_A16_NothingShowsWithoutASignature(t *testing.T) {
 	b := newBench(t).fill("there")
 	etag := b.engine.objects["docs/there"].ETag

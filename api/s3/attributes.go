@@ -12,7 +12,7 @@ import (
 	"holdfast/object"
 )
 
-// getObjectAttributes describes an object by the attributes that the client names.
+// getObjectAttributes implements GetObjectAttributes.
 func (c *call) getObjectAttributes() error {
 	wanted, err := c.wantedAttributes()
 	if err != nil {
@@ -25,7 +25,7 @@ func (c *call) getObjectAttributes() error {
 	if err := c.readEncryption(); err != nil {
 		return err
 	}
-	plaintext := wanted["Checksum"] || wanted["ObjectParts"] // they are of it
+	plaintext := wanted["Checksum"] || wanted["ObjectParts"] // both reveal checksums of the plaintext
 	req.Customer, req.WithParts, req.Checksums = c.customer, wanted["ObjectParts"], plaintext
 	limit, after, err := c.partsPage()
 	if err != nil {
@@ -54,12 +54,12 @@ func (c *call) getObjectAttributes() error {
 	defer x.Free()
 	x.Root("GetObjectAttributesResponse")
 	if wanted["ETag"] {
-		x.Elem("ETag", rd.ETag) // without quotes, here alone
+		x.Elem("ETag", rd.ETag) // unquoted, unlike in other responses
 	}
 	if wanted["Checksum"] && rd.Checksum != nil {
 		x.Open("Checksum")
 		sum := *rd.Checksum
-		sum.Value, _, _ = strings.Cut(sum.Value, "-") // without the number of parts, here alone
+		sum.Value, _, _ = strings.Cut(sum.Value, "-") // unlike other responses, omit the part count
 		writeChecksum(x, &sum)
 		x.Close("Checksum")
 	}
@@ -77,7 +77,7 @@ func (c *call) getObjectAttributes() error {
 	return nil
 }
 
-// partsPage is which parts the client wants to see: at most limit of those after a number.
+// parsePartsPage returns the maximum number of parts to list and the part number to start after.
 func (c *call) partsPage() (limit, after int, err error) {
 	limit = object.MaxListKeys
 	if v := c.header("X-Amz-Max-Parts"); v != "" {
@@ -94,7 +94,7 @@ func (c *call) partsPage() (limit, after int, err error) {
 	return limit, after, nil
 }
 
-// writeParts puts a page of an object's parts into an answer.
+// writeParts writes one page of an object's parts to the XML response.
 func writeParts(x *xmlio.Writer, parts []object.PartInfo, limit, after int) {
 	x.Open("ObjectParts")
 	x.Number("PartsCount", int64(len(parts)))

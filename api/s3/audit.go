@@ -12,7 +12,7 @@ import (
 	"holdfast/object"
 )
 
-// auditable refuses changes while the audit log, which the operator requires, cannot be written.
+// checkAuditAvailable rejects mutating requests while a required audit log cannot be written.
 func (c *call) auditable() error {
 	if c.s.cfg.Audit.Refuses() && c.changing() {
 		return kind.New(kind.Unavailable, "The audit log cannot be written, so nothing can be changed now. Ask the operator to make room for it.")
@@ -20,7 +20,7 @@ func (c *call) auditable() error {
 	return nil
 }
 
-// changing reports whether the operation changes something: AWS's names say so.
+// isMutating reports whether the operation modifies state, based on the prefix of its AWS name.
 func (c *call) changing() bool {
 	for _, reads := range []string{"Get", "Head", "List", "Select", "Preflight", "Unknown"} {
 		if strings.HasPrefix(c.route.op, reads) {
@@ -30,8 +30,8 @@ func (c *call) changing() bool {
 	return true
 }
 
-// audit writes a finished request to the audit log. After an error the client must not learn that a change was made: its line is not durable, as
-// the operator wants it.
+// writeAuditEntry writes a finished request to the audit log. An error means that the entry is not
+// as durable as the configuration requires, so the client must not receive a success response.
 func (s *Server) audit(c *call, e *audit.Entry) error {
 	l, objects := s.cfg.Audit, c.doomed
 	e.NoEffect = e.Changes && !c.authorized && c.w.status >= statusGone
@@ -54,15 +54,16 @@ func (s *Server) audit(c *call, e *audit.Entry) error {
 			}
 			return l.Changed(&one)
 		}
-		l.Read(&one) // it is in the file with the last one
+		l.Read(&one) // persisted together with the final entry
 	}
 }
 
-// sent is a header of the answer, by its name as it is spelled on the wire.
+// responseHeader returns the first value of a response header. The name is not canonicalized.
 func sent(h http.Header, name string) string { return first(h[name]) }
 
-// maxNames bounds the keys and version IDs in a line, in bytes: receivers take messages of a megabyte, and JSON can make text six times as long. Other objects of
-// the request have lines of their own.
+// maxAuditNameBytes limits the total size of the keys and version IDs in one audit entry. Further
+// objects go into additional entries. Audit targets accept messages of 1 MB, and JSON escaping can
+// expand a string by a factor of six.
 const maxNames = 64 << 10
 
 func (c *call) entry() *audit.Entry {

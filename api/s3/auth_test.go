@@ -11,13 +11,13 @@ import (
 	"holdfast/seal"
 )
 
-// tampering makes a signed request into one that must be refused.
+// tampering describes a way to produce a request with invalid authentication.
 type tampering struct {
 	name string
 	do   func(r *http.Request)
 }
 
-// flip changes one hexadecimal digit.
+// flipHexDigit changes the hexadecimal digit at index i.
 func flip(s string, i int) string {
 	b := []byte(s)
 	if b[i] == '0' {
@@ -66,8 +66,9 @@ var tamperings = []tampering{
 	}},
 }
 
-// Every route × every bad authentication: 403, and the engine is never asked anything. The
-// conditional headers and the range would tell of an object if they were looked at first (A16).
+// Every route returns 403 for every kind of invalid authentication, without calling the engine. The
+// requests have conditional and range headers, which would reveal the object if they were evaluated
+// first (A16).
 func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -80,7 +81,7 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 		target, header := sample(rt)
 		for _, how := range tamperings {
 			r := b.request(rt.method, target, "", "If-None-Match", `"`+etag+`"`, "Range", "bytes=9999-")
-			if rt.open { // a browser asks without credentials, and is told of the bucket's CORS rules alone
+			if rt.open { // preflights are unauthenticated and reveal only the CORS rules
 				r.Header.Set("Origin", "https://evil.example")
 				r.Header.Set("Access-Control-Request-Method", "PUT")
 			}
@@ -109,13 +110,14 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 	if len(b.engine.objects) != before {
 		t.Error("something was stored")
 	}
-	// A16: nobody can find out by the answer which access keys exist.
+	// A16: the response must not reveal which access keys exist.
 	if answers["unknown key"] != answers["wrong secret"] || answers["unknown key"] == "" {
 		t.Errorf("an unknown key answers %q, a wrong secret %q", answers["unknown key"], answers["wrong secret"])
 	}
 }
 
-// The same routes with a good signature are not refused, or the test above would prove nothing.
+// This is the control for the previous test: with a valid signature, the same requests are not
+// denied.
 func TestEveryRouteWorksWithASignature(t *testing.T) {
 	b := newBench(t).fill("some/key", "source")
 	for _, rt := range routes() {
@@ -155,7 +157,7 @@ func TestARequestForAnotherRegionIsToldTheRightOne(t *testing.T) {
 	}
 }
 
-// SDKs put x-amz- headers into the query of a presigned URL: there they must count as much.
+// SDKs move x-amz- headers into the query of a presigned URL, where they must have the same effect.
 func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 	b := newBench(t).fill()
 	presigned := func(method, target string, pairs ...string) reply {
@@ -176,11 +178,11 @@ func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 	b.wantError(400, "InvalidArgument", presigned("PUT", "/docs/k?x-amz-meta-a=1", "x-amz-meta-a", "2"))
 	b.wantError(400, "InvalidArgument", presigned("PUT", "/docs/k?x-amz-copy-source=docs/k"))
 	b.wantError(400, "InvalidRequest", presigned("PUT", "/docs/k?x-amz-server-side-encryption-customer-key=abc"))
-	// Conditions hold wherever they were signed, whatever the request says.
+	// A condition in the signed query overrides the request headers.
 	b.want(200, presigned("PUT", "/docs/new?If-None-Match=*"))
 	b.wantError(412, "PreconditionFailed", presigned("PUT", "/docs/new?If-None-Match=*"))
 	b.wantError(412, "PreconditionFailed", presigned("PUT", "/docs/new?If-Match=other", "If-Match", "*"))
-	// An SDK moves headers to the query and names them among the signed ones all the same.
+	// SDKs move headers to the query but still list them as signed headers.
 	for _, sends := range []bool{false, true} {
 		r := b.request("PUT", "/docs/k?x-amz-meta-colour=red", "", "x-amz-meta-colour", "red")
 		r.URL = sigv4.Presign(r, testCredentials, "us-east-1", "s3", testTime, time.Minute)
@@ -192,7 +194,8 @@ func TestPresignedArgumentsCountAsHeaders(t *testing.T) {
 			t.Errorf("metadata %v", m)
 		}
 	}
-	// Signed in headers, such arguments are arguments that nobody knows.
+	// In a header-signed request, x-amz- parameters are ignored, except that an SSE-C key is
+	// rejected.
 	b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/k?x-amz-server-side-encryption-customer-key=abc", ""))
 	b.want(200, b.do("PUT", "/docs/k?x-amz-acl=public-read", ""))
 }
@@ -217,7 +220,7 @@ func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
 			r.Header.Set(name, "1")
 			want := 403
 			if name == "x-amz-trailer" {
-				want = 400 // it does not fit the framing, which is told before any signature
+				want = 400 // the framing mismatch is detected before the signature is checked
 			}
 			if got := b.send(r); got.StatusCode != want {
 				t.Errorf("%s, signed by %s: %d %s", name, how, got.StatusCode, got.body)

@@ -12,20 +12,20 @@ import (
 	"holdfast/object"
 )
 
-// lookedAt is an object that was looked at to decide about it.
+// objectLookup caches the result of looking up an object for authorization.
 type lookedAt struct {
 	done bool
 	info object.Info
-	err  error // that it is not there
+	err  error // set if the object does not exist
 }
 
-// errReplaced refuses a change to an object that took the place of the one that was decided about.
+// errReplaced is returned when the object to be modified is no longer the one that was authorized.
 var errReplaced = kind.New(kind.Conflict, "the object was replaced while the request was decided")
 
-// changeTries is how often a request is decided that meets errReplaced.
+// maxReplacedAttempts is the maximum number of attempts for a request that fails with errReplaced.
 const changeTries = 5
 
-// only has a deletion that was decided by an object take nothing else.
+// restrictCondition sets c so that a delete applies only to the object state that was authorized.
 func (l *lookedAt) only(c *object.Condition) {
 	c.IfNoneMatch, c.IfIdentity = "", l.info.Identity
 	if l.err != nil {
@@ -33,12 +33,13 @@ func (l *lookedAt) only(c *object.Condition) {
 	}
 }
 
-// replaced reports whether a deletion failed by that.
+// wasReplaced reports whether a delete failed because of a condition set by restrictCondition.
 func replaced(c *object.Condition, err error) bool {
 	return !c.IfIdentity.IsZero() && kind.Is(err, kind.Conflict) || c.IfNoneMatch != "" && kind.Is(err, kind.PreconditionFailed)
 }
 
-// run runs the operation. If the object was replaced since it was decided about, that is done again.
+// run calls the route's handler. If the object was replaced after authorization, it authorizes the
+// request again and retries.
 func (c *call) run() error {
 	for try := 1; ; try++ {
 		err := c.route.run(c)
@@ -52,15 +53,15 @@ func (c *call) run() error {
 	}
 }
 
-// authorise decides whether who makes the request may do all that its operation needs. What is not built is
-// refused to the anonymous.
+// authorize checks that the caller has every permission that the operation requires. Anonymous
+// callers are denied operations that are not implemented.
 func (c *call) authorise() error {
 	first := c.who == nil
 	c.who = access.From(c.identity)
 	if c.cluster != nil {
 		return c.admitSource()
 	}
-	if first { // the answer may have begun when it is decided again
+	if first { // on reauthorization the headers may already have been sent
 		c.tellMay()
 	}
 	list := c.s.needs[c.route.op]
@@ -84,7 +85,7 @@ func (c *call) authorise() error {
 	return c.refuseImported()
 }
 
-// permit answers nil if the caller may do what n needs.
+// checkRequirement returns nil if the caller meets requirement n.
 func (c *call) permit(n *need) error {
 	switch n.of {
 	case ofAccount:
@@ -104,7 +105,8 @@ func (c *call) permit(n *need) error {
 	return c.permitKey(key, b, c.key, c.query.get("versionId"))
 }
 
-// permitKey decides what the bucket decides alone: about itself, or about a key in it.
+// authorizeKey authorizes an action on a bucket or on a key in it. It uses the bucket's ACL, not
+// that of an object.
 func (c *call) permitKey(n need, b *object.BucketInfo, key, version string) error {
 	r := c.s.rulesOf(b)
 	c.version = version
@@ -112,7 +114,7 @@ func (c *call) permitKey(n need, b *object.BucketInfo, key, version string) erro
 	if version != "" && n.version != "" {
 		action = n.version
 		if n.of == ofWrite {
-			grant = "" // to write does not mean to remove what was kept
+			grant = "" // WRITE permission does not allow deleting specific versions
 		}
 	}
 	res := policy.Resource{Bucket: b.Name, BucketOwner: r.account}
@@ -130,8 +132,9 @@ func (c *call) permitKey(n need, b *object.BucketInfo, key, version string) erro
 	return err
 }
 
-// permitObject decides about an object that is there. Where lists count, it may belong to another account
-// than the bucket. One that is not there is an error that only who may list the bucket is told.
+// authorizeObject authorizes an action on an existing object. If ACLs are enabled, the object and
+// the bucket may belong to different accounts. A missing object is reported only to callers who can
+// list the bucket.
 func (c *call) permitObject(n *need, b *object.BucketInfo, key, version string, at *lookedAt) error {
 	r := c.s.rulesOf(b)
 	if !at.done && (r.listsCount() || c.asksForTags(r)) {
@@ -149,7 +152,8 @@ func (c *call) permitObject(n *need, b *object.BucketInfo, key, version string, 
 	return err
 }
 
-// permitInfo decides about an object as far as it is known.
+// authorizeObjectInfo authorizes an action on an object, using the metadata in lookup if there is
+// any.
 func (c *call) permitInfo(n *need, b *object.BucketInfo, r *rules, key, version string, at *lookedAt) error {
 	c.version = version
 	action := n.action
@@ -162,7 +166,8 @@ func (c *call) permitInfo(n *need, b *object.BucketInfo, r *rules, key, version 
 	if at.done && at.err == nil {
 		info = &at.info
 		if r.listsCount() {
-			// What no list can grant, tags and locks, is the bucket owner's to allow, whoever wrote the object.
+			// The bucket owner controls the actions that ACLs cannot grant (tags and locks),
+			// regardless of who owns the object.
 			if info.Owner != "" && info.Owner != b.Owner && n.grant != "" {
 				res.ObjectOwner = c.s.account(info.Owner)
 			}
@@ -172,7 +177,8 @@ func (c *call) permitInfo(n *need, b *object.BucketInfo, r *rules, key, version 
 	return c.permitted(action, res, r, granted, evidence{info: info, entry: n.entry})
 }
 
-// permitSource decides about the source of a copy, by the same name that the engine will be given.
+// authorizeCopySource authorizes reading the source of a copy. It parses the source in the same way
+// as the handler, so both refer to the same object.
 func (c *call) permitSource(n *need) error {
 	src, err := parseCopySource(c.header(headerCopySource))
 	if err != nil {
@@ -193,22 +199,22 @@ func (c *call) permitSource(n *need) error {
 		set := taggingNeed
 		err = c.permit(&set)
 	}
-	if err == nil || c.seeSource().Tags == "" { // without tags there is nothing to be copied that was not allowed
+	if err == nil || c.seeSource().Tags == "" { // a source without tags needs no tagging permissions
 		return nil
 	}
 	return err
 }
 
-// copiesTags reports whether the new object gets the tags of a copy's source.
+// copiesTags reports whether the new object inherits the tags of the copy source.
 func (c *call) copiesTags() bool {
 	return c.route.op == "CopyObject" && c.header("X-Amz-Tagging-Directive") != "REPLACE"
 }
 
-// confirm decides anew about an object that has been opened, if it is not the one that was decided
-// about: somebody may have put another in its place.
+// reauthorizeObject authorizes the request again if the opened object differs from the one that was
+// authorized. A concurrent write may have replaced it.
 func (c *call) confirm(i *object.Info) error { return c.confirmAs(&c.subject, i) }
 
-// confirmSource is confirm for what a copy reads.
+// reauthorizeSource is like reauthorizeObject, but for the source of a copy.
 func (c *call) confirmSource(i *object.Info) error { return c.confirmAs(&c.sourceSeen, i) }
 
 func (c *call) confirmAs(at *lookedAt, i *object.Info) error {
@@ -221,8 +227,7 @@ func (c *call) confirmAs(at *lookedAt, i *object.Info) error {
 	return c.authorise()
 }
 
-// conceal turns the error that something is not there into one that says nothing, for those who may not
-// list the bucket.
+// hideNotFound converts a not-found error into AccessDenied if the caller cannot list the bucket.
 func (c *call) conceal(err error) error {
 	if err == nil || !notThere(err) || c.who == nil {
 		return err
@@ -251,26 +256,28 @@ func (c *call) conceal(err error) error {
 	return err
 }
 
-// mayLearnOf reports whether the caller may be told that a key is not there: who may list the bucket, or as much
-// of it as begins with the key.
+// canSeeNotFound reports whether the caller gets NoSuchKey instead of AccessDenied for a missing
+// key. This requires s3:ListBucket, evaluated with the key as s3:prefix.
 func (c *call) mayLearnOf(b *object.BucketInfo, key string) bool {
 	c.sought = key
 	defer func() { c.sought = "" }()
 	return c.permitKey(listNeed, b, "", "") == nil
 }
 
-// notThere reports whether an error says that an object or version does not exist, or is a marker.
+// isObjectMissing reports whether err means that an object or version does not exist or is a delete
+// marker.
 func notThere(err error) bool {
 	return kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.MethodNotAllowed)
 }
 
-// granted reports whether a list allows something to the caller's account.
+// aclAllows reports whether ACL l grants permission p to the caller's account.
 func (c *call) granted(r *rules, l *acl.List, p acl.Permission) bool {
 	return p != "" && r.listsCount() && l.Allows(c.who.CanonicalID, p, r.block.IgnorePublicACLs)
 }
 
-// ownsObject reports whether the caller's account owns an object, or nobody does because it is not there. Whom a bucket's list
-// lets write may delete nothing else, as on AWS. at takes what was found; it may be nil.
+// ownsObject reports whether the object belongs to the caller's account or does not exist. As on
+// AWS, WRITE permission in the bucket ACL allows deleting only such objects. It is always true for
+// the bucket owner. If lookup is not nil, it receives the object.
 func (c *call) ownsObject(b *object.BucketInfo, key string, at *lookedAt) bool {
 	caller := c.who.CanonicalID
 	caller = cmp.Or(caller, acl.AnonymousID)
@@ -287,7 +294,8 @@ func (c *call) ownsObject(b *object.BucketInfo, key string, at *lookedAt) bool {
 	return err != nil || i.Owner == caller
 }
 
-// objectList is the list of an object; nil, which grants nothing, if it cannot be read.
+// objectACL returns the ACL of an object. If the ACL is corrupt, it returns nil, which grants
+// nothing.
 func (c *call) objectList(b *object.BucketInfo, i *object.Info) *acl.List {
 	owner := i.Owner
 	owner = cmp.Or(owner, b.Owner)
@@ -300,7 +308,8 @@ func (c *call) objectList(b *object.BucketInfo, i *object.Info) *acl.List {
 	return l
 }
 
-// permitted asks the policies. r is nil for what is about no bucket that is there.
+// evaluatePolicies returns AccessDenied unless the policies or an ACL grant allow action on res. r
+// is nil if the action does not involve an existing bucket.
 func (c *call) permitted(action string, res policy.Resource, r *rules, granted bool, by evidence) error {
 	p := policy.Policies{Identity: c.who.Policies, Session: c.who.Session, ACL: granted}
 	if r != nil {
@@ -321,8 +330,9 @@ func (c *call) permitted(action string, res policy.Resource, r *rules, granted b
 	return kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", c.who.ARN, action, res.String(), d.Reason(action))
 }
 
-// outsideNobodyAllows reports whether no key of the bucket can be deleted by the caller, so that a list of
-// keys need not be read: somebody of no account, where neither policy nor list allows anything.
+// isAnonymousWithoutPolicy reports whether the caller is anonymous and the bucket has no policy. In
+// that case only the bucket ACL can allow a delete, so DeleteObjects can be denied without reading
+// its body.
 func (c *call) outsideNobodyAllows() bool {
 	if c.who.Type != policy.Anonymous {
 		return false
@@ -331,7 +341,8 @@ func (c *call) outsideNobodyAllows() bool {
 	return err != nil || c.s.rulesOf(b).policy == nil
 }
 
-// mayBypass reports whether the request asks to go past governance and the caller may, for a key.
+// canBypassGovernance reports whether the request asks to bypass governance retention and the
+// caller has permission to do so for key.
 func (c *call) mayBypass(key string) bool {
 	if !c.says(headerLockBypass) {
 		return false
@@ -340,7 +351,7 @@ func (c *call) mayBypass(key string) bool {
 	return err == nil && c.permitKey(bypassNeed, b, key, "") == nil
 }
 
-// mayDelete is authorise for one entry of a DeleteObjects.
+// authorizeDeleteEntry authorizes one entry of a DeleteObjects request.
 func (c *call) mayDelete(d *doomed) error {
 	b, err := c.bucketInfo()
 	if err != nil {

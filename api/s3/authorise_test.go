@@ -13,8 +13,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// actionsOfAWS is what each operation needs, as AWS's service authorization reference has it: of the object, the
-// bucket and the source alike. What a request needs besides because of a header is in other tests.
+// awsRequiredActions lists the actions that each operation requires, according to the AWS Service
+// Authorization Reference. Actions required by specific headers are tested separately.
 var actionsOfAWS = map[string]string{
 	"ListBuckets": "ListAllMyBuckets", "CreateBucket": "CreateBucket", "DeleteBucket": "DeleteBucket", "HeadBucket": "ListBucket",
 	"ListObjects": "ListBucket", "ListObjectsV2": "ListBucket", "ListObjectVersions": "ListBucketVersions", "ListMultipartUploads": "ListBucketMultipartUploads",
@@ -44,7 +44,8 @@ var actionsOfAWS = map[string]string{
 	"AbortMultipartUpload": "AbortMultipartUpload", "ListParts": "ListMultipartUploadParts",
 }
 
-// userWith is the identity of a user of root's account with one policy, "" for none.
+// userWithPolicy returns a user in the root account that has the given policy, or no policy if
+// document is empty.
 func userWith(t testing.TB, document string) *access.Identity {
 	t.Helper()
 	who := &access.Identity{Account: rootAccount, Principal: policy.Principal{
@@ -59,7 +60,8 @@ func userWith(t testing.TB, document string) *access.Identity {
 	return who
 }
 
-// allow is a policy with one statement about all resources.
+// allowPolicy returns a policy with one Allow statement for all resources. field is "Action" or
+// "NotAction".
 func allow(field string, actions ...string) string {
 	for i, a := range actions {
 		actions[i] = `"s3:` + a + `"`
@@ -67,7 +69,7 @@ func allow(field string, actions ...string) string {
 	return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","%s":[%s],"Resource":"*"}]}`, field, strings.Join(actions, ","))
 }
 
-// as has the key AKIAOTHER belong to somebody.
+// withOtherIdentity returns an option that assigns the access key AKIAOTHER to identity.
 func as(who *access.Identity) func(*Config) {
 	return func(c *Config) {
 		c.Credentials = func(ctx context.Context, key string) (sigv4.Credentials, bool, error) {
@@ -83,7 +85,7 @@ func as(who *access.Identity) func(*Config) {
 
 var otherCredentials = sigv4.Credentials{AccessKey: "AKIAOTHER", SecretKey: "the secret of the other one"}
 
-// doAs signs as AKIAOTHER; nobody does not sign.
+// doAs sends a request signed with c, or an anonymous request if c is nil.
 func (b *bench) doAs(c *sigv4.Credentials, method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	r := b.request(method, target, body, pairs...)
@@ -93,8 +95,8 @@ func (b *bench) doAs(c *sigv4.Credentials, method, target, body string, pairs ..
 	return b.send(r)
 }
 
-// try sends a request of a route to a fresh server on which AKIAOTHER is who. DeleteObjects answers for each key, so
-// that its refusal is within a 200.
+// tryRoute sends a sample request for rt to a new server on which AKIAOTHER belongs to identity,
+// and reports whether it was denied. For DeleteObjects the denial is inside a 200 response.
 func try(t *testing.T, rt route, who *access.Identity, c *sigv4.Credentials) (refused bool, got reply) {
 	t.Helper()
 	b := newBench(t, as(who)).fill("some/key", "source")
@@ -115,15 +117,15 @@ func try(t *testing.T, rt route, who *access.Identity, c *sigv4.Credentials) (re
 	}
 	refused = got.StatusCode == 403
 	for _, call := range b.calls() {
-		if refused && call != "Stat" { // to decide, the object may be looked at
+		if refused && call != "Stat" { // authorization may look up the object
 			t.Errorf("%s is refused and calls %s", rt.op, call)
 		}
 	}
 	return refused, got
 }
 
-// Every operation × {no credentials, a wrong signature, a user that may not, one that may do all but what the
-// operation needs, one that may do just that}.
+// Each operation is tried without credentials, with a wrong signature, with no permissions, with
+// all but one required action, and with exactly the required actions.
 func TestEveryOperationIsAuthorised(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
@@ -150,7 +152,7 @@ func TestEveryOperationIsAuthorised(t *testing.T) {
 			"another account": {rootOf(otherAccount), &otherCredentials},
 		} {
 			if rt.op == "ListBuckets" && name == "another account" || rt.op == opCreateBucket && name == "another account" {
-				continue // everybody may for himself
+				continue // every account can list and create its own buckets
 			}
 			if refused, got := try(t, rt, row.who, row.c); !refused {
 				t.Errorf("%s, %s: got %d %s", rt.op, name, got.StatusCode, got.body)
@@ -158,7 +160,7 @@ func TestEveryOperationIsAuthorised(t *testing.T) {
 		}
 		for i := range actions {
 			if rt.op == "ListBuckets" {
-				break // without that right, it shows the buckets in reach
+				break // without this permission, it returns a filtered list
 			}
 			if refused, got := try(t, rt, userWith(t, allow("NotAction", strings.Fields(actionsOfAWS[rt.op])[i])), &otherCredentials); !refused {
 				t.Errorf("%s, all but one: got %d %s", rt.op, got.StatusCode, got.body)
@@ -175,7 +177,7 @@ func TestEveryOperationIsAuthorised(t *testing.T) {
 	}
 }
 
-// An operation that is not built says so to callers with credentials, and is nothing to others.
+// Unimplemented operations return 403 to anonymous callers instead of 501.
 func TestUnbuiltOperationsAreNothingToTheAnonymous(t *testing.T) {
 	b := newBench(t).fill()
 	for _, rt := range routes() {
@@ -212,7 +214,8 @@ func TestHeadersOfAWriteNeedTheirActions(t *testing.T) {
 	}
 }
 
-// policyFor lets everybody do something to all that is in bucket docs, and the bucket.
+// docsBucketPolicy returns a bucket policy with one statement that covers the bucket "docs" and its
+// objects.
 func policyFor(effect, principal, action string) string {
 	return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"%s","Principal":%s,"Action":"%s","Resource":["arn:aws:s3:::docs","arn:aws:s3:::docs/*"]}]}`, effect, principal, action)
 }
@@ -226,7 +229,7 @@ func TestBucketPoliciesDecide(t *testing.T) {
 	alt := `{"AWS":"` + access.RootARN(otherAccount.ID) + `"}`
 	for _, row := range []struct {
 		name, document         string
-		anonymous, other, root int // status of a GET
+		anonymous, other, root int // expected status of a GET
 	}{
 		{"none", "", 403, 403, 200},
 		{"everybody", policyFor("Allow", everybody, "s3:GetObject"), 200, 200, 200},
@@ -247,13 +250,13 @@ func TestBucketPoliciesDecide(t *testing.T) {
 				t.Errorf("%s: %s gets %d, want %d", row.name, who, got[0], got[1])
 			}
 		}
-		// The root of the bucket's account is never locked out of its policy.
+		// The owner's root user can always delete the policy.
 		b.want(204, b.do("DELETE", "/docs?policy", ""))
 		b.want(200, b.do("GET", "/docs/k", ""))
 	}
 }
 
-// A policy is kept as it was put, and means each time what it meant then.
+// A principal ARN without an account ID refers to the bucket owner's account.
 func TestPrincipalsWithoutAnAccountAreOfTheOwners(t *testing.T) {
 	b := newBench(t, as(userWith(t, ""))).fill("k")
 	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", `{"AWS":"arn:aws:iam:::user/ann"}`, "s3:GetObject")))
@@ -305,7 +308,7 @@ func TestListsCountOnlyWhereTheyAreOn(t *testing.T) {
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
 	b.want(200, b.doAs(&otherCredentials, "PUT", "/docs/theirs", "theirs"))
 	b.wantError(403, "AccessDenied", b.do("GET", "/docs/theirs", "")) // the writer owns it
-	b.want(200, b.do("GET", "/docs/theirs?tagging", ""))              // but tags are the bucket owner's
+	b.want(200, b.do("GET", "/docs/theirs?tagging", ""))              // but the bucket owner controls its tags
 	b.wantError(403, "AccessDenied", b.doAs(&otherCredentials, "GET", "/docs/theirs?tagging", ""))
 	b.want(200, b.doAs(nil, "GET", "/docs", ""))
 	b.want(200, b.doAs(nil, "PUT", "/docs/nobodys", "x"))
@@ -318,7 +321,7 @@ func TestListsCountOnlyWhereTheyAreOn(t *testing.T) {
 	b.wantError(403, "AccessDenied", b.doAs(&otherCredentials, "GET", "/docs/theirs", ""))
 	b.wantError(403, "AccessDenied", b.doAs(nil, "GET", "/docs/open", ""))
 	b.wantError(400, "AccessControlListNotSupported", b.do("PUT", "/docs/open?acl", "", "x-amz-acl", "private"))
-	b.want(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "private")) // what holds anyway
+	b.want(200, b.do("PUT", "/docs/k", "k", "x-amz-acl", "private")) // accepted because it is a no-op
 }
 
 func TestListsShowTheNamesThatAccountsHaveNow(t *testing.T) {
@@ -331,7 +334,7 @@ func TestListsShowTheNamesThatAccountsHaveNow(t *testing.T) {
 	}
 }
 
-// A caller who may not list a bucket learns nothing of missing keys.
+// A caller without s3:ListBucket cannot detect missing keys.
 func TestAttack_A16_WhatIsNotThereIsHidden(t *testing.T) {
 	for may, document := range map[bool]string{false: allow("Action", "GetObject"), true: allow("Action", "GetObject", "ListBucket")} {
 		b := newBench(t, as(userWith(t, document))).fill("there")
@@ -349,7 +352,7 @@ func TestAttack_A16_WhatIsNotThereIsHidden(t *testing.T) {
 	b.want(403, b.doAs(&otherCredentials, "GET", "/docs/private/x", ""))
 }
 
-// The source of a copy is authorised by the name and the version that is read.
+// The source of a copy is authorized for the exact key and version that are read.
 func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
 	write := allow("Action", "PutObject")
 	read := allow("Action", "PutObject", "GetObject")
@@ -367,7 +370,7 @@ func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
 			b := newBench(t, as(userWith(t, row.document))).fill("source")
 			got := b.doAs(&otherCredentials, "PUT", target, "", "x-amz-copy-source", row.source)
 			if strings.HasSuffix(row.source, "nowhere") && got.code() == "NoSuchUpload" {
-				continue // which was looked for before the source, and says nothing of it
+				continue // the upload is checked first, which reveals nothing about the source
 			}
 			if (got.StatusCode == 403) != (row.status == 403) {
 				t.Errorf("%s to %s with %s: got %d %s", row.source, target, row.document, got.StatusCode, got.body)
@@ -376,8 +379,7 @@ func TestAttack_A6_ACopyNeedsItsSource(t *testing.T) {
 	}
 }
 
-// A19: who may delete, but not pass over a retention, does not pass over it by saying so; and where the
-// protection of a bucket cannot be read, nothing is written.
+// A19: the bypass header has no effect unless the caller has s3:BypassGovernanceRetention.
 func TestAttack_A19_BypassIsAuthorised(t *testing.T) {
 	const bypass = "x-amz-bypass-governance-retention"
 	for _, row := range []struct {
@@ -427,7 +429,7 @@ func TestAttack_A19_WhatCannotBeReadProtects(t *testing.T) {
 	}
 }
 
-// An object that is put in the place of the one that was decided about is decided about anew.
+// If the object is replaced after authorization, the request is authorized again.
 func TestWhatIsReadIsWhatWasAllowed(t *testing.T) {
 	b := newBench(t, as(rootOf(otherAccount)))
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter"))
@@ -439,7 +441,8 @@ func TestWhatIsReadIsWhatWasAllowed(t *testing.T) {
 	}
 }
 
-// A bucket that its owner makes again stays as it is, or the request is refused: nothing changes silently.
+// Creating an existing bucket again either matches its settings or fails. It never changes the
+// bucket silently.
 func TestABucketIsNotChangedByMakingItAgain(t *testing.T) {
 	b := newBench(t)
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
@@ -449,7 +452,8 @@ func TestABucketIsNotChangedByMakingItAgain(t *testing.T) {
 	b.want(200, b.do("PUT", "/other", ""))
 	b.wantError(409, "BucketAlreadyExists", b.do("PUT", "/other", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
 	const lock, owner = "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"
-	b.want(200, b.do("PUT", "/other", "", lock, "false", owner, "BucketOwnerEnforced")) // as it is
+	// matches the current settings
+	b.want(200, b.do("PUT", "/other", "", lock, "false", owner, "BucketOwnerEnforced"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", "", lock, "true"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", "", owner, "BucketOwnerPreferred"))
 	b.wantError(409, "BucketAlreadyOwnedByYou", b.do("PUT", "/other", `<CreateBucketConfiguration><Tags><Tag><Key>a</Key><Value>1</Value></Tag></Tags></CreateBucketConfiguration>`))

@@ -14,7 +14,7 @@ import (
 	"holdfast/object"
 )
 
-// sink is a ResponseWriter that keeps nothing.
+// discardResponseWriter is a ResponseWriter that discards the response.
 type sink struct{ h http.Header }
 
 func (s *sink) Header() http.Header              { return s.h }
@@ -23,7 +23,7 @@ func (s *sink) WriteHeader(int)                  {}
 func (s *sink) SetReadDeadline(time.Time) error  { return nil }
 func (s *sink) SetWriteDeadline(time.Time) error { return nil }
 
-// quickEngine answers from one object and one page at no cost.
+// staticEngine serves one fixed object and one fixed listing page with negligible overhead.
 type quickEngine struct {
 	*fakeEngine
 	info object.Info
@@ -53,7 +53,8 @@ func (e *quickEngine) List(context.Context, object.ListRequest) (object.ListPage
 	return e.page, nil
 }
 
-// BenchmarkRequest is the cost of the front alone, signature check included: compare with "verify".
+// BenchmarkRequest measures the API layer alone, including signature verification. The "verify"
+// case measures only the verification.
 func BenchmarkRequest(b *testing.B) {
 	e := &quickEngine{fakeEngine: newFake(), body: make([]byte, 4096), info: object.Info{Size: 4096, ETag: "781e5e245d69b566979b86e28d23f2c7", Modified: testTime,
 		Attributes: object.Attributes{Headers: map[string]string{"Content-Type": "text/plain"}, Metadata: map[string]string{"a": "b"}}}}

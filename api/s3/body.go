@@ -11,21 +11,21 @@ import (
 	"holdfast/internal/kind"
 )
 
-// smallBody is up to what length a body holds next to nothing, in bytes.
+// maxSmallBody is the largest body, in bytes, whose memory use is negligible.
 const smallBody = 64 << 10
 
-// wire is a request's body as net/http gives it. It moves the read deadline as data flows, so
-// that a slow client may take its time and a stalled one may not, and says in kinds what broke.
-// net/http lifts the deadline itself when the body has ended.
+// requestBody wraps the body of an HTTP request. It extends the read deadline while data flows, so
+// that slow clients succeed and stalled clients time out. It also maps read errors to error kinds.
+// net/http clears the deadline at the end of the body.
 type wire struct {
 	io.ReadCloser
 	budget.Meter
 	w     *response
 	moved time.Time
-	until time.Time // the body must be here, however steadily it comes; zero: it may take its time
-	last  time.Time // when it had been read to its end
-	ended bool      // read to its end
-	long  bool      // bodies knows it
+	until time.Time // deadline for the whole body; zero for none
+	last  time.Time // when EOF was reached
+	ended bool      // the body was read completely
+	long  bool      // registered in Server.largeBodies
 }
 
 func (b *wire) Read(p []byte) (int, error) {
@@ -38,7 +38,9 @@ func (b *wire) Read(p []byte) (int, error) {
 		}
 		_ = b.w.control.SetReadDeadline(deadline)
 	}
-	n, err := b.Measure(b.ReadCloser, p, now) // after the deadline was set: End sets it behind this, or is seen here
+	// must follow SetReadDeadline, so that a concurrent End either overrides the deadline or is
+	// detected here
+	n, err := b.Measure(b.ReadCloser, p, now)
 	switch {
 	case err == nil || kind.Of(err) == kind.RequestTimeout:
 		return n, err
@@ -53,7 +55,7 @@ func (b *wire) Read(p []byte) (int, error) {
 	return n, kind.Wrap(kind.IncompleteBody, err, "The request body could not be read to its end")
 }
 
-// within bounds the time for what is read from now on; 0 lifts that.
+// setTimeLimit limits the total time of subsequent reads to d. A zero d removes the limit.
 func (b *wire) within(d time.Duration) {
 	b.moved, b.until = time.Time{}, time.Time{}
 	if d > 0 {
@@ -61,32 +63,36 @@ func (b *wire) within(d time.Duration) {
 	}
 }
 
-// End breaks off the read under way, and lets no other begin.
+// End aborts the read in progress and makes later reads fail.
 func (b *wire) End() {
 	b.Late.Store(true)
 	_ = b.w.control.SetReadDeadline(time.Unix(1, 0))
 }
 
 const (
-	// lingerBytes and lingerTime bound bodies that are read to their end after an early refusal. Many clients look for the answer when they
-	// have sent everything, and never see it if the connection breaks before.
+	// lingerBytes and lingerTime limit how much of a body is drained after an early error response.
+	// Many clients read the response only after sending the whole body, and miss it if the
+	// connection closes before that.
 	lingerBytes = 64 << 20
 	lingerTime  = 10 * time.Second
 )
 
-// linger reads on after a refusal of r. A client that waits for leave to send its body, and has none, sends nothing.
+// drainAfterError reads and discards the rest of the body after r was rejected. It skips clients
+// that are still waiting for 100 Continue, because they send no body.
 func (b *wire) linger(r *http.Request) {
 	if b.ReadCloser == nil || b.ended || b.Late.Load() || r.ContentLength-b.Got.Load() > lingerBytes || r.Header["Expect"] != nil && b.Got.Load() == 0 {
 		return
 	}
-	_ = b.w.control.SetReadDeadline(time.Now().Add(min(lingerTime, b.w.idle/2))) // first, as net/http reads a short body before it answers
+	// set before Flush, because net/http drains a short body before it responds
+	_ = b.w.control.SetReadDeadline(time.Now().Add(min(lingerTime, b.w.idle/2)))
 	_ = b.w.control.Flush()
 	n, err := io.Copy(io.Discard, io.LimitReader(b.ReadCloser, lingerBytes)) // the length may be unknown
 	b.ended = err == nil && n < lingerBytes
 }
 
-// leave is for a body that was not read to its end: net/http will drain some of it before it takes
-// the next request, and the client must not make that wait for ever; one that was too slow, not at all.
+// limitDrainTime sets a read deadline if the body was not read completely. net/http drains part of
+// the body before it serves the next request, and a client must not be able to block it forever.
+// The deadline of a client that was aborted as too slow stays expired.
 func (b *wire) leave() {
 	if b.ReadCloser != nil && !b.ended && !b.Late.Load() {
 		_ = b.w.control.SetReadDeadline(time.Now().Add(b.w.idle))

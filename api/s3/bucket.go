@@ -14,7 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// listBuckets lists the buckets, all at once unless a page was asked for.
+// listBuckets implements ListBuckets. It returns all buckets unless the request asks for
+// pagination.
 func (c *call) listBuckets() error {
 	limit, paged, err := c.limit("max-buckets", object.MaxBuckets)
 	if err != nil {
@@ -35,7 +36,7 @@ func (c *call) listBuckets() error {
 	region := c.query.get("bucket-region")
 	var list []object.BucketInfo
 	more := false
-	if region == "" || region == c.s.cfg.Region { // else there are none: all are in one region
+	if region == "" || region == c.s.cfg.Region { // all buckets are in one region, so other regions are empty
 		if list, more, err = c.ownBuckets(prefix, after, limit); err != nil {
 			return err
 		}
@@ -57,7 +58,9 @@ func (c *call) listBuckets() error {
 		x.Elem("BucketRegion", list[i].Region)
 		x.Elem("BucketArn", bucketARN(list[i].Name))
 		for _, folder := range folders.foldersOf(list[i].Name) {
-			x.Elem("Folder", url.QueryEscape(folder)) // AWS has none: its console cannot open what is not listed from the top
+			// Holdfast extension: lets the console open folders of a bucket whose root cannot be
+			// listed
+			x.Elem("Folder", url.QueryEscape(folder))
 		}
 		x.Close("Bucket")
 	}
@@ -72,9 +75,10 @@ func (c *call) listBuckets() error {
 	return nil
 }
 
-// ownBuckets lists the buckets of the caller's account.
+// listVisibleBuckets returns one page of the buckets that the caller can see.
 func (c *call) ownBuckets(prefix, after string, limit int) (own []object.BucketInfo, more bool, err error) {
-	for ask := limit + 1; ; ask *= 2 { // one more tells whether there are more; others' buckets may be among them
+	// fetch one extra to detect truncation; other accounts' buckets are filtered out
+	for ask := limit + 1; ; ask *= 2 {
 		page, rest, err := c.s.cfg.Engine.ListBuckets(c.ctx, prefix, after, min(ask, object.MaxBuckets))
 		if err != nil {
 			return nil, false, err
@@ -97,7 +101,8 @@ func (c *call) ownBuckets(prefix, after string, limit int) (own []object.BucketI
 
 func errToken() error { return badArgument("The continuation token provided is incorrect") }
 
-// limit takes the size of a page: most without the argument, and never more than most.
+// parsePageSize parses a page size query parameter. The result defaults to maxSize and is capped at
+// maxSize.
 func (c *call) limit(argument string, most int) (n int, given bool, err error) {
 	v := c.query.get(argument)
 	if v == "" {
@@ -110,7 +115,7 @@ func (c *call) limit(argument string, most int) (n int, given bool, err error) {
 	return min(int(n64), most), true, nil
 }
 
-// createBucket makes a bucket.
+// createBucket implements CreateBucket.
 func (c *call) createBucket() error {
 	if reservedBucket(c.bucket) {
 		return plain(kind.InvalidBucketName)
@@ -135,8 +140,9 @@ func (c *call) createBucket() error {
 	return nil
 }
 
-// madeAgain is nil where a bucket that its owner makes again is what it was asked to be: in us-east-1 AWS answers 200
-// then, for old clients' sake. What else was asked for it forgets, and a new list it takes, silently; here both are refused.
+// checkRecreate returns nil if an existing bucket already matches its owner's CreateBucket request.
+// In us-east-1, AWS returns 200 in this case for compatibility with old clients. AWS also silently
+// replaces the ACL and ignores other differences, whereas checkRecreate rejects both.
 func (c *call) madeAgain(req *object.CreateBucketRequest) error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -148,13 +154,13 @@ func (c *call) madeAgain(req *object.CreateBucketRequest) error {
 		return plain(kind.BucketExists)
 	case req.ObjectLock && !b.ObjectLock,
 		ownership != nil && string(ownership) != xmlio.Document(c.s.rulesOf(b).ownership),
-		req.Documents[settingTagging] != nil: // even the same, as on AWS
+		req.Documents[settingTagging] != nil: // AWS rejects even identical tags
 		return plain(kind.BucketOwnedByYou)
 	}
 	return nil
 }
 
-// readBucketHeaders takes what the headers say of a new bucket.
+// readBucketHeaders parses the CreateBucket headers into req.
 func (c *call) readBucketHeaders(req *object.CreateBucketRequest) error {
 	if v := c.header("X-Amz-Bucket-Namespace"); v != "" && v != "global" {
 		return unbuilt("A namespace of buckets for each account (x-amz-bucket-namespace)")
@@ -172,7 +178,8 @@ func (c *call) readBucketHeaders(req *object.CreateBucketRequest) error {
 	return nil
 }
 
-// readBucketConfiguration reads the body of CreateBucket: the region must be ours.
+// readBucketConfiguration parses the CreateBucket body into req. A location constraint must match
+// the server's region.
 func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
 	doc, err := c.readXML("CreateBucketConfiguration", maxXML, claimsOptional)
 	if err != nil || doc == nil {
@@ -199,14 +206,15 @@ func (c *call) readBucketConfiguration(req *object.CreateBucketRequest) error {
 	return nil
 }
 
-// locationKey is the region that a new bucket is asked to be in, for policies.
+// locationConditionKey returns the value of the s3:LocationConstraint condition key for
+// CreateBucket.
 func (c *call) locationKey() []string {
 	if c.route.op != opCreateBucket {
 		return nil
 	}
 	text, err := c.bodyToDecide(maxXML, claimsOptional)
 	if err != nil || text == "" {
-		return nil // the operation will say what is wrong
+		return nil // the handler reports the error
 	}
 	doc, err := xmlio.Parse(text, "CreateBucketConfiguration")
 	if err != nil {
@@ -220,7 +228,8 @@ func (c *call) locationKey() []string {
 	return nil
 }
 
-// newBucketTags reads the tags in element i: they are those of a Tagging document.
+// parseCreateBucketTags parses the tags in element i of doc and validates them like a Tagging
+// document.
 func newBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
 	var given tagging.Set
 	for j := range doc.Children(i) {
@@ -238,7 +247,7 @@ func newBucketTags(doc xmlio.Doc, i int) (tagging.Set, error) {
 	return tagging.ParseBucket(xmlio.Document(given))
 }
 
-// headBucket answers whether the bucket is there.
+// headBucket implements HeadBucket.
 func (c *call) headBucket() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -254,7 +263,7 @@ func (c *call) headBucket() error {
 	return nil
 }
 
-// deleteBucket removes an empty bucket.
+// deleteBucket implements DeleteBucket. The bucket must be empty.
 func (c *call) deleteBucket() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -268,7 +277,8 @@ func (c *call) deleteBucket() error {
 	return nil
 }
 
-// getBucketLocation names the bucket's region; us-east-1 is named by nothing.
+// getBucketLocation implements GetBucketLocation. The region us-east-1 is reported as an empty
+// element.
 func (c *call) getBucketLocation() error {
 	b, err := c.bucketInfo()
 	if err != nil {

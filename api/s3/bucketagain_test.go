@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// As recorded on AWS in us-east-1: a bucket can be made again without tags, and with none other.
+// As recorded on AWS in us-east-1, creating an existing bucket again succeeds only if the request
+// has no tags.
 func TestMakingABucketAgainWithTags(t *testing.T) {
 	b := newBench(t)
 	with := func(tags string) string {

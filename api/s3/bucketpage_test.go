@@ -10,7 +10,7 @@ import (
 	"holdfast/object"
 )
 
-// countedBuckets counts the buckets that the engine was asked for.
+// bucketCountingEngine counts the buckets requested from ListBuckets.
 type countedBuckets struct {
 	*fakeEngine
 	asked int
@@ -23,7 +23,8 @@ func (e *countedBuckets) ListBuckets(ctx context.Context, prefix, after string, 
 
 func pageToken(after string) string { return base64.RawURLEncoding.EncodeToString([]byte(after)) }
 
-// TestAPageOfBucketsCostsWhatItShows: others' buckets among them are passed in few steps.
+// The cost of a page is proportional to its size, and buckets of other accounts are skipped in few
+// steps.
 func TestAPageOfBucketsCostsWhatItShows(t *testing.T) {
 	e := &countedBuckets{fakeEngine: newFake()}
 	b := newBench(t, func(c *Config) { c.Engine = e })

@@ -13,17 +13,18 @@ import (
 	"holdfast/object"
 )
 
-// headerConfirmSelf says that the owner's root is to be bound by the policy too. Only that root can say so: nobody
-// could ever undo it.
+// headerConfirmSelf makes the bucket policy also apply to the owner's root user. It is honored only
+// if that root user sends it, because the resulting lockout cannot be undone.
 const headerConfirmSelf = "X-Amz-Confirm-Remove-Self-Bucket-Access"
 
-// settingPolicyIDs is a policyIDs as JSON. Policies that were put before there was this setting know users and roles by
-// their ARNs.
+// settingPolicyIDs is the bucket document that holds a policyIDs as JSON. Policies stored without
+// it identify users and roles by ARN.
 const settingPolicyIDs = "policy-ids"
 
-// policyIDs are the unique IDs of those whom a policy names, by their ARNs.
+// policyIDs maps the ARNs of a policy's principals to their unique IDs.
 type policyIDs struct {
-	Of  string            `json:"of"` // SHA-256 of the policy: a node of an older release replaces the policy alone
+	// SHA-256 of the policy; older releases replace the policy without updating the IDs
+	Of  string            `json:"of"`
 	IDs map[string]string `json:"ids"`
 }
 
@@ -32,13 +33,14 @@ func digest(doc []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// bucketPolicyRules are those that a bucket's policy is read by, each time. Principals that name no account are of the
-// owner's. New policies are read strictly.
+// bucketPolicyRules returns the rules for compiling a bucket policy. Principals without an account
+// belong to the owner's account. New policies are compiled with strict set.
 func bucketPolicyRules(bucket, account string, strict bool) policy.Rules {
 	return policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: account, Strict: strict}
 }
 
-// idsOfPolicy reads settingPolicyIDs of a bucket.
+// storedPrincipalIDs returns the IDs in the bucket's settingPolicyIDs, or nil if they belong to a
+// different policy.
 func idsOfPolicy(b *object.BucketInfo) (map[string]string, error) {
 	doc := b.Documents[settingPolicyIDs]
 	if len(doc) == 0 {
@@ -51,7 +53,7 @@ func idsOfPolicy(b *object.BucketInfo) (map[string]string, error) {
 	return p.IDs, nil
 }
 
-// getBucketPolicy sends the policy as it was put.
+// getBucketPolicy implements GetBucketPolicy.
 func (c *call) getBucketPolicy() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -70,7 +72,8 @@ func (c *call) getBucketPolicy() error {
 	return err
 }
 
-// showPolicy gives the principals of a stored policy the names that they have now. What cannot be found out stays as it is.
+// policyWithCurrentNames returns the stored policy with the current names of its principals. If a
+// lookup fails, it returns doc unchanged.
 func (c *call) showPolicy(b *object.BucketInfo, doc []byte) []byte {
 	rules := bucketPolicyRules(b.Name, c.s.account(b.Owner), false)
 	var err error
@@ -88,14 +91,16 @@ func (c *call) showPolicy(b *object.BucketInfo, doc []byte) []byte {
 	return []byte(shown)
 }
 
-// maxVerbatim is how long a policy may be in bytes to be kept with its white space, as programs may compare it. Every node has
-// the policies in memory, so that a longer one loses it; AWS drops it always.
+// maxVerbatimPolicy is the largest policy, in bytes, that is stored with its white space, which
+// some programs compare. Longer policies are compacted because every node keeps all policies in
+// memory. AWS always compacts policies.
 const maxVerbatim = 2 * policy.MaxBucket
 
-// maxPolicyBody is the longest body of a policy in bytes: UTF-16 takes two for each character.
+// maxPolicyBody is the maximum size of a PutBucketPolicy body in bytes. It allows for UTF-16, which
+// uses two bytes per character.
 const maxPolicyBody = 2 * policy.MaxRaw
 
-// putBucketPolicy replaces the policy.
+// putBucketPolicy implements PutBucketPolicy.
 func (c *call) putBucketPolicy() error {
 	if c.payload.DecodedLength > maxPolicyBody {
 		return malformedPolicy(policy.TooLong(policy.Bucket, c.payload.DecodedLength))
@@ -137,8 +142,9 @@ func (c *call) putBucketPolicy() error {
 	return nil
 }
 
-// principalIDs finds out who the principals of a new policy are, and refuses those who do not exist: a denial of them would
-// never hold, and a later user of the same name must not inherit their permissions.
+// resolvePrincipalIDs looks up the principals of a new policy and returns an encoded policyIDs. It
+// rejects unknown principals, because a Deny for them would never match, and a user created later
+// with the same name must not inherit their permissions.
 func (c *call) principalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 	ids := map[string]string{}
 	for _, who := range p.Principals() {
@@ -158,7 +164,7 @@ func (c *call) principalIDs(p *policy.Policy, text []byte) ([]byte, error) {
 	return json.Marshal(policyIDs{digest(text), ids})
 }
 
-// malformedPolicy gives a refusal of package policy its place among errors.
+// malformedPolicy converts a validation error from package policy to kind.MalformedPolicy.
 func malformedPolicy(err error) error {
 	if e, ok := policy.AsError(err); ok {
 		return kind.New(kind.MalformedPolicy, "%s", e.Told())
@@ -166,7 +172,7 @@ func malformedPolicy(err error) error {
 	return err
 }
 
-// deleteBucketPolicy takes the policy away.
+// deleteBucketPolicy implements DeleteBucketPolicy.
 func (c *call) deleteBucketPolicy() error {
 	to := map[string][]byte{settingPolicy: nil, settingPolicyIDs: nil, settingPolicyBindsRoot: nil}
 	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: to}); err != nil {
@@ -176,8 +182,9 @@ func (c *call) deleteBucketPolicy() error {
 	return nil
 }
 
-// getBucketPolicyStatus tells whether the bucket is public, by its policy or its list. Without a policy there is no
-// status, as on AWS; but a bucket that its list opens must not pass for a private one.
+// getBucketPolicyStatus reports whether the bucket's policy or ACL makes it public. As on AWS, a
+// bucket without a policy has no status. The exception is a bucket with a public ACL, which must
+// not appear to be private.
 func (c *call) getBucketPolicyStatus() error {
 	b, err := c.bucketInfo()
 	if err != nil {

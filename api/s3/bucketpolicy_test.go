@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// testPrincipals are the unique IDs of the users and roles of the tests, by their ARNs.
+// testPrincipals maps the ARNs of the test users and roles to their unique IDs.
 func testPrincipals() map[string]string {
 	iam, sts := "arn:aws:iam::"+rootAccount.ID, "arn:aws:sts::"+rootAccount.ID
 	return map[string]string{iam + ":user/ann": "AIDAANN", iam + ":role/r": "AROAR", sts + ":assumed-role/r/s": "AROAR:s", sts + ":assumed-role/r/s2": "AROAR:s2",
@@ -39,7 +39,7 @@ func (d testAccounts) PrincipalName(_ context.Context, id string) (string, bool,
 	return "", false, nil
 }
 
-// changedAccounts is a directory in which ann has another name, or is gone.
+// changedAccounts is a directory in which the user ann was renamed or deleted.
 type changedAccounts struct {
 	testAccounts
 	name string
@@ -77,7 +77,8 @@ func TestPoliciesWaitForTheDirectory(t *testing.T) {
 	b.wantError(503, "SlowDown", b.do("PUT", "/docs?policy", policyFor("Deny", `{"AWS":"arn:aws:iam::111122223333:user/ann"}`, "s3:GetObject")))
 }
 
-// Who gets the name of a deleted user gets neither the rights nor the denials. The policy shows whom it names now.
+// A user who takes over the name of a deleted user inherits neither grants nor denials.
+// GetBucketPolicy shows the current names.
 func TestPoliciesFollowWhomTheyName(t *testing.T) {
 	const arn = "arn:aws:iam::111122223333:user/ann"
 	document := policyFor("Allow", `{"AWS":"`+arn+`"}`, "s3:GetObject")
@@ -99,7 +100,7 @@ func TestPoliciesFollowWhomTheyName(t *testing.T) {
 	}
 }
 
-// Policies of releases that noted no IDs go on to know users by their ARNs.
+// Policies stored by releases that did not record IDs still match users by ARN.
 func TestPoliciesWithoutIDsGoOn(t *testing.T) {
 	who := userWith(t, "")
 	who.ID = "AIDAANOTHER"
@@ -112,12 +113,13 @@ func TestPoliciesWithoutIDsGoOn(t *testing.T) {
 	if got := b.want(200, b.do("GET", "/docs?policy", "")).body; got != stored {
 		t.Errorf("got %q", got)
 	}
-	// Nor do they go by the IDs of a policy that an older node has replaced.
+	// The IDs are also ignored if an older node has replaced the policy since.
 	info.Documents[settingPolicyIDs] = []byte(`{"of":"00","ids":{"arn:aws:iam::111122223333:user/ann":"AIDAANN"}}`)
 	b.want(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 }
 
-// White space does not count, and editors may save a policy with a byte-order mark or in UTF-16.
+// White space does not count toward the size limit, and policies may have a byte-order mark or be
+// in UTF-16.
 func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
 	t.Parallel()
 	b := newBench(t).fill()
@@ -173,7 +175,7 @@ func TestPolicyStatusNeedsAPolicy(t *testing.T) {
 	b.want(204, b.do("PUT", "/docs?policy", policyFor("Allow", everybody, "s3:GetObject")))
 	status("true")
 	b.want(204, b.do("DELETE", "/docs?policy", ""))
-	b.want(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "public-read")) // open without any policy
+	b.want(200, b.do("PUT", "/docs?acl", "", "x-amz-acl", "public-read")) // public without a policy
 	status("true")
 }
 
@@ -183,7 +185,7 @@ func TestPoliciesKnowTheSignaturesVersion(t *testing.T) {
 		`"Condition":{"StringEquals":{"s3:signatureversion":"AWS"}}}]}`))
 	b.want(403, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))
 	b.want(200, b.do("GET", "/docs/k", ""))
-	// Such a URL tells only its end: its age is unknown.
+	// A V2 URL has only an expiry time, so its age is unknown.
 	b.want(204, b.do("PUT", "/docs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/*",`+
 		`"Condition":{"Null":{"s3:signatureAge":"false"}}}]}`))
 	b.want(200, b.sendV2(b.request("GET", "/docs/k", ""), "/docs/k"))

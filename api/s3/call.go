@@ -16,7 +16,7 @@ import (
 	"holdfast/seal"
 )
 
-// The headers of every answer, as they are spelled on the wire.
+// Headers included in every response, in their wire spelling.
 const (
 	headerRequestID = "x-amz-request-id"
 	headerHostID    = "x-amz-id-2"
@@ -24,7 +24,7 @@ const (
 	headerServer    = "Server"
 )
 
-// call is one request on its way through. Handlers read it and write to w.
+// call holds the state of one request. Handlers read from it and write the response to w.
 type call struct {
 	s      *Server
 	w      *response
@@ -36,51 +36,51 @@ type call struct {
 
 	id       string
 	began    time.Time
-	at       time.Time // see came
-	decided  time.Time // when the request was authorised, or later
+	at       time.Time // see requestTime
+	decided  time.Time // start of the request, or its latest reauthorization
 	identity sigv4.Identity
-	cluster  *access.Source // another cluster that makes the request; nil for all others
+	cluster  *access.Source // set if the caller is a replication source
 	payload  sigv4.Payload
 	wire     wire
-	err      error // what was answered, for the log
+	err      error // the error returned to the client, for logging
 	doomed   []doomed
-	other    bool // another API of ours has answered, which writes its own line for the audit log
-	// authorized is set once the request has passed authorization, and may have changed something.
+	other    bool // handled by another API, which writes its own audit entry
+	// authorized is set once the request has passed authorization and may have modified state.
 	authorized bool
 
 	recordedKeys map[string][]string // condition keys of an earlier request; see CheckReplication
 
 	secure         bool
-	sse            seal.SSE           // of the object or the destination, by keys of the server
-	customer       *seal.CustomerKey  // of the object or the destination; nil without
-	sourceCustomer *seal.CustomerKey  // of a copy's source; nil without
+	sse            seal.SSE           // server-managed encryption of the object or copy destination
+	customer       *seal.CustomerKey  // SSE-C key of the object or copy destination, or nil
+	sourceCustomer *seal.CustomerKey  // SSE-C key of the copy source, or nil
 	customerSent   bool               // the request has an SSE-C header
-	explain        []override         // headers that an error's answer has all the same
-	looked         *object.BucketInfo // what bucketInfo has found
-	who            *access.Identity   // nil until it is authorised
-	narrowed       *narrowed          // of a caller who may not list all buckets
+	explain        []override         // headers to include in an error response
+	looked         *object.BucketInfo // result of bucketInfo
+	who            *access.Identity   // nil until authorization starts
+	narrowed       *narrowed          // set if the caller cannot list all buckets
 	conditions     *policy.Cache      // nil unless the request is authorized for many keys
-	sought         string             // the key whose absence is about to be told: what a policy may see as s3:prefix
-	byACL          bool               // a list allowed what no policy did
-	version        string             // that is decided about: of the request, of a copy's source, or one of many to delete
-	subject        lookedAt           // the object, if it was looked at to decide
-	sourceSeen     lookedAt           // likewise the source of a copy
-	made           struct {           // the list of a new object
+	sought         string             // value of s3:prefix during canSeeNotFound
+	byACL          bool               // access was granted by an ACL, not by a policy
+	version        string             // version ID being authorized
+	subject        lookedAt           // the object, if authorization looked it up
+	sourceSeen     lookedAt           // the copy source, if authorization looked it up
+	made           struct {           // result of newObjectACL
 		list *acl.List
 		err  error
 	}
-	text      *bodyText // once the body has been read
-	formToken string    // the session token in a form
-	held      int64     // of documentMemory
+	text      *bodyText // set once the body has been read
+	formToken string    // session token from a POST form
+	held      int64     // bytes reserved from documentMemory
 
-	// What would else be small allocations of every request.
+	// These fields are stored inline to avoid small allocations on every request.
 	response  response
 	content   arrival
 	requestID [1]string
 	queryBuf  [8]param
 }
 
-// header is the value of a request header by its canonical name, "" without.
+// header returns the first value of a request header, or "". The name must be canonical.
 func (c *call) header(name string) string {
 	if v := c.r.Header[name]; len(v) > 0 {
 		return v[0]
@@ -88,11 +88,12 @@ func (c *call) header(name string) string {
 	return ""
 }
 
-// says reports whether a request header is true. Older releases of botocore write it as Python does: True.
+// isHeaderTrue reports whether a request header has the value "true". It ignores case because older
+// botocore releases send "True".
 func (c *call) says(name string) bool { return strings.EqualFold(c.header(name), "true") }
 
-// open begins the reading of the body: object bytes, verified by sigv4, of length size. The
-// trailers are known when it has ended.
+// openBody returns a reader for the decoded body, verified by sigv4, and its size. The trailers are
+// available after the body has been read to EOF.
 func (c *call) open() (body io.Reader, size int64, trailers func() map[string]string, err error) {
 	size = c.payload.DecodedLength
 	if size < 0 {
@@ -102,7 +103,7 @@ func (c *call) open() (body io.Reader, size int64, trailers func() map[string]st
 	return body, size, trailers, err
 }
 
-// bucketInfo is the bucket of the request, looked for once.
+// bucketInfo returns the request's bucket. The result is cached for the request.
 func (c *call) bucketInfo() (*object.BucketInfo, error) {
 	if c.looked == nil {
 		if !validBucket(c.bucket) {
@@ -117,7 +118,7 @@ func (c *call) bucketInfo() (*object.BucketInfo, error) {
 	return c.looked, nil
 }
 
-// finish zeroes what the request must not leave behind.
+// zeroKeys erases the request's SSE-C keys from memory.
 func (c *call) finish() {
 	c.customer.Zero()
 	c.sourceCustomer.Zero()

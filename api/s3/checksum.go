@@ -10,14 +10,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// algorithm is a flexible checksum with its spellings.
+// algorithm describes an S3 checksum algorithm and its names.
 type algorithm struct {
 	id      metapb.Checksum_Algorithm
-	name    string // in headers and XML
-	header  string // canonical
-	wire    string // on the wire, and in trailers
+	name    string // name in header values and XML
+	header  string // canonical header name
+	wire    string // header name in responses and trailers
 	element string
-	size    int // bytes of the raw value
+	size    int // length of the raw checksum in bytes
 }
 
 var algorithms = [...]*algorithm{
@@ -28,7 +28,7 @@ var algorithms = [...]*algorithm{
 	{metapb.Checksum_SHA256, "SHA256", "X-Amz-Checksum-Sha256", "x-amz-checksum-sha256", "ChecksumSHA256", 32},
 }
 
-// laterAlgorithms are in S3 and not here.
+// unsupportedAlgorithms lists the S3 checksum algorithms that are not implemented.
 var laterAlgorithms = []string{"SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"}
 
 const (
@@ -47,7 +47,7 @@ func algorithmOf(id metapb.Checksum_Algorithm) *algorithm {
 	return nil
 }
 
-// algorithmNamed finds an algorithm by the value of the header that names it.
+// algorithmByName returns the algorithm with the given name. header is used in the error message.
 func algorithmNamed(name, header string) (*algorithm, error) {
 	for i := range algorithms {
 		if strings.EqualFold(algorithms[i].name, name) {
@@ -62,7 +62,7 @@ func algorithmNamed(name, header string) (*algorithm, error) {
 	return nil, badRequest("Value for %s header is invalid.", header)
 }
 
-// algorithmAsked finds the algorithm that x-amz-checksum-algorithm asks for.
+// parseChecksumAlgorithm parses the value of x-amz-checksum-algorithm.
 func algorithmAsked(name string) (*algorithm, error) {
 	a, err := algorithmNamed(name, "x-amz-checksum-algorithm")
 	if kind.Is(err, kind.InvalidRequest) {
@@ -71,13 +71,14 @@ func algorithmAsked(name string) (*algorithm, error) {
 	return a, err
 }
 
-// valid reports whether v is the base64 of a value of this algorithm.
+// valid reports whether v is a base64-encoded checksum of the right length.
 func (a *algorithm) valid(v string) bool {
 	raw, err := base64.StdEncoding.DecodeString(v)
 	return err == nil && len(raw) == a.size
 }
 
-// refuseLater refuses a value that nothing would be held against.
+// rejectUnsupportedChecksums returns an error if the request has a checksum that the server cannot
+// verify.
 func (c *call) refuseLater() error {
 	for _, later := range laterAlgorithms {
 		if _, ok := c.r.Header["X-Amz-Checksum-"+later[:1]+strings.ToLower(later[1:])]; ok {
@@ -87,8 +88,8 @@ func (c *call) refuseLater() error {
 	return nil
 }
 
-// claimed finds the one algorithm of which the request has a value in a header, or declares a
-// trailer, or both.
+// declaredChecksum returns the checksum that the request sends in a header, declares as a trailer,
+// or both. At most one algorithm is allowed.
 func (c *call) claimed() (a *algorithm, value string, trailer bool, err error) {
 	n := 0
 	for i := range algorithms {
@@ -118,7 +119,8 @@ func (c *call) claimed() (a *algorithm, value string, trailer bool, err error) {
 	return a, value, trailer, nil
 }
 
-// bodyChecksum is what the request claims of its body, nil for nothing. trailers comes from open.
+// bodyChecksum validates the checksum headers. The returned function takes the trailers from
+// openBody and returns the expected checksum of the body, or nil if there is none.
 func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *object.Checksum, err error) {
 	a, value, trailer, err := c.claimed()
 	if err != nil {
@@ -149,7 +151,7 @@ func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *obj
 				return "", plain(kind.MalformedTrailer)
 			case !a.valid(v):
 				return "", badRequest("Value for %s trailing header is invalid.", a.wire)
-			case value != "" && value != v: // at least one of them is not the body's
+			case value != "" && value != v: // the header and the trailer cannot both match the body
 				return "", kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", a.name)
 			}
 			return v, nil
@@ -157,7 +159,7 @@ func (c *call) bodyChecksum() (want func(trailers func() map[string]string) *obj
 	}, nil
 }
 
-// contentMD5 parses Content-MD5: 16 bytes, or nil without one.
+// contentMD5 returns the 16-byte digest in the Content-MD5 header, or nil if the header is absent.
 func (c *call) contentMD5() ([]byte, error) {
 	v, ok := c.r.Header["Content-Md5"]
 	if !ok {
@@ -170,7 +172,7 @@ func (c *call) contentMD5() ([]byte, error) {
 	return sum, nil
 }
 
-// echoChecksum puts a stored checksum into the headers.
+// setChecksumHeaders adds a stored checksum to the response headers.
 func echoChecksum(h *headers, v *object.ChecksumValue) {
 	if v == nil {
 		return
@@ -183,7 +185,7 @@ func echoChecksum(h *headers, v *object.ChecksumValue) {
 	}
 }
 
-// checksum puts a stored checksum into an XML answer.
+// writeChecksum adds a stored checksum to an XML response.
 func writeChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
 	if v == nil {
 		return

@@ -11,7 +11,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// compatibility is the page on which users see what there is.
+// readCompatibilityPage returns the contents of docs/s3-compatibility.md.
 func compatibility(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/s3-compatibility.md")
@@ -21,7 +21,8 @@ func compatibility(t *testing.T) string {
 	return string(page)
 }
 
-// rows are the first two cells of the tables between two headings: a name in backquotes, and what Holdfast does.
+// parseTableRows maps the first cell (a name in backquotes) to the second cell for each table row
+// between two headings.
 func rows(t *testing.T, from, to string) map[string]string {
 	t.Helper()
 	_, part, ok := strings.Cut(compatibility(t), "\n"+from+"\n")
@@ -92,7 +93,7 @@ func TestTheCompatibilityPageHasEveryError(t *testing.T) {
 	}
 }
 
-// A header that the package reads or writes is one that it names.
+// The page must mention every x-amz- header that the package reads or writes.
 func TestTheCompatibilityPageHasEveryHeader(t *testing.T) {
 	page := strings.ToLower(compatibility(t))
 	files, err := filepath.Glob("*.go")

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// completeUpload makes an object of an upload's parts.
+// completeUpload implements CompleteMultipartUpload.
 func (c *call) completeUpload() error {
 	req, err := c.completeRequest()
 	if err != nil {
@@ -44,7 +44,7 @@ func (c *call) completeUpload() error {
 	})
 }
 
-// completeRequest takes what the headers say.
+// parseCompleteRequest builds the engine request from the headers and the query.
 func (c *call) completeRequest() (object.CompleteRequest, error) {
 	req := object.CompleteRequest{Bucket: c.bucket, Key: c.key, Events: c.outgoing(c.key, notification.ObjectCreatedMultipart, "")}
 	var err error
@@ -74,8 +74,8 @@ func (c *call) completeRequest() (object.CompleteRequest, error) {
 	return req, nil
 }
 
-// wholeChecksum is what the client claims of the object to be; a composite one may end in the
-// number of parts.
+// parseObjectChecksum returns the checksum that the client expects for the whole object. A
+// composite checksum may end with the part count.
 func (c *call) wholeChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, error) {
 	if err := c.refuseLater(); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (c *call) wholeChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, e
 		if v != nil {
 			return nil, badRequest("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 		}
-		if sum, _, _ := strings.Cut(text, "-"); !a.valid(sum) { // and so none of the object's
+		if sum, _, _ := strings.Cut(text, "-"); !a.valid(sum) { // a malformed checksum cannot match the object
 			return nil, kind.New(kind.BadDigest, "The %s you specified did not match the calculated checksum.", strings.ToLower(a.name))
 		}
 		v = &object.ChecksumValue{Algorithm: a.id, Type: typ, Value: text}
@@ -98,8 +98,8 @@ func (c *call) wholeChecksum(typ metapb.Checksum_Type) (*object.ChecksumValue, e
 	return v, nil
 }
 
-// parseParts takes the parts that the upload is completed with. Without a document there are none: the engine refuses
-// that, behind an upload that does not exist.
+// parseParts parses the part list of CompleteMultipartUpload. It returns nil for an empty body, so
+// that the engine can report a missing upload before it rejects the empty list.
 func parseParts(doc xmlio.Doc) ([]object.CompletePart, error) {
 	if doc == nil {
 		return nil, nil
@@ -164,7 +164,7 @@ func algorithmOfElement(name string) *algorithm {
 	return nil
 }
 
-// location is the URL of the new object as the client would write it.
+// objectURL returns the URL of the new object, using the scheme and host of the request.
 func (c *call) location() string {
 	scheme := "http://"
 	if c.secure {

@@ -10,9 +10,9 @@ import (
 	"holdfast/object"
 )
 
-// readCondition takes the four conditional headers of a read, or with a prefix those of a copy's
-// source. By RFC 9110, section 13.2.2, an ETag outranks a date, so the date that does not count
-// is dropped here.
+// parseReadCondition parses the four conditional headers of a read. With a prefix, it parses the
+// conditions on a copy source. An ETag condition takes precedence over the corresponding date
+// condition (RFC 9110, section 13.2.2), so that date is dropped.
 func (c *call) readCondition(prefix string) object.ReadCondition {
 	var rc object.ReadCondition
 	h := c.r.Header
@@ -27,14 +27,15 @@ func (c *call) readCondition(prefix string) object.ReadCondition {
 	}
 	if len(rc.IfNoneMatch) == 0 {
 		rc.IfModifiedSince = httpTime(first(h[prefix+"If-Modified-Since"]))
-		if rc.IfModifiedSince.After(c.s.cfg.Now()) { // of a client whose clock is fast: AWS ignores it, too
+		if rc.IfModifiedSince.After(c.s.cfg.Now()) { // like AWS, ignore dates in the future
 			rc.IfModifiedSince = time.Time{}
 		}
 	}
 	return rc
 }
 
-// httpTime is the zero time when the text is no HTTP date: RFC 9110 has such a header ignored.
+// parseHTTPTime parses an HTTP date. It returns the zero time if s is invalid, because RFC 9110
+// requires such headers to be ignored.
 func httpTime(s string) time.Time {
 	if s == "" {
 		return time.Time{}
@@ -46,9 +47,9 @@ func httpTime(s string) time.Time {
 	return t
 }
 
-// etagList splits the values of If-Match or If-None-Match into ETags without quotes. A weak one
-// stands for its strong form where the comparison is weak (If-None-Match), and else keeps its
-// W/, which no stored ETag has. S3 takes ETags without quotes too.
+// parseETagList splits If-Match or If-None-Match values into unquoted ETags. Like S3, it also
+// accepts ETags without quotes. If weak is set (If-None-Match), the W/ prefix is removed. Otherwise
+// it is kept, so that the ETag matches no object.
 func etagList(values []string, weak bool) []string {
 	var list []string
 	for _, v := range values {
@@ -66,7 +67,8 @@ func etagList(values []string, weak bool) []string {
 	return list
 }
 
-// nextETag cuts the first member off a list; a comma between quotes belongs to the ETag.
+// nextETag splits the first ETag off a comma-separated list. A comma inside quotes is part of the
+// ETag.
 func nextETag(v string) (tag, rest string) {
 	quoted := false
 	for i := 0; i < len(v); i++ {
@@ -80,7 +82,8 @@ func nextETag(v string) (tag, rest string) {
 	return v, ""
 }
 
-// unquote removes the quotes of an ETag. "*" in quotes is an ETag that no object has, not the asterisk: it keeps them.
+// unquoteETag removes the quotes around an ETag. A quoted "*" keeps its quotes so that it is not
+// mistaken for the wildcard.
 func unquote(tag string) string {
 	if len(tag) >= 2 && tag[0] == '"' && tag[len(tag)-1] == '"' && tag != `"*"` {
 		return tag[1 : len(tag)-1]
@@ -88,7 +91,7 @@ func unquote(tag string) string {
 	return tag
 }
 
-// The names of the conditions of writes and deletes, as they are spelled on the wire.
+// Conditional headers of writes and deletes.
 const (
 	ifMatch     = "If-Match"
 	ifNoneMatch = "If-None-Match"
@@ -96,8 +99,8 @@ const (
 	ifSize      = "X-Amz-If-Match-Size"
 )
 
-// unbuiltCondition is AWS's answer to a conditional header that a write does not have. Clients show the message alone, so it has
-// the reason, too.
+// unsupportedCondition returns the AWS error for a conditional header that writes do not support.
+// The reason is repeated in the message because clients display nothing else.
 func unbuiltCondition(header, why string) error {
 	return kind.About(kind.New(kind.Unbuilt, "A header you provided implies functionality that is not implemented. %s", why), "Header", header, "additionalMessage", why)
 }
@@ -106,7 +109,7 @@ func unbuiltValue(name string) error {
 	return unbuiltCondition(name, "We don't accept the provided value of "+name+" header for this API")
 }
 
-// oneETag reads If-Match of a write or a delete: an ETag or the asterisk.
+// parseSingleETag parses the If-Match header of a write or delete, which must be one ETag or "*".
 func oneETag(values []string) (string, error) {
 	list := etagList(values, false)
 	switch {
@@ -118,8 +121,9 @@ func oneETag(values []string) (string, error) {
 	return list[0], nil
 }
 
-// writeCondition reads the conditions of a write: If-None-Match with an asterisk, or If-Match with an ETag. Policies
-// against overwriting ask only whether the header is there, so no value may let a write replace any object.
+// parseWriteCondition parses the condition of a write: either If-None-Match with "*" or If-Match
+// with an ETag. Policies that prevent overwrites check only that the header is present, so no value
+// may allow replacing an arbitrary object.
 func (c *call) writeCondition() (object.Condition, error) {
 	var cond object.Condition
 	match, noneMatch := c.r.Header[ifMatch], c.r.Header[ifNoneMatch]
@@ -148,7 +152,7 @@ func (c *call) writeCondition() (object.Condition, error) {
 	return cond, nil
 }
 
-// deleteCondition reads the conditions of a delete.
+// parseDeleteCondition parses the conditional headers of a delete.
 func (c *call) deleteCondition() (object.Condition, error) {
 	var cond object.Condition
 	if v := c.r.Header[ifMatch]; len(v) > 0 {
@@ -175,10 +179,11 @@ func (c *call) deleteCondition() (object.Condition, error) {
 	return cond, nil
 }
 
-// comparesContent reports whether a delete tells by its answer something of the object that only its readers may know.
+// comparesContent reports whether the result of a conditional delete reveals information that
+// requires read permission.
 func (c *call) comparesContent() bool {
 	cond, err := c.deleteCondition()
-	return err == nil && comparesContent(&cond) // a wrong condition fails the delete before anything is compared
+	return err == nil && comparesContent(&cond) // an invalid condition fails the delete before any comparison
 }
 
 func comparesContent(cond *object.Condition) bool {

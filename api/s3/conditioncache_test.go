@@ -17,8 +17,8 @@ func countedCondition() string {
 	return `{"StringLike":{"aws:UserAgent":[` + strings.Join(slices.Repeat([]string{value}, countedValues), ",") + `]}}`
 }
 
-// evaluations returns how often a request evaluates countedCondition in a Deny of the caller's
-// policy. The baseline is the same request with a condition that does not allocate.
+// countEvaluations estimates how often a request evaluates countedCondition in a Deny statement of
+// the caller's policy. The baseline is the same request with a condition that does not allocate.
 func evaluations(t *testing.T, allowed string, prepare func(*bench), request func(*bench)) int {
 	allocations := func(condition string) float64 {
 		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"`+allowed+`","Resource":"*"},

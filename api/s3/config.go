@@ -17,83 +17,91 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Limits of one request. Those of objects are object.Max….
+// Per-request limits and defaults. Object limits are defined in package object.
 const (
-	maxXML           = 1 << 20  // bytes of an XML body
-	maxLongXML       = 2 << 20  // the same where 10,000 parts or 1,000 keys are named
-	maxHeaders       = 16 << 10 // bytes of all header names and values; AWS has 8 KiB
-	deleteWorkers    = 32       // deletes of one DeleteObjects at a time: they share group commits
-	maxVersionID     = 1024     // bytes of a version ID or an upload ID that a client names
+	maxXML           = 1 << 20  // maximum size of an XML body
+	maxLongXML       = 2 << 20  // limit for XML bodies that list 10,000 parts or 1,000 keys
+	maxHeaders       = 16 << 10 // total size of header names and values; AWS allows 8 KiB
+	deleteWorkers    = 32       // concurrent deletes per DeleteObjects, so that they share commits
+	maxVersionID     = 1024     // maximum length of a version ID or upload ID in a request
 	defaultRegion    = "us-east-1"
 	defaultIdle      = time.Minute
 	defaultKeepAlive = 5 * time.Second
-	deadlineSlack    = 8       // a deadline is moved when 1/8 of its time has passed, not at every read
-	maxListWriter    = 1 << 20 // bytes of an XML buffer that is kept for the next answer
-	smallXMLWriter   = 4 << 10 // bytes of one to begin with
+	deadlineSlack    = 8       // extend a deadline after 1/8 of the timeout, not on every read
+	maxListWriter    = 1 << 20 // largest XML buffer that is reused, in bytes
+	smallXMLWriter   = 4 << 10 // initial size of an XML buffer
 )
 
-// Observer counts finished requests: the operation by its S3 name ("Unknown" where a request is
-// none), the status (499 when the client went away first), seconds, and bytes of the bodies.
+// Observer records metrics for finished requests. It receives the S3 operation name ("Unknown" if
+// no route matched), the status (499 if the client disconnected), the duration, and the sizes of
+// the request and response bodies.
 type Observer interface {
 	Observe(op string, code int, seconds float64, in, out int64)
 }
 
-// Config is what a Server is made of.
+// Config holds the settings and dependencies of a Server.
 type Config struct {
-	// Engine stores and finds objects. Required.
+	// Engine stores and retrieves objects. Required.
 	Engine Engine
-	// Credentials finds the secret of an access key. Required.
+	// Credentials looks up the secret for an access key. Required.
 	Credentials sigv4.Lookup
-	// Region is what requests are signed for and buckets are in; "" is us-east-1.
+	// Region is the signing region and the region of all buckets. The default is us-east-1.
 	Region string
-	// Directory knows the accounts. Required. The Credentials hand on an *access.Identity for each access key.
+	// Directory looks up accounts. Required. Credentials must return an *access.Identity for each
+	// access key.
 	Directory access.Directory
-	// DefaultOwnership is that of buckets which do not say otherwise; "" is acl.Enforced.
+	// DefaultOwnership applies to buckets without ownership controls. The default is acl.Enforced.
 	DefaultOwnership acl.Ownership
-	// KMSNames turns what clients call a master key into its name, and back.
+	// KMSNames converts between client-facing key identifiers and master key names.
 	KMSNames kms.Names
-	// BlockSSEC refuses uploads with SSE-C to buckets that do not say otherwise.
+	// BlockSSEC rejects SSE-C uploads unless the bucket explicitly allows them.
 	BlockSSEC bool
-	// Console: the web console is served beside this API. Objects that can run scripts are then kept away from it.
+	// Console indicates that the web console is served on the same origin. Objects are then
+	// sandboxed so that their scripts cannot access it.
 	Console bool
-	// PostSignatureV2 lets browsers' forms be signed by Signature Version 2 (HMAC-SHA1 of the policy)
-	// too. Nothing but forms.
+	// PostSignatureV2 accepts Signature Version 2 (HMAC-SHA1 of the policy) in browser POST forms.
+	// It does not affect other requests.
 	PostSignatureV2 bool
-	// PresignSignatureV2 accepts presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI.
+	// PresignSignatureV2 accepts presigned URLs with Signature Version 2, the default of boto3 and
+	// the AWS CLI.
 	PresignSignatureV2 bool
-	// Domains are the host names below which a first label is a bucket (virtual-host style): "s3.example.org", in any
-	// spelling that ParseDomains takes. The domain itself, and any other host, is path style.
+	// Domains lists the base domains for virtual-hosted-style requests, such as "s3.example.org",
+	// in any form that ParseDomains accepts. Requests to a base domain itself or to any other host
+	// are path-style.
 	Domains []string
-	// SecretsOverHTTP answers new secret keys to clients without TLS, too.
+	// SecretsOverHTTP allows new secret keys to be returned to clients that do not use TLS.
 	SecretsOverHTTP bool
-	// TrustedProxies may say by X-Forwarded-Proto that the client's side of them was TLS.
+	// TrustedProxies lists the proxies whose X-Forwarded-Proto and X-Forwarded-For headers are
+	// trusted.
 	TrustedProxies []netip.Prefix
-	// idleTimeout ends a connection whose client neither sends nor takes a byte for so long while
-	// a body flows; 0 is one minute. The http.Server needs a ReadHeaderTimeout and a WriteTimeout
-	// of its own for what lies outside of bodies, and no ReadTimeout.
+	// idleTimeout closes a connection if a body transfer makes no progress for this long. The
+	// default is one minute. It covers only bodies, so the http.Server needs its own
+	// ReadHeaderTimeout and WriteTimeout, and must not set ReadTimeout.
 	idleTimeout time.Duration
-	// decisionAge and documentTime are defaultDecisionAge and defaultDocumentTime but in tests.
+	// decisionAge and documentTime override defaultDecisionAge and defaultDocumentTime in tests.
 	decisionAge, documentTime time.Duration
-	// keepAlive is how long CompleteMultipartUpload and copies may take in silence: after that the answer begins, as
-	// AWS has it, with 200 and white space, and tells in its body how it ended. Default 5 s.
+	// keepAlive is how long CompleteMultipartUpload and copies may run before the response starts.
+	// After that, as on AWS, the server sends status 200 and white space, and reports the outcome
+	// in the body. The default is 5 s.
 	keepAlive time.Duration
-	// Targets are the receivers of events. nil: there are none.
+	// Targets provides the event notification targets. It may be nil.
 	Targets Targets
-	// Replicas are the stores that buckets can be replicated to. nil: there are none.
+	// Replicas provides the replication targets. It may be nil.
 	Replicas Replicas
-	// Sources are the clusters that may replicate to buckets here. nil: there are none.
+	// Sources provides the clusters that may replicate to this one. It may be nil.
 	Sources Sources
-	// MinIO answers requests below /minio/admin/; nil: they are refused.
+	// MinIO handles requests under /minio/admin/. If it is nil, they are rejected.
 	MinIO http.Handler
-	// Now is the clock that signatures are held against: time.Now but in tests.
+	// Now returns the time used to verify signatures. The default is time.Now.
 	Now func() time.Time
-	// Logger gets a line a request at debug, and each 5xx at error.
+	// Logger receives every request at debug level and 5xx responses at error level.
 	Logger *slog.Logger
 	// Metrics may be nil.
 	Metrics Observer
-	// Audit gets a line a request. nil: there is none.
+	// Audit receives one entry per request. It may be nil.
 	Audit *audit.Log
-	// AccessLogs gets a line a request to a bucket that has such a log. nil: nobody gets them.
+	// AccessLogs receives a record for each request to a bucket with access logging enabled. It may
+	// be nil.
 	AccessLogs *accesslog.Log
 }
 

@@ -16,18 +16,20 @@ import (
 	"holdfast/object"
 )
 
-// S3 Control is a second API of S3, for accounts. Terraform reads and writes the tags of buckets by it.
+// S3 Control is the account-level S3 API. Terraform uses it to read and write bucket tags.
 const (
 	controlPrefix    = "/v20180820/"
 	controlTags      = controlPrefix + "tags/"
 	headerAccountID  = "X-Amz-Account-Id"
 	controlNamespace = ` xmlns="http://awss3control.amazonaws.com/doc/2018-08-20/"`
 
-	// tagAttempts is how often a change of tags is retried after a conflict.
+	// maxTagAttempts is the maximum number of attempts for a tag update that conflicts with
+	// another.
 	tagAttempts = 8
 )
 
-// controlRoutes are the operations that are built, by method: all are about the tags of a resource.
+// controlRoutes maps HTTP methods to the implemented S3 Control operations, which all manage
+// resource tags.
 var controlRoutes = map[string]*route{
 	get:  {op: "ListTagsForResource", run: (*call).listResourceTags},
 	post: {op: "TagResource", run: (*call).tagResource},
@@ -36,13 +38,14 @@ var controlRoutes = map[string]*route{
 
 func controlAction(r *route) string { return "s3:" + r.op }
 
-// isControl reports whether a request is one to S3 Control. Its clients name the account in a header, and in front of the
-// host's name, where it must not be taken for a bucket.
+// isControl reports whether r is an S3 Control request. Clients send the account ID in a header and
+// also as a host name prefix, which must not be parsed as a bucket.
 func isControl(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, controlPrefix) && len(r.Header[headerAccountID]) > 0
 }
 
-// serveControl answers a request to S3 Control, errors too: they have an envelope of their own.
+// serveControl handles an S3 Control request. It also writes error responses, because S3 Control
+// uses a different XML envelope.
 func (c *call) serveControl() error {
 	err := c.runControl()
 	r := answer(err)
@@ -71,12 +74,12 @@ func (c *call) serveControl() error {
 	return nil
 }
 
-// runControl authenticates, authorises and runs an operation.
+// runControl authenticates, authorizes and runs an S3 Control operation.
 func (c *call) runControl() (err error) {
 	if c.identity, c.payload, err = c.s.verifier.Verify(c.r); err != nil {
 		return err
 	}
-	if c.identity.Version == sigv4.VersionTwo { // it covers neither the account nor the keys of tags
+	if c.identity.Version == sigv4.VersionTwo { // V2 signs neither the account ID nor the tag keys
 		return badRequest("S3 Control needs Signature Version 4")
 	}
 	if c.who = access.From(c.identity); c.who.Type == policy.Anonymous {
@@ -105,7 +108,7 @@ func (c *call) runControl() (err error) {
 	return route.run(c)
 }
 
-// bucketOfARN is the bucket that an ARN names, in whatever partition.
+// bucketFromARN returns the bucket name in an ARN. It accepts any partition.
 func bucketOfARN(arn string) (string, error) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || !strings.HasPrefix(part[2], "s3") || part[5] == "" {
@@ -117,7 +120,8 @@ func bucketOfARN(arn string) (string, error) {
 	return part[5], nil
 }
 
-// allowTags decides about the operation on the bucket. What the request does to tags are condition keys.
+// authorizeTagging authorizes an S3 Control operation on the bucket. The tags being set or removed
+// are provided as condition keys.
 func (c *call) allowTags(set tagging.Set, names []string) error {
 	who := *c.who
 	who.Tags = maps.Clone(who.Tags)
@@ -194,7 +198,8 @@ func (c *call) untagResource() error {
 	})
 }
 
-// changeTags replaces the tags of the bucket by what change makes of them. Two changes at a time both count.
+// updateBucketTags replaces the bucket's tags with the result of change. It retries on conflict, so
+// concurrent updates are not lost.
 func (c *call) changeTags(change func(tagging.Set) tagging.Set) error {
 	c.authorized = true
 	for attempt := 1; ; attempt++ {
@@ -206,7 +211,7 @@ func (c *call) changeTags(change func(tagging.Set) tagging.Set) error {
 		if err != nil {
 			return err
 		}
-		set, err := tagging.ParseBucket(xmlio.Document(change(old))) // holds it against the limit
+		set, err := tagging.ParseBucket(xmlio.Document(change(old))) // enforces the limit on the number of tags
 		if err != nil {
 			return err
 		}
@@ -232,7 +237,7 @@ func bucketTags(b *object.BucketInfo) (tagging.Set, error) {
 	return tagging.ParseBucket(string(doc))
 }
 
-// readResourceTags reads a TagResourceRequest.
+// parseResourceTags parses a TagResourceRequest document.
 func readResourceTags(text string) (tagging.Set, error) {
 	root, err := xmlio.Decode(text, "TagResourceRequest", tagging.MaxBytes)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 
 const tagsOfDocs = "/v20180820/tags/arn%3Aaws%3As3%3A%3A%3Adocs"
 
-// control sends a request to S3 Control as SDKs do: the account is in a header and in front of the host.
+// doControl sends an S3 Control request as SDKs do, with the account ID in a header and as a host
+// name prefix.
 func (b *bench) control(c *sigv4.Credentials, method, target, body string) reply {
 	b.t.Helper()
 	return b.doAs(c, method, target, body, "X-Amz-Account-Id", rootAccount.ID, "Host", rootAccount.ID+".s3.test")
@@ -48,7 +49,7 @@ func TestBucketTagsByS3Control(t *testing.T) {
 	b.want(204, b.control(&testCredentials, "DELETE", tagsOfDocs+"?tagKeys=d", ""))
 	b.wantError(404, "NoSuchTagSet", b.do("GET", "/docs?tagging", ""))
 
-	// An object of a bucket that is called so has no account in its request.
+	// Without the account header, the same path addresses an object in a bucket named v20180820.
 	b.want(200, b.do("PUT", "/v20180820", ""))
 	b.want(200, b.do("PUT", tagsOfDocs, "x"))
 }
@@ -106,7 +107,8 @@ func TestS3ControlErrorsHaveTheirEnvelope(t *testing.T) {
 	}
 }
 
-// The rights are those of AWS, with the tags that are set or removed as condition keys.
+// The required actions match AWS, and the tags being set or removed are available as condition
+// keys.
 func TestS3ControlAsksForRights(t *testing.T) {
 	for name, c := range map[string]struct {
 		statement           string

@@ -7,8 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// copyObject makes an object of another one, or changes one in place: onto itself with another
-// customer key it is a rotation.
+// copyObject implements CopyObject. Copying an object onto itself updates it in place, for example
+// to rotate its SSE-C key.
 func (c *call) copyObject() error {
 	req, err := c.copyRequest()
 	if err != nil {
@@ -36,14 +36,14 @@ func (c *call) copyObject() error {
 	})
 }
 
-// echoSourceVersion tells which version was copied, where the source's bucket has versions.
+// setSourceVersionHeader reports the version that was copied, if the source bucket is versioned.
 func echoSourceVersion(h *headers, version string) {
 	if version != "" && version != "null" {
 		h.set("x-amz-copy-source-version-id", version)
 	}
 }
 
-// changes reports whether a copy onto itself would change something.
+// copyModifiesObject reports whether copying an object onto itself would change it.
 func (c *call) changes(req *object.CopyRequest) bool {
 	_, class := c.r.Header["X-Amz-Storage-Class"]
 	return req.Replace || req.ReplaceTags || class || req.Customer != nil || req.SSE.Method != 0 || req.Source.Customer != nil ||
@@ -82,7 +82,8 @@ func (c *call) copyRequest() (object.CopyRequest, error) {
 	return req, nil
 }
 
-// directive tells whether the request's attributes replace those of the source.
+// parseDirective reports whether the given COPY/REPLACE directive header is REPLACE. unknown is the
+// error message for an invalid value.
 func (c *call) directive(header, unknown string) (replace bool, err error) {
 	switch c.header(header) {
 	case "", "COPY":

@@ -63,7 +63,7 @@ func FuzzCopySource(f *testing.F) {
 		if !validBucket(src.Bucket) || src.Key == "" || len(src.Key) > object.MaxKeyLen || !utf8.ValidString(src.Key) {
 			t.Fatalf("%q is %+v", s, src)
 		}
-		// Written as an SDK would, it names the same.
+		// Encoding the result as an SDK would must round-trip.
 		again, err := parseCopySource("/" + src.Bucket + "/" + escapePath(src.Key))
 		if err != nil || again.Bucket != src.Bucket || again.Key != src.Key {
 			t.Fatalf("%q is %+v and then %+v, %v", s, src, again, err)
@@ -116,16 +116,16 @@ func TestACopyOntoItselfMustChangeSomething(t *testing.T) {
 	if got.message() != "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata, storage class, website redirect location or encryption attributes." {
 		t.Errorf("message %q", got.message())
 	}
-	b.wantError(400, "InvalidRequest", self("x-amz-meta-a", "1")) // without REPLACE it is dropped
+	b.wantError(400, "InvalidRequest", self("x-amz-meta-a", "1")) // ignored without REPLACE
 	b.want(200, self("x-amz-metadata-directive", "REPLACE", "x-amz-meta-a", "1"))
 	b.want(200, self("x-amz-tagging-directive", "REPLACE"))
 	b.want(200, self("x-amz-storage-class", "STANDARD"))
-	b.want(200, self(ssec('k')...)) // seal it
+	b.want(200, self(ssec('k')...)) // encrypt
 	b.want(200, self(append(ssec('n'), sourceSSEC('k')...)...))
 	if b.engine.objects["docs/k"].customer != keyMD5('n') {
 		t.Error("the key was not changed")
 	}
-	b.want(200, self(sourceSSEC('n')...)) // open it
+	b.want(200, self(sourceSSEC('n')...)) // decrypt
 	if b.engine.objects["docs/k"].customer != "" {
 		t.Error("the object is still sealed")
 	}

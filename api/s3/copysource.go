@@ -9,12 +9,12 @@ import (
 	"holdfast/object"
 )
 
-// prefixCopySource begins the conditional headers of a copy's source.
+// prefixCopySource is the prefix of the conditional headers for a copy source.
 const prefixCopySource = "X-Amz-Copy-Source-"
 
-// parseCopySource takes x-amz-copy-source: [/]bucket/key[?versionId=id], bucket and key
-// percent-encoded. It is decoded once and then split at the first '/', as a path is; what comes
-// out is the only name of the source, for authorisation and for the engine. A '+' is a space, as AWS has it.
+// parseCopySource parses x-amz-copy-source, which has the form [/]bucket/key[?versionId=id] with
+// bucket and key percent-encoded. Like a request path, it is decoded once and then split at the
+// first '/'. As on AWS, '+' decodes to a space. Authorization and the engine both use this result.
 func parseCopySource(v string) (object.Source, error) {
 	var src object.Source
 	path, query, hasQuery := strings.Cut(v, "?")
@@ -47,7 +47,7 @@ func parseCopySource(v string) (object.Source, error) {
 	return src, nil
 }
 
-// copySource takes all that a request says of the source of a copy.
+// parseSourceHeaders parses all headers that describe the source of a copy.
 func (c *call) copySource() (object.Source, error) {
 	if len(c.r.Header[headerCopySource]) > 1 {
 		return object.Source{}, wrongSource("x-amz-copy-source was given more than once.")
@@ -68,7 +68,8 @@ func (c *call) copySource() (object.Source, error) {
 	return src, nil
 }
 
-// wrongSource refuses x-amz-copy-source. AWS repeats its name where other arguments have their value.
+// invalidCopySource returns an InvalidArgument error for x-amz-copy-source. As on AWS,
+// ArgumentValue holds the header name instead of its value.
 func wrongSource(message string) error {
 	return wrongArgument("x-amz-copy-source", "x-amz-copy-source", "%s", message)
 }

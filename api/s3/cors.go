@@ -17,8 +17,8 @@ const (
 	headerVary           = "Vary"
 )
 
-// preflight answers a browser's question whether another site may ask. A bucket that is not there
-// allows as little as one without rules, in the same words.
+// handlePreflight responds to a CORS preflight request. A missing bucket gets the same response as
+// a bucket without CORS rules.
 func (c *call) preflight() error {
 	rules, err := c.corsRules()
 	if err != nil && !kind.Is(err, kind.NoSuchBucket) {
@@ -34,9 +34,9 @@ func (c *call) preflight() error {
 	return nil
 }
 
-// crossOrigin puts into every answer what the bucket's rules say to the page that asks: into an
-// error's too, or the page could not read it. It comes before authentication; what it tells is
-// what a preflight tells anybody.
+// applyCORS adds the CORS headers for the request's origin. Error responses need them too, or the
+// page could not read the error. It runs before authentication, but reveals no more than a
+// preflight request.
 func (c *call) crossOrigin() {
 	origin := c.header(headerOrigin)
 	if origin == "" || c.level == levelService {
@@ -52,10 +52,10 @@ func (c *call) crossOrigin() {
 		c.allowOrigin(allowed)
 		return
 	}
-	c.w.Header()[headerVary] = varyOrigin // a cache must not give this answer to another origin
+	c.w.Header()[headerVary] = varyOrigin // caches must not serve this response to another origin
 }
 
-// Shared; nobody appends to it.
+// varyOrigin is shared between responses and must not be modified.
 var varyOrigin = []string{"Origin, Access-Control-Request-Headers, Access-Control-Request-Method"}
 
 func (c *call) allowOrigin(list []cors.Header) {
@@ -64,7 +64,7 @@ func (c *call) allowOrigin(list []cors.Header) {
 	}
 }
 
-// corsRules are the rules of the bucket, nil if it has none.
+// corsRules returns the bucket's CORS rules, or nil if it has none.
 func (c *call) corsRules() (*cors.Config, error) {
 	if c.level == levelService || !validBucket(c.bucket) {
 		return nil, nil

@@ -9,8 +9,8 @@ import (
 	"holdfast/object"
 )
 
-// TestCORSRulesAreParsedOnce: a request with an Origin costs what the rules that it meets cost, however many there are. New
-// rules count at once.
+// The cost of a cross-origin request does not grow with the number of rules, and new rules take
+// effect immediately.
 func TestCORSRulesAreParsedOnce(t *testing.T) {
 	b := newBench(t)
 	put := func(name string, rules int, origin string) {

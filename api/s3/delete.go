@@ -8,7 +8,7 @@ import (
 	"holdfast/object"
 )
 
-// deleteObject removes one object; a key that is not there is no error.
+// deleteObject implements DeleteObject. Deleting a missing key succeeds.
 func (c *call) deleteObject() error {
 	if err := c.checkMFA(); err != nil {
 		return err
@@ -40,7 +40,8 @@ func (c *call) deleteObject() error {
 	return nil
 }
 
-// checkMFA refuses what would need a second factor: to ignore it would drop a safeguard.
+// checkMFA rejects requests with x-amz-mfa. MFA delete is not implemented, and ignoring the header
+// would silently drop a safeguard.
 func (c *call) checkMFA() error {
 	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
 		return unbuilt("Deleting with a second factor (x-amz-mfa)")

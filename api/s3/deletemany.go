@@ -15,16 +15,16 @@ import (
 	"holdfast/object"
 )
 
-// doomed is one entry of a DeleteObjects and what became of it.
+// deleteEntry holds one entry of a DeleteObjects request and its result.
 type doomed struct {
 	object.DeleteRequest
-	etag   string // as it was sent
+	etag   string // as sent by the client
 	result object.DeleteResult
 	err    error
 }
 
-// deleteObjects removes up to 1,000 objects. Each stands for itself: the answer is 200 with an
-// error for each that could not be removed.
+// deleteObjects implements DeleteObjects for up to 1,000 objects. Entries succeed or fail
+// independently, and the 200 response lists an error for each failed entry.
 func (c *call) deleteObjects() error {
 	if err := c.checkMFA(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (c *call) deleteObjects() error {
 	c.permitDoomed(list)
 	c.deleteAll(list)
 	for i := range list {
-		if d := &list[i]; replaced(&d.Condition, d.err) { // decided again, once
+		if d := &list[i]; replaced(&d.Condition, d.err) { // authorize again and retry once
 			d.err = nil
 			c.permitDoomed(list[i : i+1])
 			c.deleteOne(d)
@@ -61,7 +61,7 @@ func (c *call) deleteObjects() error {
 	return nil
 }
 
-// permitDoomed decides about each key.
+// authorizeDeletes authorizes each entry and records denials in its err field.
 func (c *call) permitDoomed(list []doomed) {
 	for i := range list {
 		d := &list[i]
@@ -76,7 +76,7 @@ func (c *call) permitDoomed(list []doomed) {
 	}
 }
 
-// deleteAll runs the deletes with a few workers: they wait for commits, and commits are shared.
+// deleteAll runs the deletes concurrently, so that they can share metadata commits.
 func (c *call) deleteAll(list []doomed) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -91,7 +91,7 @@ func (c *call) deleteAll(list []doomed) {
 }
 
 func (c *call) deleteOne(d *doomed) {
-	defer func() { // a panic here would not reach the recovery of the request's goroutine
+	defer func() { // the request goroutine cannot recover a panic in a worker
 		if v := recover(); v != nil {
 			d.err = c.s.panicked(c, v)
 		}
@@ -102,7 +102,7 @@ func (c *call) deleteOne(d *doomed) {
 	switch {
 	case kind.Is(d.err, kind.NoSuchKey), kind.Is(d.err, kind.NoSuchVersion):
 		d.err = nil
-	case kind.Is(d.err, kind.InvalidArgument): // a version ID that no version can have
+	case kind.Is(d.err, kind.InvalidArgument): // malformed version ID
 		d.err = plain(kind.NoSuchVersion)
 	}
 }
@@ -132,7 +132,7 @@ func (c *call) writeDoomed(x *xmlio.Writer, d *doomed, quiet bool) {
 	}
 }
 
-// parseDelete takes the keys. One that is too long fails by itself.
+// parseDelete parses a DeleteObjects body. A key that is too long fails only its own entry.
 func (c *call) parseDelete(doc xmlio.Doc) (list []doomed, quiet bool, err error) {
 	if doc == nil {
 		return nil, false, plain(kind.MalformedXML)
@@ -191,7 +191,8 @@ func (c *call) parseDoomed(doc xmlio.Doc, i int) (doomed, error) {
 	return d, nil
 }
 
-// xmlTime takes the two forms in which SDKs write a time in XML; the zero time for neither.
+// parseXMLTime parses the two time formats that SDKs use in XML, RFC 3339 and HTTP date. It returns
+// the zero time if s is invalid.
 func xmlTime(s string) time.Time {
 	if t, err := time.Parse(time.RFC3339, s); err == nil {
 		return t

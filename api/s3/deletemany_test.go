@@ -90,7 +90,7 @@ func TestOneFailedDeleteDoesNotStopTheOthers(t *testing.T) {
 	}
 }
 
-// AWS answers so to a version ID that no version can have.
+// The errors for a malformed version ID match AWS.
 func TestDeletesOfImpossibleVersions(t *testing.T) {
 	b := newBench(t).fill("k")
 	b.engine.fail["Delete"] = kind.New(kind.InvalidArgument, "Invalid version id specified")

@@ -11,15 +11,19 @@ import (
 	"holdfast/object"
 )
 
-// An S3 error has elements beside its code and its sentence: which bucket, which argument, which size. SDKs and tools read
-// some of them; the AWS Common Runtime finds the size of an empty object in no other place. They come from two sources:
+// In addition to its code and message, an S3 error has elements that identify the bucket, argument,
+// size and so on. SDKs and tools depend on some of them. For example, the AWS Common Runtime has no
+// other way to learn the size of an empty object. The elements have two sources:
 //
-//   - details: a table from the kind of an error to the elements that follow from the request.
-//   - kind.About: what only the code that refuses can know.
+//   - errorElements, which lists the elements that can be derived from the request for each error
+//     kind.
+//   - kind.About, which attaches values that only the failing code knows.
 //
-// None of them ever holds a key, a token or a signature: facts names each part of a request that may be sent back.
+// Elements never contain an encryption key, a token or a signature. elementValues lists every part
+// of a request that may be echoed.
 
-// details lists the elements of an error by its kind. "name" is a fact of the request, "name=value" says itself.
+// errorElements lists the XML elements for each error kind. An entry "name" takes its value from
+// elementValues, and "name=value" is a constant.
 var details = map[kind.Kind][]string{
 	kind.NoSuchBucket:        {"BucketName"},
 	kind.BucketExists:        {"BucketName"},
@@ -67,7 +71,7 @@ var details = map[kind.Kind][]string{
 	kind.SSECIncompatible:     {"ArgumentName=x-amz-server-side-encryption"},
 }
 
-// facts are what the elements of errors say of a request; "" leaves one out.
+// elementValues derives the value of each error element from the request. Empty values are omitted.
 var facts = map[string]func(c *call, k kind.Kind) string{
 	"BucketName":            func(c *call, _ kind.Kind) string { return c.missingBucket() },
 	"Key":                   func(c *call, k kind.Kind) string { return c.missing(k).Key },
@@ -86,7 +90,8 @@ var facts = map[string]func(c *call, k kind.Kind) string{
 	"ArgumentValue":         func(c *call, _ kind.Kind) string { return c.header(prefixCustomer + suffixAlgorithm) },
 }
 
-// writeDetails writes the elements of an error. What the error says itself outranks what follows from the request.
+// writeErrorDetails writes the detail elements of err. Values attached to err take precedence over
+// values derived from the request.
 func (c *call) writeDetails(x *xmlio.Writer, err error) {
 	said := kind.Details(err)
 	written := make(map[string]bool, len(said)/2)
@@ -116,7 +121,8 @@ func positive(n int64) string {
 	return itoa(n)
 }
 
-// missingBucket is the bucket that an error is about: a copy's source, if the destination is there.
+// missingBucket returns the bucket that an error refers to. For a copy, this is the source bucket
+// if the destination bucket exists.
 func (c *call) missingBucket() string {
 	if src := c.source(); src.Bucket != "" {
 		if _, err := c.bucketInfo(); err == nil {
@@ -126,7 +132,8 @@ func (c *call) missingBucket() string {
 	return c.bucket
 }
 
-// missing is the version that an error is about. A copy misses its source, but for a condition on the destination.
+// missingObject returns the object version that an error refers to. For a copy, this is the source,
+// unless a condition on the destination failed.
 func (c *call) missing(k kind.Kind) object.Source {
 	if src := c.source(); src.Key != "" && (k == kind.NoSuchKey || k == kind.NoSuchVersion) {
 		return src
@@ -134,7 +141,7 @@ func (c *call) missing(k kind.Kind) object.Source {
 	return object.Source{Bucket: c.bucket, Key: c.key, VersionID: c.query.get("versionId")}
 }
 
-// source is the source of a copy; empty for other requests.
+// copySourceOrZero returns the source of a copy, or the zero value for other requests.
 func (c *call) source() object.Source {
 	if c.r.Header[headerCopySource] == nil {
 		return object.Source{}
@@ -146,14 +153,14 @@ func (c *call) source() object.Source {
 	return src
 }
 
-// failedCondition names the header whose condition does not hold, if it can only be that one. An ETag in If-Match outranks
-// a date, so for a read it is always clear.
+// failedCondition returns the name of the conditional header that failed, or "" if it is ambiguous.
+// It is never ambiguous for a read, because If-Match takes precedence over a date.
 func (c *call) failedCondition() string {
 	var found []string
 	for _, prefix := range []string{prefixCopySource, ""} {
 		for _, name := range []string{"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
 			if c.r.Header[prefix+name] != nil {
-				found = append(found, strings.ToLower(prefix)+name) // x-amz-copy-source-If-Match: as AWS spells it
+				found = append(found, strings.ToLower(prefix)+name) // AWS spelling: x-amz-copy-source-If-Match
 			}
 		}
 	}
@@ -169,7 +176,7 @@ func (c *call) failedCondition() string {
 	return ""
 }
 
-// refusedMethod is the method of the request, or the one that a preflight asks for.
+// rejectedMethod returns the request method or, for a preflight, the method that it asks about.
 func (c *call) refusedMethod() string {
 	if v := c.header(headerRequestMethod); c.r.Method == options && v != "" {
 		return v
@@ -184,7 +191,8 @@ func (c *call) resourceType(k kind.Kind) string {
 	return [...]string{levelService: "SERVICE", levelBucket: "BUCKET", levelObject: "OBJECT"}[c.level]
 }
 
-// wrongArgument refuses an argument or a header by its name, and shows what it was. It is not for secrets.
+// invalidArgumentValue returns an InvalidArgument error that includes the name and value of a
+// parameter or header. Do not use it for secrets.
 func wrongArgument(name, value, format string, args ...any) error {
 	return kind.About(badArgument(format, args...), "ArgumentName", name, "ArgumentValue", value)
 }

@@ -1,31 +1,33 @@
-// Package s3 is the front of the S3 API: it turns HTTP requests into calls of the engine and the
-// engine's errors into S3's codes, statuses and XML.
+// Package s3 implements the S3 HTTP API. It translates requests into calls to the object engine,
+// and engine errors into S3 error codes, HTTP statuses and XML.
 //
-// Nouns:
+// The main types are:
 //
-//   - Server: the http.Handler for everything but /-/.
-//   - route: one S3 operation by name, with the shape of its requests and its handler. routes.go
-//     lists every operation of S3; one without a handler answers 501 by name.
-//   - target: the bucket and the key that a request names, taken from host and path once.
-//   - call: one request on its way through: target, query, identity, keys, answer.
-//   - row: what an error kind is in S3: code, status and sentence. error.go has the only table.
+//   - Server: the http.Handler for all paths except those under /-/.
+//   - route: an S3 operation, with its request pattern and its handler. routes.go lists every S3
+//     operation. A route without a handler returns a 501 error that includes the operation name.
+//   - target: the bucket and key of a request, parsed once from the host and path.
+//   - call: the state of one request: target, query, identity, encryption keys and response.
+//   - apiError: the S3 code, status and message for an error kind. The only mapping is in error.go.
 //
-// The way of a request (server.go): request ID, target, route, authentication, authorisation,
-// then the handler. Nothing of the engine is asked before authorisation.
+// For each request, server.go assigns a request ID, parses the target, finds the route,
+// authenticates, authorizes and runs the handler. No operation reaches the engine before it is
+// authorized.
 //
-// A browser's form (post.go) is authenticated by the signature of its policy, which is in its body: that handler
-// authenticates and authorises itself. Its fields take the place of the request's headers.
+// Browser POST uploads (post.go) are an exception. Their signature is in the body, so the handler
+// does its own authentication and authorization. The form fields replace the request headers.
 //
 // Invariants:
 //
-//   - The path is unescaped once, by net/http, and split once. The same decoded path is what
-//     sigv4 signs. A key is never cleaned: "..", "//" and a backslash are bytes like others.
-//     So this handler must not stand behind http.ServeMux, which cleans paths by redirect.
-//   - A query argument that is given twice is refused: the signature does not cover its order.
-//   - A customer's key arrives over TLS only, lives in a seal.CustomerKey and is zeroed when the
-//     handler returns. Its header is dropped from the request as soon as it is parsed.
-//   - A response is complete, or an error, or a broken connection; never short and well-formed.
-//   - Header values from clients that come back in answers hold no control characters.
-//   - Every body is bounded: XML by maxXML and maxLongXML, objects by object.MaxPutSize.
-//   - Reads and writes of bodies have idle deadlines which move as data flows.
+//   - The path is unescaped once, by net/http, and split once. sigv4 signs the same decoded path.
+//     Keys are never cleaned: "..", "//" and backslashes have no special meaning. The handler must
+//     therefore not be mounted on an http.ServeMux, which redirects to cleaned paths.
+//   - Duplicate query parameters are rejected, because the signature does not cover their order.
+//   - SSE-C keys are accepted only over TLS, are kept in a seal.CustomerKey and are zeroed when the
+//     handler returns. The key header is removed from the request as soon as it is parsed.
+//   - A request ends with a complete response, an error response or an aborted connection. A
+//     truncated response never looks well-formed.
+//   - Client-supplied header values that are echoed in responses contain no control characters.
+//   - Every body has a size limit: maxXML or maxLongXML for XML, object.MaxPutSize for objects.
+//   - Body reads and writes have idle deadlines, which are extended while data flows.
 package s3

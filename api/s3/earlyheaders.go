@@ -26,7 +26,8 @@ func (e *earlyHeaders) update(p object.Preview) error {
 	return nil
 }
 
-// freeze returns the preview to send and rejects later changes. It returns false if there is none yet.
+// freeze returns the preview to send and rejects later changes. It returns false if there is none
+// yet.
 func (e *earlyHeaders) freeze() (object.Preview, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

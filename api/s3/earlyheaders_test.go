@@ -13,7 +13,8 @@ import (
 	"holdfast/seal"
 )
 
-// previewEngine reports the first preview, waits for release, and then returns the last as its result.
+// previewEngine reports the first preview, waits for release, and then returns the last as its
+// result.
 type previewEngine struct {
 	Engine
 	first, last object.Preview

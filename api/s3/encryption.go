@@ -10,7 +10,7 @@ import (
 	"holdfast/seal"
 )
 
-// The headers of encryption by their canonical names.
+// Encryption header names and their parts.
 const (
 	prefixCustomer       = "X-Amz-Server-Side-Encryption-Customer-"
 	prefixSourceCustomer = "X-Amz-Copy-Source-Server-Side-Encryption-Customer-"
@@ -25,7 +25,8 @@ const (
 	wireCustomerMD5       = "x-amz-server-side-encryption-customer-key-MD5"
 )
 
-// noticeCustomer looks at one header by its canonical name: is it about a customer's key?
+// detectSSECHeader sets customerSent if the canonical name is an SSE-C header. It rejects a common
+// misspelling of the copy source headers.
 func (c *call) noticeCustomer(name string) error {
 	switch {
 	case strings.HasPrefix(name, prefixCustomer), strings.HasPrefix(name, prefixSourceCustomer):
@@ -37,21 +38,21 @@ func (c *call) noticeCustomer(name string) error {
 	return nil
 }
 
-// takeCustomer parses the SSE-C headers of the object or the destination.
+// parseCustomerKey parses the SSE-C headers of the object or copy destination.
 func (c *call) takeCustomer() (err error) {
 	c.customer, err = c.takeKey(prefixCustomer)
 	return err
 }
 
-// takeSourceCustomer parses the SSE-C headers of a copy's source.
+// parseSourceCustomerKey parses the SSE-C headers of the copy source.
 func (c *call) takeSourceCustomer() (err error) {
 	c.sourceCustomer, err = c.takeKey(prefixSourceCustomer)
 	return err
 }
 
-// takeKey parses one set of the three headers and drops the key from the request, so that nothing
-// which prints a request later can print it. (The string stays in memory until it is collected:
-// net/http made it.)
+// extractCustomerKey parses the three SSE-C headers with the given prefix. It removes the key from
+// the request so that it cannot be logged later. The string allocated by net/http stays in memory
+// until it is garbage collected.
 func (c *call) takeKey(prefix string) (*seal.CustomerKey, error) {
 	if !c.customerSent {
 		return nil, nil
@@ -75,15 +76,15 @@ func first(v []string) string {
 	return v[0]
 }
 
-// sseHeaders are the request's headers of encryption with keys that the server keeps.
+// sseHeaders returns the request's SSE-S3 and SSE-KMS headers.
 func (c *call) sseHeaders() seal.SSEHeaders {
 	h := c.r.Header
 	return seal.SSEHeaders{Method: h[headerSSE], KeyID: h[headerSSE+"-Aws-Kms-Key-Id"], Context: h[headerSSE+"-Context"],
 		BucketKey: h[headerSSE+"-Bucket-Key-Enabled"], Customer: c.sendsCustomer()}
 }
 
-// writeEncryption is for operations that make an object or an upload: which encryption is asked for, by the request
-// or by its bucket.
+// parseWriteEncryption determines the encryption of a new object or multipart upload from the
+// request headers or the bucket default.
 func (c *call) writeEncryption() error {
 	asked, err := c.sseHeaders().Parse()
 	if err != nil {
@@ -108,8 +109,9 @@ func (c *call) writeEncryption() error {
 	return c.permitMaster(policy.KMSGenerateDataKey, c.sse)
 }
 
-// uploadEncryption is for operations on an upload, whose encryption was chosen when it began: they take the customer's key.
-// Headers that choose keys of the server again are ignored, since mc and others repeat them.
+// parseUploadEncryption parses the SSE-C key for an operation on an existing multipart upload. The
+// encryption was chosen when the upload was created, so SSE-S3 and SSE-KMS headers, which mc and
+// other clients repeat, are ignored.
 func (c *call) uploadEncryption() error {
 	if h := c.sseHeaders(); h.Customer {
 		if err := h.Refuse(); err != nil {
@@ -119,7 +121,8 @@ func (c *call) uploadEncryption() error {
 	return c.takeCustomer()
 }
 
-// partEncryption is uploadEncryption for parts: the bucket may have come to refuse customers' keys since.
+// parsePartEncryption is like parseUploadEncryption, but also checks that the bucket has not
+// blocked SSE-C since the upload was created.
 func (c *call) partEncryption() error {
 	if err := c.uploadEncryption(); err != nil || c.customer == nil {
 		return err
@@ -131,7 +134,7 @@ func (c *call) partEncryption() error {
 	return c.refuseBlocked(conf)
 }
 
-// bucketEncryption is defaultEncryption of the request's bucket.
+// bucketEncryption returns the encryption configuration of the request's bucket.
 func (c *call) bucketEncryption() (*encryption.Config, error) {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -147,14 +150,14 @@ func (c *call) refuseBlocked(conf *encryption.Config) error {
 	return nil
 }
 
-// defaultEncryption is the bucket's document; nil without.
+// defaultEncryption returns the encryption configuration of b, or nil if it has none.
 func defaultEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	doc := b.Documents[settingEncryption]
 	if len(doc) == 0 {
 		return nil, nil
 	}
 	conf, err := encryption.Parse(string(doc))
-	if err != nil { // not to encrypt would be the wrong answer
+	if err != nil { // fail rather than store the object unencrypted
 		return nil, kind.Wrap(kind.Damaged, err, "the encryption settings of bucket %q", b.Name)
 	}
 	return conf, nil
@@ -174,7 +177,8 @@ func bucketSSE(conf *encryption.Config) seal.SSE {
 	return s
 }
 
-// readEncryption is for operations on what is there: they take the customer's key and nothing else.
+// parseReadEncryption parses the SSE-C key for reading an object and rejects other encryption
+// headers.
 func (c *call) readEncryption() error {
 	if err := c.sseHeaders().Refuse(); err != nil {
 		return err
@@ -182,7 +186,8 @@ func (c *call) readEncryption() error {
 	return c.takeCustomer()
 }
 
-// sendsCustomer reports whether the request has a header of the object's or destination's key.
+// hasSSECHeaders reports whether the request has an SSE-C header for the object or copy
+// destination.
 func (c *call) sendsCustomer() bool {
 	if !c.customerSent {
 		return false
@@ -191,7 +196,8 @@ func (c *call) sendsCustomer() bool {
 	return len(h[prefixCustomer+suffixAlgorithm])+len(h[prefixCustomer+suffixKey])+len(h[prefixCustomer+suffixKeyMD5]) > 0
 }
 
-// echoEncryption tells the client how the object is sealed: of a customer's key algorithm and MD5, no more.
+// setEncryptionHeaders adds the object's encryption to the response. For SSE-C it returns only the
+// algorithm and the MD5 of the key.
 func (c *call) echoEncryption(h *headers, sse seal.SSE) {
 	if sse.Method != 0 {
 		h.set(wireSSE, sse.Method.Header())

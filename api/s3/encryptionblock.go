@@ -8,7 +8,7 @@ import (
 	"holdfast/object"
 )
 
-// formerEncryption reads the encryption settings that a bucket has; nil for none.
+// storedEncryption returns the bucket's current encryption settings, or nil if it has none.
 func formerEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	doc := b.Documents[settingEncryption]
 	if len(doc) == 0 {
@@ -21,8 +21,9 @@ func formerEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	return former, nil
 }
 
-// keepBlock has new encryption settings keep a block of SSE-C that they do not mention, as on AWS. Most tools know
-// nothing of such blocks, and would lift them with every change of the default encryption.
+// preserveSSECBlock keeps an existing SSE-C block if the new encryption settings do not mention it,
+// as AWS does. Most tools are unaware of the block and would otherwise remove it whenever they
+// change the default encryption.
 func keepBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	c := w.(*encryption.Config)
 	if c.Blocked != encryption.Unsaid {
@@ -37,7 +38,7 @@ func keepBlock(_ *call, b *object.BucketInfo, w xmlio.Writable, to *object.Bucke
 	return nil
 }
 
-// deleteBucketEncryption resets the default encryption. A block of SSE-C stays.
+// deleteBucketEncryption resets the default encryption but keeps an SSE-C block.
 func (c *call) deleteBucketEncryption() error {
 	b, err := c.bucketInfo()
 	if err != nil {

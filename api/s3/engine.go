@@ -7,7 +7,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Engine is what the handlers call: the roles below, which *object.Engine fills together.
+// Engine is the storage interface that the handlers use. *object.Engine implements it.
 type Engine interface {
 	bucketStore
 	reader
@@ -22,12 +22,12 @@ type Engine interface {
 	accepter
 }
 
-// accepter takes versions of other clusters.
+// replicaReceiver stores object versions replicated from other clusters.
 type accepter interface {
 	Accept(ctx context.Context, r *object.Replica) (missing int, err error)
 }
 
-// announcer takes the events of reads; those of changes travel with them.
+// accessNotifier publishes events for reads. Events for writes are part of the write request.
 type announcer interface {
 	Accessed(ctx context.Context, i *object.Info, o *metapb.Outgoing)
 }
@@ -45,7 +45,7 @@ type reader interface {
 	Head(ctx context.Context, r object.GetRequest) (*object.Reading, error)
 }
 
-// opener is reader.Get or reader.Head.
+// openFunc is the signature of reader.Get and reader.Head.
 type opener func(ctx context.Context, r object.GetRequest) (*object.Reading, error)
 
 type writer interface {
@@ -54,7 +54,7 @@ type writer interface {
 	Copy(ctx context.Context, r object.CopyRequest) (object.PutResult, error)
 }
 
-// updater changes what of a version may change without a new one.
+// updater reads and modifies the mutable metadata of an existing version.
 type updater interface {
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 	Update(ctx context.Context, r object.UpdateRequest) (object.Info, error)

@@ -13,8 +13,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// row is what an error kind is in S3. With own set, the sentence of the error itself is shown
-// and message stands in when there is none.
+// apiError is the S3 representation of an error kind. If useErrorMessage is set, the error's own
+// message is sent and message is only a fallback.
 type row struct {
 	code    string
 	status  int
@@ -22,18 +22,20 @@ type row struct {
 	own     bool
 }
 
-// statusGone is logged, never sent: the client went away before its answer.
+// statusClientClosed is logged when the client disconnects before the response. It is never sent.
 const statusGone = 499
 
 const (
 	msgPrecondition = "At least one of the pre-conditions you specified did not hold"
 	msgInternal     = "We encountered an internal error. Please try again."
-	// msgUnavailable is not AWS's sentence, which asks to reduce the request rate: mostly a node or a drive does not answer.
+	// msgUnavailable replaces the AWS message, which asks clients to reduce their request rate. The
+	// usual cause here is an unreachable node or drive.
 	msgUnavailable = "The cluster cannot serve this request now: it is overloaded, or nodes and drives that it needs do not answer. Please try again."
 	msgPartSSEC    = "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters."
 )
 
-// table is the one place where an error gets its HTTP face. The sentences are AWS's.
+// apiErrors is the only mapping from error kinds to HTTP responses. The messages match those of AWS
+// where AWS has the same error.
 var table = map[kind.Kind]row{
 	kind.Unknown:     {code: "InternalError", status: 500, message: msgInternal},
 	kind.Unavailable: {code: "SlowDown", status: 503, message: msgUnavailable},
@@ -79,8 +81,8 @@ var table = map[kind.Kind]row{
 	kind.MethodNotAllowed:    {code: "MethodNotAllowed", status: 405, message: "The specified method is not allowed against this resource."},
 	kind.NoSuchKeyCondition:  {code: "NoSuchKey", status: 404, message: "The specified key does not exist."},
 
-	// An unknown access key and a bad signature get one answer: to tell them apart would tell which
-	// keys exist. The log has the difference.
+	// An unknown access key gets the same response as a bad signature, so that clients cannot probe
+	// which keys exist. The log distinguishes the two.
 	kind.InvalidAccessKeyID:      {code: "SignatureDoesNotMatch", status: 403, message: msgSignature},
 	kind.TimeTooSkewed:           {code: "RequestTimeTooSkewed", status: 403, message: "The difference between the request time and the current time is too large."},
 	kind.AuthHeaderMalformed:     {code: "AuthorizationHeaderMalformed", status: 400, message: "The authorization header that you provided is not valid.", own: true},
@@ -151,7 +153,7 @@ var table = map[kind.Kind]row{
 
 const msgSignature = "The request signature we calculated does not match the signature you provided. Check your key and signing method."
 
-// answer finds the row of an error, with its sentence filled in.
+// toAPIError returns the S3 code, status and message for err.
 func answer(err error) row {
 	k := kind.Of(err)
 	if k == kind.Unknown {
@@ -166,7 +168,8 @@ func answer(err error) row {
 	if !ok {
 		r = table[kind.Unknown]
 	}
-	if errors.Is(err, object.ErrDataLost) { // clients do not retry 410, or mistake it for a deletion
+	// status 410, so that clients neither retry nor assume that the object was deleted
+	if errors.Is(err, object.ErrDataLost) {
 		r = row{code: "ObjectDataLost", status: http.StatusGone, message: "The object's data was permanently lost with the drives that stored it. Restore the object from a backup, or delete it."}
 	}
 	if code := kms.CodeOf(err); code != "" {
@@ -178,13 +181,13 @@ func answer(err error) row {
 	return r
 }
 
-// fail answers a request with an error. An answer that has begun cannot be taken back: then the
-// connection is broken, so that the client sees a short body.
+// sendError writes an error response. If the response has already started, it aborts the connection
+// so that the client sees a truncated body.
 func (c *call) fail(err error) {
 	r := answer(err)
 	if c.w.broken != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
-		// Whatever the engine made of it. A body that stalled cancels the context too, but has
-		// its own error, and somebody to read it.
+		// The disconnect overrides the engine's error. A stalled body also cancels the context, but
+		// it has its own 4xx error, which the client can still read.
 		err = kind.Wrap(kind.Canceled, err, "the client went away")
 		r = answer(err)
 	}
@@ -193,7 +196,7 @@ func (c *call) fail(err error) {
 		c.w.status = statusOf(c.w, r)
 		panic(http.ErrAbortHandler)
 	}
-	if r.status == http.StatusNotModified { // with the validators that the handler has set
+	if r.status == http.StatusNotModified { // keep the ETag and other validators that the handler set
 		c.w.WriteHeader(r.status)
 		return
 	}
@@ -206,7 +209,7 @@ func (c *call) fail(err error) {
 		c.w.Header()["Retry-After"] = []string{"1"}
 	case http.StatusMethodNotAllowed:
 		c.w.Header()["Allow"] = []string{c.allow()}
-	case http.StatusNotFound: // AWS leaves it out; some clients tell by it that nothing is there, not even a marker
+	case http.StatusNotFound: // AWS omits this header, but some clients use it to rule out a delete marker
 		if r.code == "NoSuchKey" && len(c.explain) == 0 && (c.route.op == "HeadObject" || c.route.op == "GetObject") {
 			c.w.Header()["x-amz-delete-marker"] = []string{"false"}
 		}
@@ -217,13 +220,13 @@ func (c *call) fail(err error) {
 	c.sendXML(r.status, x)
 }
 
-// errorXML writes the document of an error.
+// writeErrorXML writes the XML body of an error response.
 func (c *call) errorXML(x *xmlio.Writer, r row, err error) {
 	x.Open("Error")
 	x.Elem("Code", r.code)
 	x.Elem("Message", r.message)
 	if e := (*sigv4.Error)(nil); errors.As(err, &e) && e.Region != "" {
-		x.Elem("Region", e.Region) // clients sign again for the region named here
+		x.Elem("Region", e.Region) // clients retry with a signature for this region
 	}
 	c.writeDetails(x, err)
 	x.Elem("Resource", c.r.URL.Path)
@@ -232,8 +235,8 @@ func (c *call) errorXML(x *xmlio.Writer, r row, err error) {
 	x.Close("Error")
 }
 
-// allow is the Allow header of a 405: of a delete marker that was addressed by its version, or of
-// a request that is no operation.
+// allowHeader returns the Allow header for a 405 response. The request either addressed a delete
+// marker by version ID or matched no operation.
 func (c *call) allow() string {
 	if c.route != c.s.router.none {
 		return del
@@ -241,7 +244,7 @@ func (c *call) allow() string {
 	return c.s.router.allowed(c)
 }
 
-// statusOf is what the log says of an answer that was broken off.
+// abortedStatus returns the status to log for an aborted response.
 func statusOf(w *response, r row) int {
 	if w.begun {
 		return w.status
@@ -249,7 +252,7 @@ func statusOf(w *response, r row) int {
 	return r.status
 }
 
-// unbuilt refuses something documented that is not there yet, by its name.
+// notImplemented returns the error for a documented S3 feature that is not supported.
 func unbuilt(what string) error { return kind.New(kind.Unbuilt, "%s is not implemented yet", what) }
 
 func badArgument(format string, args ...any) error {
@@ -260,7 +263,7 @@ func badRequest(format string, args ...any) error {
 	return kind.New(kind.InvalidRequest, format, args...)
 }
 
-// plain is an error of a kind whose sentence the table has.
+// standardError returns an error of kind k with the default message from apiErrors.
 func plain(k kind.Kind) error { return &kind.Error{Kind: k, Message: table[k].message} }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }

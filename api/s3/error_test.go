@@ -15,7 +15,8 @@ import (
 	"holdfast/object"
 )
 
-// kinds reads the kinds from their source, so that a new one cannot be forgotten here.
+// parseAllKinds reads the error kinds from their source file, so that new kinds are covered
+// automatically.
 func kinds(t *testing.T) map[string]kind.Kind {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), "../../internal/kind/kind.go", nil, 0)
@@ -55,7 +56,7 @@ func TestEveryKindHasARow(t *testing.T) {
 	}
 }
 
-// What the engine says of itself stays inside, but where the table says that it is for the client.
+// Internal error messages reach the client only for kinds that have useErrorMessage set.
 func TestErrorsTellNoMoreThanTheTable(t *testing.T) {
 	const inside = "drive 7 at /mnt/seven said EIO"
 	for name, k := range kinds(t) {
@@ -101,8 +102,8 @@ func TestAnErrorIsXMLWithItsRequest(t *testing.T) {
 	}
 }
 
-// The log has a line a request at debug and one at error for what the server could not do, with
-// the cause and what to do; a client's faults are no errors.
+// Requests are logged at debug level. Server-side failures are logged at error level with their
+// cause and advice, but client errors are not.
 func TestTheLogTellsWhatFailedAndWhy(t *testing.T) {
 	b := newBench(t).fill("k")
 	b.do("GET", "/docs/none", "")
@@ -165,5 +166,5 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// The real engine fills all roles.
+// *object.Engine must implement Engine.
 var _ Engine = (*object.Engine)(nil)

@@ -13,22 +13,24 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Targets are the receivers of events that the operator has defined.
+// Targets provides access to the event targets that the operator has defined.
 type Targets interface {
-	// Known reports whether there is a target of this name.
+	// Known reports whether the named target exists.
 	Known(ctx context.Context, name string) (bool, error)
-	// Permit refuses an account, by its ID, a target that it may not send events to. bucket is "".
+	// Permit returns an error if the account with the given ID may not send events to the target.
+	// bucket is always "".
 	Permit(ctx context.Context, name, account, bucket string) error
 	// Test sends s3:TestEvent to a target.
 	Test(ctx context.Context, name string, source *metapb.EventSource) error
 }
 
-// testTimeout bounds the test of all targets of a configuration.
+// targetTestTimeout limits the total time for testing all targets of a notification configuration.
 const testTimeout = 20 * time.Second
 
 const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 
-// outgoing names the receivers of what the request does to a key, when it does it. marker is the event if a delete marker is made.
+// announceFunc returns a callback that the engine uses to find the subscribers when it changes key.
+// marker is the event to use if the operation creates a delete marker.
 func (c *call) outgoing(key, event, marker string) object.Announce {
 	return func(b *object.BucketInfo) *metapb.Outgoing { return c.receivers(b, key, event, marker) }
 }
@@ -39,7 +41,7 @@ func (c *call) receivers(b *object.BucketInfo, key, event, marker string) *metap
 		return o
 	}
 	switch {
-	case marker != "": // other deletions are not replicated
+	case marker != "": // only deletes that create a marker are replicated
 		o = c.replicated(o, b, key, replicaMarker, true)
 	case strings.HasPrefix(event, "ObjectCreated:"):
 		o = c.replicated(o, b, key, replicaPut, false)
@@ -52,7 +54,7 @@ func (c *call) receivers(b *object.BucketInfo, key, event, marker string) *metap
 	return o
 }
 
-// notified names the receivers of notifications alone.
+// notificationSubscribers returns the notification subscribers of an event, excluding replication.
 func (c *call) notified(b *object.BucketInfo, key, event, marker string) *metapb.Outgoing {
 	if len(b.Documents[settingNotification]) == 0 {
 		return nil
@@ -64,10 +66,11 @@ func (c *call) notified(b *object.BucketInfo, key, event, marker string) *metapb
 	return o
 }
 
-// maxPrincipal bounds the name of a caller in an event, in bytes: that of a role's session can be long.
+// maxPrincipal is the maximum length in bytes of the caller's name in an event. Role session names
+// can be long.
 const maxPrincipal = 256
 
-// eventSource describes the request. No header of it is in there.
+// eventSource describes the request for use in events. It includes no request headers.
 func (c *call) eventSource(b *object.BucketInfo) *metapb.EventSource {
 	who := "Anonymous"
 	switch {
@@ -80,7 +83,7 @@ func (c *call) eventSource(b *object.BucketInfo) *metapb.EventSource {
 		SourceIp: c.s.sourceIP(c.r), RequestId: c.id, HostId: hostID}
 }
 
-// accessed announces that an object was read, where a rule asks for that.
+// publishAccessEvent publishes an event for an object read if a notification rule matches.
 func (c *call) accessed(i *object.Info, event string) {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -92,7 +95,7 @@ func (c *call) accessed(i *object.Info, event string) {
 	}
 }
 
-// accessedEvent is the event of a GET or HEAD.
+// accessEventName returns the event name for a GET or HEAD request.
 func (c *call) accessedEvent() string {
 	if c.r.Method == head {
 		return notification.ObjectAccessedHead
@@ -104,7 +107,8 @@ func showNotification(*object.BucketInfo) (xmlio.Writable, error) {
 	return &notification.Config{}, nil
 }
 
-// changeNotification looks at the targets of a new configuration. Each gets a test event, as on AWS.
+// onPutNotification validates the targets of a new notification configuration. As on AWS, each
+// target receives a test event.
 func changeNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	config := w.(*notification.Config)
 	if len(config.Rules) == 0 {
@@ -131,7 +135,7 @@ func changeNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *obj
 		if reason != "" {
 			number := strconv.Itoa(len(wrong)/4 + 1)
 			wrong = append(wrong, "ArgumentName"+number, r.ARN, "ArgumentValue"+number, reason)
-			if ctx.Err() != nil { // the rest would fail for want of time
+			if ctx.Err() != nil { // the remaining tests would time out
 				break
 			}
 		}
@@ -142,7 +146,7 @@ func changeNotification(c *call, b *object.BucketInfo, w xmlio.Writable, to *obj
 	return nil
 }
 
-// testTarget says why a rule cannot have its target; "" if it can.
+// testTarget returns the reason why the rule's target cannot be used, or "" if it can.
 func (c *call) testTarget(ctx context.Context, b *object.BucketInfo, r *notification.Rule) (reason string, err error) {
 	known := false
 	if c.s.cfg.Targets != nil {

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// fakeTargets are two: "hook" works and "dead" does not.
+// fakeTargets provides two targets: "hook", which works, and "dead", which fails.
 type fakeTargets struct{ tested []string }
 
 func (f *fakeTargets) Known(_ context.Context, name string) (bool, error) {
@@ -42,7 +42,7 @@ func withTargets(targets *fakeTargets) func(*Config) {
 	return func(c *Config) { c.Targets = targets }
 }
 
-// TestRequestsCarryTheirEvents: each kind of request names its event, and the target of the rule.
+// Each operation publishes the right event to the target of the matching rule.
 func TestRequestsCarryTheirEvents(t *testing.T) {
 	b := newBench(t, withTargets(&fakeTargets{}))
 	b.fill("quiet/before")

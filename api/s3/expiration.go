@@ -8,7 +8,7 @@ import (
 	"holdfast/object"
 )
 
-// echoExpiration tells when a rule of the bucket removes the current version that is read or was just written.
+// setExpirationHeader sets x-amz-expiration if a lifecycle rule expires the current version v.
 func (c *call) echoExpiration(h *headers, v *object.PutResult) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {
@@ -27,7 +27,8 @@ func (c *call) echoExpiration(h *headers, v *object.PutResult) {
 	}
 }
 
-// echoAbort tells when a rule of the bucket aborts the upload, if it is not completed before.
+// setAbortHeaders reports when a lifecycle rule will abort the multipart upload, if any rule
+// applies.
 func (c *call) echoAbort(h *headers, initiated time.Time) {
 	b, err := c.bucketInfo()
 	if err != nil || len(b.Documents[settingLifecycle]) == 0 {

@@ -9,7 +9,8 @@ func TestLifecycleRulesAreTold(t *testing.T) {
 	rules := `<LifecycleConfiguration><Rule><ID>a b</ID><Status>Enabled</Status><Filter><And><Prefix>logs/</Prefix><Tag><Key>keep</Key><Value>no</Value></Tag></And></Filter>` +
 		`<Expiration><Days>3</Days></Expiration></Rule><Rule><ID>parts</ID><Status>Enabled</Status><Filter/><AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload></Rule></LifecycleConfiguration>`
 	b.want(200, b.do("PUT", "/docs?lifecycle", rules, "Content-Md5", md5Of(rules)))
-	due := testTime.AddDate(0, 0, 4).Format("Mon, 02 Jan 2006") + " 00:00:00 GMT" // the midnight after three days
+	// three days later, rounded up to midnight
+	due := testTime.AddDate(0, 0, 4).Format("Mon, 02 Jan 2006") + " 00:00:00 GMT"
 	expires := `expiry-date="` + due + `", rule-id="a+b"`
 	for _, row := range []struct {
 		got  reply

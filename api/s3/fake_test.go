@@ -21,25 +21,25 @@ import (
 	"holdfast/seal"
 )
 
-// fakeEngine is an engine in memory. It keeps what the handlers gave it, so that tests can look,
-// and answers as the real one does as far as HTTP can see.
+// fakeEngine is an in-memory Engine. It records the requests it receives, and behaves like the real
+// engine as far as HTTP clients can observe.
 type fakeEngine struct {
-	afterStat func() // somebody else changes something after an object was looked at
+	afterStat func() // if set, simulates a concurrent change after Stat
 	mu        sync.Mutex
 	buckets   map[string]object.BucketInfo
 	objects   map[string]*fakeObject // bucket/key
 	uploads   map[string]*fakeUpload
 	now       func() time.Time
 
-	stored   byte // objects, for their identities
+	stored   byte // number of objects stored, used to generate identities
 	replicas []*object.Replica
 	calls    []string         // names of the methods called
-	fail     map[string]error // method → what it answers instead
-	// bodyError is what reading an object ends with, after brokenAfter bytes.
+	fail     map[string]error // errors to return, by method name
+	// bodyError, if set, makes object reads fail after brokenAfter bytes.
 	bodyError   error
 	brokenAfter int
 	panics      bool          // the next Get panics
-	hold        chan struct{} // CompleteUpload waits for it, if there is one
+	hold        chan struct{} // if set, CompleteUpload and Copy block on it
 
 	lastGet    object.GetRequest
 	lastPut    object.PutRequest
@@ -50,14 +50,14 @@ type fakeEngine struct {
 	lastList   object.ListRequest
 	lastUps    object.ListUploadsRequest
 	lastDone   object.CompleteRequest
-	keys       []*seal.CustomerKey // all that were passed in
+	keys       []*seal.CustomerKey // every SSE-C key received
 	announced  []announcement
 }
 
 type fakeObject struct {
 	object.Info
 	data     []byte
-	customer string // MD5 of the key, in a fake only
+	customer string // MD5 of the SSE-C key; the real engine does not store it
 	partLens []int64
 }
 
@@ -73,7 +73,7 @@ func newFake() *fakeEngine {
 		fail: map[string]error{}, now: func() time.Time { return testTime }}
 }
 
-// called notes a call and gives the error that a test has planted.
+// recordCall records a method call and returns the error injected for it, if any.
 func (f *fakeEngine) called(name string) error {
 	f.calls = append(f.calls, name)
 	return f.fail[name]
@@ -148,7 +148,7 @@ func (f *fakeEngine) ListBuckets(_ context.Context, prefix, after string, limit 
 	return list, false, nil
 }
 
-// note remembers a key, so that tests see it zeroed, and gives its MD5.
+// recordKey saves c, so that tests can check that it is zeroed, and returns its MD5.
 func (f *fakeEngine) note(c *seal.CustomerKey) string {
 	if c == nil {
 		return ""
@@ -157,7 +157,8 @@ func (f *fakeEngine) note(c *seal.CustomerKey) string {
 	return c.MD5()
 }
 
-// take reads a body as the engine does: exactly size bytes, then the claims. Who hands out the last of them may ask the engine.
+// readBody reads exactly size bytes and verifies the checksums. It releases f.mu while reading,
+// because reauthorization calls back into the engine.
 func (f *fakeEngine) take(body io.Reader, size int64, wantMD5 []byte, c *object.Checksum) ([]byte, *object.ChecksumValue, error) {
 	b := make([]byte, size)
 	f.mu.Unlock()
@@ -250,7 +251,7 @@ func (f *fakeEngine) Put(_ context.Context, r object.PutRequest) (object.PutResu
 	return object.PutResult{ETag: o.ETag, Modified: o.Modified, Checksum: sum, Size: o.Size, Tags: o.Tags}, nil
 }
 
-// find opens an object for a key, with the SSE-C errors of the engine.
+// find looks up an object and checks its SSE-C key, returning the same errors as the real engine.
 func (f *fakeEngine) find(bucket, key, version string, c *seal.CustomerKey) (*fakeObject, error) {
 	if err := f.bucket(bucket); err != nil {
 		return nil, err
@@ -382,7 +383,7 @@ func (f *fakeEngine) Delete(_ context.Context, r object.DeleteRequest) (object.D
 	return object.DeleteResult{}, nil
 }
 
-// permit asks about what a copy has opened. Who is asked may ask the engine.
+// authorizeSource calls s.Permit with f.mu released, because the callback may call the engine.
 func (f *fakeEngine) permit(s object.Source, i object.Info) error {
 	f.mu.Unlock()
 	defer f.mu.Lock()

@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The fake engine's settings of buckets, and what of an object may change. It keeps one version a key.
+// This file implements bucket settings and metadata updates for fakeEngine, which keeps one version
+// per key.
 
 func (f *fakeEngine) UpdateBucket(_ context.Context, name string, c object.BucketChange) (object.BucketInfo, error) {
 	f.mu.Lock()
@@ -118,20 +119,20 @@ func (f *fakeEngine) ListVersions(_ context.Context, r object.ListVersionsReques
 	return page, nil
 }
 
-// Accessed implements announcer.
+// Accessed implements accessNotifier.
 func (f *fakeEngine) Accessed(_ context.Context, i *object.Info, o *metapb.Outgoing) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.announced = append(f.announced, announcement{i.Key, o})
 }
 
-// announcement is what a request said of its events.
+// announcement holds the events that a request published for a key.
 type announcement struct {
 	key string
 	o   *metapb.Outgoing
 }
 
-// announce notes the events of a change.
+// recordEvents records the events of a write.
 func (f *fakeEngine) announce(bucket, key string, events object.Announce) {
 	b := f.buckets[bucket]
 	if events == nil {

@@ -9,7 +9,7 @@ import (
 	"holdfast/object"
 )
 
-// PutWithTail joins the body again, and holds its sure part to what was said of it.
+// PutWithTail checks that the body has the declared size, appends the tail and stores the result.
 func (f *fakeEngine) PutWithTail(ctx context.Context, r object.PutRequest, tail func() ([]byte, error)) (object.PutResult, error) {
 	sure, err := io.ReadAll(io.LimitReader(r.Body, r.Size+1))
 	if err != nil {

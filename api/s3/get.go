@@ -11,13 +11,13 @@ import (
 	"holdfast/object"
 )
 
-// getObject sends an object or a range of it.
+// getObject implements GetObject.
 func (c *call) getObject() error { return c.read(c.s.cfg.Engine.Get) }
 
-// headObject sends the headers of getObject.
+// headObject implements HeadObject.
 func (c *call) headObject() error { return c.read(c.s.cfg.Engine.Head) }
 
-// read opens an object by Get or Head and answers with it.
+// serveObject opens an object with the engine's Get or Head method and writes the response.
 func (c *call) read(open opener) error {
 	req, err := c.getRequest()
 	if err != nil {
@@ -35,7 +35,7 @@ func (c *call) read(open opener) error {
 	if err := c.confirm(&rd.Info); err != nil {
 		return err
 	}
-	if c.r.Method != head || c.wantsChecksum() { // else nothing that is sealed is shown
+	if c.r.Method != head || c.wantsChecksum() { // a plain HEAD reveals nothing that is encrypted
 		if err := c.permitMaster(policy.KMSDecrypt, rd.SSE); err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (c *call) read(open opener) error {
 	return nil
 }
 
-// getRequest takes what a GET or HEAD asks for.
+// parseGetRequest builds the engine request for a GET or HEAD.
 func (c *call) getRequest() (object.GetRequest, error) {
 	req := object.GetRequest{Bucket: c.bucket, Key: c.key}
 	var err error
@@ -90,7 +90,7 @@ func (c *call) getRequest() (object.GetRequest, error) {
 	return req, nil
 }
 
-// versionID takes ?versionId, which AWS wants not empty when it is there.
+// versionID returns the versionId query parameter. As on AWS, it must not be empty if present.
 func (c *call) versionID() (string, error) {
 	v := c.query.get("versionId")
 	if v == "" && c.query.has("versionId") {
@@ -110,7 +110,7 @@ func partNumber(s string) (int, error) {
 	return n, nil
 }
 
-// override is a header of the answer that the query replaces.
+// headerOverride is a response header whose value replaces the default.
 type override struct{ header, value string }
 
 var overridable = []struct{ argument, header string }{
@@ -122,8 +122,8 @@ var overridable = []struct{ argument, header string }{
 	{"response-content-encoding", "Content-Encoding"},
 }
 
-// overrides takes the response-* arguments. Only who signs may ask for them, or a link could make
-// a public object into anything.
+// parseResponseOverrides parses the response-* query parameters. They require a signed request,
+// because otherwise any link could change how browsers interpret a public object.
 func (c *call) overrides() ([]override, error) {
 	if len(c.query) == 0 {
 		return nil, nil
@@ -145,7 +145,7 @@ func (c *call) overrides() ([]override, error) {
 	return list, nil
 }
 
-// objectHeaders describes an open object.
+// setObjectHeaders sets the response headers for an opened object.
 func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
 	h.set("Content-Length", itoa(rd.Length))
 	h.set("Accept-Ranges", "bytes")
@@ -153,7 +153,7 @@ func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
 		h.set("Content-Range", contentRange(rd.First, rd.Length, rd.Size))
 	}
 	if c.wantsChecksum() && (rd.Length == rd.Size || c.query.has("partNumber")) {
-		echoChecksum(h, rd.Checksum) // of what is sent: clients hold one against the other
+		echoChecksum(h, rd.Checksum) // covers exactly the bytes sent, because clients verify it
 	}
 	if rd.Parts > 0 && c.query.has("partNumber") {
 		h.set("x-amz-mp-parts-count", strconv.Itoa(rd.Parts))
@@ -191,12 +191,13 @@ func (c *call) objectHeaders(h *headers, rd *object.Reading, over []override) {
 	c.isolate()
 }
 
-// wantsChecksum reports whether a GET or HEAD asks for the checksum of the plaintext.
+// wantsChecksum reports whether a GET or HEAD requests the checksum of the plaintext.
 func (c *call) wantsChecksum() bool {
 	return strings.EqualFold(c.header(headerChecksumMode), "ENABLED")
 }
 
-// validators are the headers by which a client knows a version again; a 304 has them too.
+// setValidatorHeaders sets the headers that identify a version, such as ETag and Last-Modified.
+// They are also sent with a 304 response.
 func (c *call) validators(h *headers, i *object.Info) {
 	h.set("ETag", quote(i.ETag))
 	h.set("Last-Modified", i.Modified.UTC().Format(http.TimeFormat))
@@ -208,9 +209,9 @@ func (c *call) validators(h *headers, i *object.Info) {
 	}
 }
 
-// openRange opens the object. Where the engine refuses with something that the answer must
-// explain (a range past the end, a version that the client has), it has told the object too; and
-// If-Range, which the engine does not know, is held against that, or against what was opened.
+// openRange opens the object and evaluates If-Range, which the engine does not support. With some
+// errors, such as InvalidRange and NotModified, the engine also returns the object's metadata,
+// which openRange uses for If-Range and for the response headers.
 func (c *call) openRange(open opener, req object.GetRequest) (*object.Reading, error) {
 	rd, err := open(c.ctx, req)
 	ifRange := c.r.Header["If-Range"]
@@ -245,7 +246,8 @@ func (c *call) openRange(open opener, req object.GetRequest) (*object.Reading, e
 	return nil, err
 }
 
-// currentRange evaluates If-Range (RFC 9110, section 13.1.5): a strong ETag, or the exact date.
+// ifRangeMatches evaluates If-Range (RFC 9110, section 13.1.5), which holds a strong ETag or the
+// exact modification time.
 func currentRange(v string, i *object.Info) bool {
 	if t, err := http.ParseTime(v); err == nil {
 		return i.Modified.Unix() == t.Unix()

@@ -16,7 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ten makes object docs/ten of ten bytes with everything that headers can show.
+// newServerWithObject returns a test server with an empty object and the ten-byte object docs/ten,
+// which has headers, metadata, tags and a checksum.
 func ten(t *testing.T) *bench {
 	b := newBench(t).fill("empty")
 	b.engine.objects["docs/empty"].data, b.engine.objects["docs/empty"].Size = nil, 0
@@ -54,9 +55,9 @@ func TestRanges(t *testing.T) {
 		{"bytes=0-0", "empty", 416, "", "bytes */0"},
 		{"bytes=0-", "empty", 416, "", "bytes */0"},
 		{"bytes=-0", "empty", 416, "", "bytes */0"},
-		{"bytes=-1", "empty", 200, "", ""}, // the last bytes of nothing are nothing
+		{"bytes=-1", "empty", 200, "", ""}, // a suffix range of an empty object returns the object
 		{"bytes=-524288", "empty", 200, "", ""},
-		// What is no range, or more than one, is as if it were not there.
+		// Malformed ranges and multiple ranges are ignored.
 		{"bytes=4-2", "ten", 200, "0123456789", ""},
 		{"bytes=", "ten", 200, "0123456789", ""},
 		{"bytes=-", "ten", 200, "0123456789", ""},
@@ -94,7 +95,7 @@ func TestIfRangeKeepsPiecesOfOneVersionTogether(t *testing.T) {
 		{tag, "bytes=1-2", 206},
 		{date, "bytes=1-2", 206},
 		{`"other"`, "bytes=1-2", 200},
-		{"W/" + tag, "bytes=1-2", 200}, // weak tags never do
+		{"W/" + tag, "bytes=1-2", 200}, // weak ETags never match
 		{testTime.Add(time.Hour).Format(http.TimeFormat), "bytes=1-2", 200},
 		{tag, "bytes=20-", 416},
 		{`"other"`, "bytes=20-", 200},
@@ -106,7 +107,8 @@ func TestIfRangeKeepsPiecesOfOneVersionTogether(t *testing.T) {
 	}
 }
 
-// The order of RFC 9110, section 13.2.2, and AWS's table in GetObject.
+// The cases follow the precedence in RFC 9110, section 13.2.2, and the AWS documentation of
+// GetObject.
 func TestConditionalReads(t *testing.T) {
 	b := ten(t)
 	const tag, other = `"781e5e245d69b566979b86e28d23f2c7"`, `"00000000000000000000000000000000"`
@@ -118,7 +120,7 @@ func TestConditionalReads(t *testing.T) {
 	}{
 		{[]string{"If-Match", tag}, 200},
 		{[]string{"If-Match", "*"}, 200},
-		{[]string{"If-Match", strings.Trim(tag, `"`)}, 200}, // S3 takes it without quotes
+		{[]string{"If-Match", strings.Trim(tag, `"`)}, 200}, // S3 accepts unquoted ETags
 		{[]string{"If-Match", other + ", " + tag}, 200},
 		{[]string{"If-Match", other}, 412},
 		{[]string{"If-Match", "W/" + tag}, 412}, // strong comparison
@@ -130,23 +132,23 @@ func TestConditionalReads(t *testing.T) {
 		{[]string{"If-None-Match", other}, 200},
 		{[]string{"If-Modified-Since", d(past)}, 200},
 		{[]string{"If-Modified-Since", d(same)}, 304},
-		{[]string{"If-Modified-Since", d(future)}, 200}, // no client can know that
+		{[]string{"If-Modified-Since", d(future)}, 200}, // dates in the future are ignored
 		{[]string{"If-Modified-Since", "yesterday"}, 200},
 		{[]string{"If-Unmodified-Since", d(past)}, 412},
 		{[]string{"If-Unmodified-Since", d(same)}, 200},
 		{[]string{"If-Unmodified-Since", d(future)}, 200},
 		{[]string{"If-Unmodified-Since", "yesterday"}, 200},
-		// An ETag outranks a date.
+		// An ETag takes precedence over a date.
 		{[]string{"If-Match", tag, "If-Unmodified-Since", d(past)}, 200},
 		{[]string{"If-Match", other, "If-Unmodified-Since", d(future)}, 412},
 		{[]string{"If-None-Match", other, "If-Modified-Since", d(future)}, 200},
 		{[]string{"If-None-Match", tag, "If-Modified-Since", d(past)}, 304},
-		// 412 before 304.
+		// 412 takes precedence over 304.
 		{[]string{"If-Match", other, "If-None-Match", tag}, 412},
 		{[]string{"If-Unmodified-Since", d(past), "If-None-Match", tag}, 412},
 		{[]string{"If-Match", tag, "If-None-Match", tag}, 304},
 		{[]string{"If-Match", tag, "If-Modified-Since", d(same)}, 304},
-		// Conditions before the range.
+		// Conditions are evaluated before the range.
 		{[]string{"If-None-Match", tag, "Range", "bytes=0-1"}, 304},
 		{[]string{"If-Match", other, "Range", "bytes=99-"}, 412},
 		{[]string{"If-Match", tag, "Range", "bytes=0-1"}, 206},
@@ -166,7 +168,7 @@ func TestConditionalReads(t *testing.T) {
 	}
 }
 
-// checkNotModified holds a 304 against RFC 9110, section 15.4.5.
+// checkNotModified checks that a 304 response conforms to RFC 9110, section 15.4.5.
 func checkNotModified(t *testing.T, got reply) {
 	t.Helper()
 	if got.body != "" || got.Header.Get("Content-Type") != "" {
@@ -260,7 +262,7 @@ func TestWhatIsNotThere(t *testing.T) {
 	}
 }
 
-// An answer that was begun and cannot be finished must not look whole.
+// A response that fails after it has started must not look complete.
 func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
 	b := ten(t)
 	b.engine.objects["docs/ten"].data = []byte(strings.Repeat("x", 1<<20))
@@ -273,7 +275,7 @@ func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
 	if log := b.log.String(); !strings.Contains(log, "level=ERROR") || !strings.Contains(log, "shard 3 of 6 is damaged") {
 		t.Errorf("the cause is not in the log: %s", log)
 	}
-	// Before the first byte it is an error like any other.
+	// A failure before the first byte produces a normal error response.
 	b.engine.brokenAfter = 0
 	bad := b.wantError(500, "InternalError", b.do("GET", "/docs/ten", ""))
 	if strings.Contains(bad.body, "shard") || bad.Header.Get("ETag") != "" || bad.Header.Get("X-Amz-Meta-Colour") != "" {
@@ -283,7 +285,7 @@ func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
 
 func TestAnEngineThatSendsTooLittleIsCaught(t *testing.T) {
 	b := ten(t)
-	b.engine.objects["docs/ten"].Size = 12 // two bytes more than there are
+	b.engine.objects["docs/ten"].Size = 12 // two bytes more than the data
 	rd := object.NewReading(b.engine.objects["docs/ten"].Info, 0, 12, false, nil)
 	b.server.cfg.Engine = &shortEngine{b.engine, rd}
 	b.wantError(500, "InternalError", b.do("GET", "/docs/ten", ""))
@@ -367,7 +369,7 @@ func FuzzRange(f *testing.F) {
 		if r.First < 0 || r.Last >= 0 && r.Last < r.First {
 			t.Errorf("%q: %+v", s, r)
 		}
-		if r.Last >= 0 && r.Last < maxPosition { // what it understood, written again, is the same
+		if r.Last >= 0 && r.Last < maxPosition { // formatting and parsing must round-trip
 			again := parseRange(fmt.Sprintf("bytes=%d-%d", r.First, r.Last))
 			if again == nil || *again != *r {
 				t.Errorf("%q: %+v and then %+v", s, r, again)
@@ -384,7 +386,8 @@ func TestADeleteMarkerMayBeDeleted(t *testing.T) {
 	}
 }
 
-// TestOnlyRequestsForChecksumsAskForThem: where a key of the server seals them, they cost a call of the KMS.
+// Checksums are loaded only on request, because with server-managed encryption they require a KMS
+// call.
 func TestOnlyRequestsForChecksumsAskForThem(t *testing.T) {
 	b := newBench(t).fill("k")
 	for _, r := range []struct {

@@ -21,12 +21,12 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// testTime is the clock of all tests: a Sunday.
+// testTime is the fixed current time in all tests. It is a Sunday.
 var testTime = time.Date(2026, 11, 22, 10, 30, 0, 0, time.UTC)
 
 var testCredentials = sigv4.Credentials{AccessKey: "AKIATEST", SecretKey: "a secret that nobody knows but these tests"}
 
-// bench is a server with a fake engine behind it and a client before it.
+// testServer is a Server with a fake engine and an HTTP client.
 type bench struct {
 	t       testing.TB
 	engine  *fakeEngine
@@ -88,7 +88,7 @@ func newBench(t testing.TB, change ...func(*Config)) *bench {
 	return b
 }
 
-// unserved is a bench that does not listen yet.
+// newUnstartedServer returns a testServer that is not listening yet.
 func unserved(t testing.TB, change ...func(*Config)) *bench {
 	b := &bench{t: t, engine: newFake(), log: &logBuffer{}, metrics: &fakeObserver{}, dial: new(net.Dialer).DialContext}
 	cfg := Config{
@@ -108,7 +108,7 @@ func unserved(t testing.TB, change ...func(*Config)) *bench {
 	return b
 }
 
-// testAccounts is the directory of the tests: root's account and another one.
+// testAccounts is an account directory that holds rootAccount and otherAccount.
 type testAccounts struct{}
 
 var (
@@ -133,7 +133,7 @@ func (d testAccounts) AccountByEmail(email string) (access.Account, bool) {
 	return d.find(func(a *access.Account) bool { return email == a.Email })
 }
 
-// rootOf is the identity of an account's root.
+// rootIdentity returns the identity of an account's root user.
 func rootOf(a access.Account) *access.Identity {
 	return &access.Identity{Account: a,
 		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: access.RootARN(a.ID), ID: a.ID}}
@@ -145,7 +145,7 @@ func lookup(_ context.Context, key string) (sigv4.Credentials, bool, error) {
 	return c, key == c.AccessKey, nil
 }
 
-// request makes a request with header pairs, not signed yet.
+// request returns an unsigned request. pairs holds alternating header names and values.
 func (b *bench) request(method, target, body string, pairs ...string) *http.Request {
 	b.t.Helper()
 	r, err := http.NewRequest(method, b.http.URL+target, strings.NewReader(body))
@@ -162,14 +162,14 @@ func (b *bench) request(method, target, body string, pairs ...string) *http.Requ
 	return r
 }
 
-// reply is an answer, read to its end.
+// reply is a response whose body has been read.
 type reply struct {
 	*http.Response
 	body string
-	err  error // of reading the body
+	err  error // error from reading the body
 }
 
-// code is the S3 code of an error answer.
+// code returns the S3 error code of the response.
 func (r reply) code() string {
 	var e struct{ Code string }
 	_ = xml.Unmarshal([]byte(r.body), &e)
@@ -193,7 +193,7 @@ func (b *bench) send(r *http.Request) reply {
 	return reply{resp, string(body), err}
 }
 
-// do signs and sends.
+// do signs a request with testCredentials and sends it.
 func (b *bench) do(method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	r := b.request(method, target, body, pairs...)
@@ -201,7 +201,7 @@ func (b *bench) do(method, target, body string, pairs ...string) reply {
 	return b.send(r)
 }
 
-// want fails unless the answer has the status.
+// wantStatus fails the test unless r has the given status.
 func (b *bench) want(status int, r reply) reply {
 	b.t.Helper()
 	if r.StatusCode != status {
@@ -210,7 +210,7 @@ func (b *bench) want(status int, r reply) reply {
 	return r
 }
 
-// wantError fails unless the answer is this error.
+// wantError fails the test unless r has the given status and error code.
 func (b *bench) wantError(status int, code string, r reply) reply {
 	b.t.Helper()
 	b.want(status, r)
@@ -220,7 +220,8 @@ func (b *bench) wantError(status int, code string, r reply) reply {
 	return r
 }
 
-// bucket makes bucket "docs" with objects of the given keys, each holding its own key.
+// createDocsBucket creates the bucket "docs" with one object per key. Each object contains its own
+// key.
 func (b *bench) fill(keys ...string) *bench {
 	b.t.Helper()
 	b.want(200, b.do("PUT", "/docs", ""))
@@ -241,7 +242,8 @@ func (b *bench) resetCalls() {
 	b.engine.calls = nil
 }
 
-// calls are those of the engine, but for the look at the bucket that authorisation takes.
+// engineCalls returns the engine methods that were called, except HeadBucket, which authorization
+// uses.
 func (b *bench) calls() []string {
 	b.engine.mu.Lock()
 	defer b.engine.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"holdfast/object"
 )
 
-// headers sets response headers with one allocation for the values of most answers.
+// headers sets response headers. It stores the values in a shared slice, so that most responses
+// need only one allocation.
 type headers struct {
 	h   http.Header
 	buf []string
@@ -21,7 +22,7 @@ type headers struct {
 
 func newHeaders(h http.Header) headers { return headers{h: h, buf: make([]string, 0, 16)} }
 
-// set sets a header; the name is spelled as it shall be on the wire.
+// set sets a header without canonicalizing its name.
 func (h *headers) set(name, value string) {
 	if len(h.buf) == cap(h.buf) {
 		h.buf = make([]string, 0, 16)
@@ -31,7 +32,8 @@ func (h *headers) set(name, value string) {
 	h.h[name] = h.buf[n-1 : n : n]
 }
 
-// The headers that are stored with an object, by canonical and wire name in one.
+// storedHeaders lists the headers that are stored with an object. Their canonical and wire names
+// are the same.
 var storedHeaders = []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"}
 
 const (
@@ -41,11 +43,12 @@ const (
 	headerStorageClass = "X-Amz-Storage-Class"
 )
 
-// storageClasses are the classes that a client of AWS may name. Tools ask for the cheap ones by default; here all data is
-// stored alike, so each of them is STANDARD.
+// storageClasses lists the accepted AWS storage classes. Some tools request the cheaper classes by
+// default. All of them are stored as STANDARD.
 var storageClasses = []string{"", "STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"}
 
-// checkHeaders refuses what no operation takes, and notices what concerns several of them.
+// checkHeaders performs the header validation that is common to all operations, and records whether
+// the request uses TLS and SSE-C.
 func (c *call) checkHeaders() error {
 	size := len(c.r.URL.RawQuery)
 	for name, values := range c.r.Header {
@@ -70,17 +73,18 @@ func (c *call) checkHeaders() error {
 	return c.checkExpectedOwner()
 }
 
-// authArguments are what a presigned query holds for the signature itself.
+// signatureParams lists the query parameters that make up the signature of a presigned URL.
 const authArguments = " x-amz-algorithm x-amz-credential x-amz-date x-amz-expires x-amz-signedheaders x-amz-signature x-amz-security-token x-amz-content-sha256 "
 
-// hoistQuery makes headers of the x-amz- arguments of a presigned query, where SDKs put headers
-// when they presign. They are signed as the rest of the query is. A key must not be among them:
-// URLs end in logs and histories.
+// copyQueryToHeaders turns the x-amz- parameters of a presigned URL into headers, because SDKs move
+// headers into the query when they presign. The signature covers them like the rest of the query.
+// SSE-C keys are rejected, because URLs end up in logs and browser histories.
 func (c *call) hoistQuery() error {
 	bodiless := false
 	for _, p := range c.query {
 		if c.identity.Presigned && c.r.Method == http.MethodPut && (strings.EqualFold(p.name, "If-Match") || strings.EqualFold(p.name, "If-None-Match")) {
-			c.r.Header[textproto.CanonicalMIMEHeaderKey(p.name)] = []string{p.value} // else who presigned a creation would have signed an overwrite
+			// otherwise a URL presigned for create-only would allow overwrites
+			c.r.Header[textproto.CanonicalMIMEHeaderKey(p.name)] = []string{p.value}
 			continue
 		}
 		if len(p.name) < len(prefixAmz) || !strings.EqualFold(p.name[:len(prefixAmz)], prefixAmz) {
@@ -112,8 +116,8 @@ func (c *call) hoistQuery() error {
 	return nil
 }
 
-// checksumOfNothing reports whether an argument is the checksum of an empty body. An SDK that presigns a PUT without the
-// body that will come puts it into the URL, which claims nothing: AWS takes any body then.
+// isEmptyBodyChecksum reports whether a query parameter is the checksum of an empty body. SDKs add
+// it when they presign a PUT without a body. AWS ignores it and accepts any body.
 func checksumOfNothing(name, value string) bool {
 	for _, a := range algorithms {
 		if a.header == name {
@@ -123,8 +127,8 @@ func checksumOfNothing(name, value string) bool {
 	return false
 }
 
-// refused are headers of documented features that are not built. They are refused by name: to
-// drop one in silence would promise what is not kept.
+// unsupportedHeaders lists the headers of S3 features that are not implemented. They are rejected,
+// because ignoring them would make clients believe that the feature took effect.
 var refused = []struct{ header, feature string }{
 	{"X-Amz-Website-Redirect-Location", "Website redirection (x-amz-website-redirect-location)"},
 	{"X-Amz-Write-Offset-Bytes", "Appending to objects (x-amz-write-offset-bytes)"},
@@ -133,7 +137,7 @@ var refused = []struct{ header, feature string }{
 	{"X-Amz-Object-Lock-Event-Hold-Duration-Years", "Object lock by events (x-amz-object-lock-event-hold-duration-years)"},
 }
 
-// attributes takes what a writer says of an object besides its bytes.
+// parseAttributes returns the attributes of a new object from the request headers.
 func (c *call) attributes() (object.Attributes, error) {
 	var a object.Attributes
 	for _, f := range refused {
@@ -153,7 +157,8 @@ func (c *call) attributes() (object.Attributes, error) {
 	return a, err
 }
 
-// describe takes what headers say of an object besides its encryption, its locks and who may read it.
+// parseObjectHeaders parses the standard headers, user metadata and tags into a. It does not handle
+// encryption, object lock or ACLs.
 func describe(a *object.Attributes, h http.Header) (err error) {
 	if !slices.Contains(storageClasses, first(h[headerStorageClass])) {
 		return plain(kind.InvalidStorageClass)
@@ -181,8 +186,8 @@ func describe(a *object.Attributes, h http.Header) (err error) {
 	return err
 }
 
-// userMetadata collects the x-amz-meta- headers. Other names that clients may invent, like those by
-// which servers mark their own requests, are never looked at.
+// userMetadata collects the x-amz-meta- headers. Other custom headers, such as those that some
+// servers use to mark internal requests, are ignored.
 func userMetadata(h http.Header) (map[string]string, error) {
 	var m map[string]string
 	size := 0
@@ -204,13 +209,14 @@ func userMetadata(h http.Header) (map[string]string, error) {
 		}
 		m[name] = v
 	}
-	if size > object.MaxMetadata { // all of it: the answer tells how much there is
+	if size > object.MaxMetadata { // checked after the loop so that the error reports the total size
 		return nil, kind.About(plain(kind.MetadataTooLarge), "Size", strconv.Itoa(size))
 	}
 	return m, nil
 }
 
-// withoutChunked drops aws-chunked from a Content-Encoding: it is about the request's framing.
+// withoutChunked removes aws-chunked from a Content-Encoding value, because it describes the
+// request framing and not the object.
 func withoutChunked(v string) string {
 	if !strings.Contains(v, "aws-chunked") {
 		return v
@@ -224,14 +230,15 @@ func withoutChunked(v string) string {
 	return strings.Join(kept, ", ")
 }
 
-// headerName reports whether a text can be the name of a header (RFC 9110, 5.6.2).
+// validHeaderName reports whether s is a valid header name (RFC 9110, section 5.6.2).
 func headerName(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("!#$%&'*+-.^_`|~", c)
 	})
 }
 
-// cleanValue reports whether a text can be a header's value in an answer: UTF-8 without controls.
+// validHeaderValue reports whether s is safe as a response header value: valid UTF-8 without
+// control characters other than tab.
 func cleanValue(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < 0x20 && c != '\t' || c == 0x7f {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// ParseDomains returns the domains below which a first label is a bucket, in the spelling that Hosted needs. People also
-// write them with a wildcard as in DNS and certificates, with the final dot of a full name, and in capitals.
+// ParseDomains normalizes the base domains for virtual-hosted-style requests into the form that
+// IsVirtualHosted expects. It accepts a leading wildcard, a trailing dot and upper-case letters.
 func ParseDomains(list []string) ([]string, error) {
 	all := make([]string, 0, len(list))
 	for _, given := range list {
@@ -21,13 +21,15 @@ func ParseDomains(list []string) ([]string, error) {
 	return all, nil
 }
 
-// Hosted reports whether a host names a bucket: one label or more below one of domains. Then the whole path is a key.
+// IsVirtualHosted reports whether host is a subdomain of one of domains. If so, the host contains
+// the bucket name and the whole path is the key.
 func Hosted(host string, domains []string) bool {
 	_, hosted := bucketOfHost(host, domains)
 	return hosted
 }
 
-// bucketOfHost is the bucket of a virtual-host style request: what stands before the longest of the domains that fits.
+// bucketFromHost returns the bucket of a virtual-hosted-style request, which is the part of host
+// before the longest matching domain.
 func bucketOfHost(host string, domains []string) (string, bool) {
 	if len(domains) == 0 {
 		return "", false
@@ -35,7 +37,7 @@ func bucketOfHost(host string, domains []string) (string, bool) {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
-	host = strings.TrimSuffix(host, ".") // a full name, as clients use it where resolvers add search domains
+	host = strings.TrimSuffix(host, ".") // clients use fully qualified names to avoid DNS search domains
 	bucket, longest := "", 0
 	for _, d := range domains {
 		n := len(host) - len(d)

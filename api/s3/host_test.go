@@ -24,7 +24,7 @@ func TestDomainsInAnySpelling(t *testing.T) {
 	}
 }
 
-// Clients sign the host as they send it, and so it has to be verified.
+// The signature must be verified against the host exactly as the client sent it.
 func TestHostsInAnySpelling(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.Domains = []string{"*.S3.Test."} }).fill("k")
 	for _, host := range []string{"docs.s3.test", "docs.s3.test.", "Docs.S3.TEST", "docs.s3.test.:9000", "docs.s3.test:443"} {

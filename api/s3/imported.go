@@ -6,7 +6,8 @@ import (
 	"holdfast/exchange/importer"
 )
 
-// refuseImported refuses to change objects of a bucket whose clients still write to the store that it is imported from.
+// rejectIfImporting rejects object writes while the bucket is being imported. Until the switch,
+// clients must write to the source store.
 func (c *call) refuseImported() error {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead || c.level != levelObject && c.route.op != "DeleteObjects" {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// TestALongCompletionIsNotSilent: the answer begins with white space, and says in its body how it ended.
+// The response starts with white space and reports the outcome in its body.
 func TestALongCompletionIsNotSilent(t *testing.T) {
 	for _, want := range []string{"CompleteMultipartUploadResult", "Error"} {
 		b := newBench(t, func(c *Config) { c.keepAlive = time.Millisecond }).fill()
@@ -26,7 +26,7 @@ func TestALongCompletionIsNotSilent(t *testing.T) {
 		}
 		b.engine.hold = make(chan struct{})
 		release := sync.OnceFunc(func() { close(b.engine.hold) })
-		defer release() // or the server waits for the request
+		defer release() // otherwise closing the server would block
 		r := b.request("POST", target, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>")
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 		resp, err := b.http.Client().Do(r)
@@ -49,7 +49,7 @@ func TestALongCompletionIsNotSilent(t *testing.T) {
 	}
 }
 
-// TestALongCopyIsNotSilent: with as much to read as 5 GiB, clients and proxies would give it up.
+// Without keep-alive bytes, clients and proxies would time out on a copy of up to 5 GiB.
 func TestALongCopyIsNotSilent(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.keepAlive = time.Millisecond }).fill("src")
 	b.engine.hold = make(chan struct{})
@@ -61,7 +61,7 @@ func TestALongCopyIsNotSilent(t *testing.T) {
 	defer cancel()
 	resp, err := b.http.Client().Do(r.WithContext(patience))
 	if err != nil {
-		t.Fatal(err) // it was silent
+		t.Fatal(err) // no response before the timeout
 	}
 	defer resp.Body.Close()
 	release()
@@ -71,7 +71,7 @@ func TestALongCopyIsNotSilent(t *testing.T) {
 	}
 }
 
-// TestARefusedReadAsksTheEngineOnce: each question is one to the leader of a metadata group.
+// Each engine call costs a round trip to the leader of a metadata group.
 func TestARefusedReadAsksTheEngineOnce(t *testing.T) {
 	b := newBench(t).fill("k")
 	tag := b.want(200, b.do("GET", "/docs/k", "")).Header.Get("ETag")

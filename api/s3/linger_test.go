@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestEarlyRefusalsReachClientsThatSendFirst: they read the answer when all of the body is sent.
+// Some clients read the response only after they have sent the whole body.
 func TestEarlyRefusalsReachClientsThatSendFirst(t *testing.T) {
 	t.Parallel()
 	b := newBench(t).fill()
@@ -40,7 +40,7 @@ func TestEarlyRefusalsReachClientsThatSendFirst(t *testing.T) {
 	}
 }
 
-// TestRefusalsDoNotWaitForBodies that never come: nothing was read of them, so they have no deadline yet.
+// The error must be sent even if the body never arrives. An unread body has no read deadline yet.
 func TestRefusalsDoNotWaitForBodies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := watching(t, 50*time.Millisecond)

@@ -10,16 +10,16 @@ import (
 	"holdfast/object"
 )
 
-// listing is what both versions of ListObjects ask and answer.
+// listing holds the parameters and the result that both versions of ListObjects share.
 type listing struct {
 	prefix, delimiter string
 	encode            bool // percent-encode keys and prefixes
-	owner             bool // name the owner of each key
+	owner             bool // include the owner of each key
 	limit             int
 	page              object.ListPage
 }
 
-// takeListing parses the arguments that both versions have.
+// parseListing parses the query parameters common to both versions of ListObjects.
 func (c *call) takeListing() (listing, error) {
 	l := listing{prefix: c.query.get("prefix"), delimiter: c.query.get("delimiter")}
 	var err error
@@ -38,7 +38,7 @@ func (c *call) encodingType() (bool, error) {
 	return false, wrongArgument("encoding-type", v, "Invalid Encoding Method specified in Request")
 }
 
-// fetch asks the engine for the page. A page of nothing still tells whether there is a bucket.
+// fetchPage loads one page into l. With a limit of zero, it only checks that the bucket exists.
 func (c *call) fetch(l *listing, after string, afterPrefix bool) (err error) {
 	if l.limit == 0 {
 		_, err = c.bucketInfo()
@@ -49,7 +49,8 @@ func (c *call) fetch(l *listing, after string, afterPrefix bool) (err error) {
 	return err
 }
 
-// listObjects is version 1: paged by marker, which may be a common prefix of the page before.
+// listObjects implements ListObjects (version 1). The marker may be a common prefix from the
+// previous page.
 func (c *call) listObjects() error {
 	l, err := c.takeListing()
 	if err != nil {
@@ -79,7 +80,7 @@ func (c *call) listObjects() error {
 	return nil
 }
 
-// listObjectsV2 is version 2: paged by an opaque token.
+// listObjectsV2 implements ListObjectsV2, which paginates with an opaque token.
 func (c *call) listObjectsV2() error {
 	l, err := c.takeListing()
 	if err != nil {
@@ -89,7 +90,7 @@ func (c *call) listObjectsV2() error {
 	token, startAfter := c.query.get("continuation-token"), c.query.get("start-after")
 	after, afterPrefix := startAfter, false
 	given := c.query.has("continuation-token")
-	if given { // an empty one, too: a client that lost its token would start over for ever
+	if given { // reject an empty token, or a client that lost its token would loop forever
 		if after, afterPrefix, err = parseToken(token); err != nil {
 			return err
 		}
@@ -121,7 +122,7 @@ func (c *call) listObjectsV2() error {
 	return nil
 }
 
-// sizeHint is about the size of the answer, so that the buffer grows once if at all.
+// sizeHint estimates the size of the response, so that the buffer grows at most once.
 func (l *listing) sizeHint() int { return min(smallXMLWriter+400*len(l.page.Entries), maxListWriter) }
 
 func (l *listing) writeDelimiter(x *xmlio.Writer) {
@@ -133,7 +134,7 @@ func (l *listing) writeDelimiter(x *xmlio.Writer) {
 	}
 }
 
-// writeEntries writes the keys, then the common prefixes, as AWS orders them.
+// writeEntries writes the keys and then the common prefixes, in the same order as AWS.
 func (c *call) writeEntries(x *xmlio.Writer, l *listing) {
 	prefixes := false
 	for i := range l.page.Entries {
@@ -175,8 +176,8 @@ func writeEntryChecksum(x *xmlio.Writer, e *object.ListEntry) {
 	}
 }
 
-// pastMarker is where a listing goes on after a marker: behind the common prefix that the marker is or lies in, if the
-// listing rolls it up.
+// positionAfterMarker returns the position at which a listing resumes. If the marker falls within a
+// common prefix, it returns that prefix and true, and the listing skips the whole prefix.
 func pastMarker(marker, prefix, delimiter string) (after string, rolled bool) {
 	rest, ok := strings.CutPrefix(marker, prefix)
 	if !ok || delimiter == "" {
@@ -189,7 +190,8 @@ func pastMarker(marker, prefix, delimiter string) (after string, rolled bool) {
 	return marker[:len(prefix)+i+len(delimiter)], true
 }
 
-// A token is base64url of one byte, 'k' for a key or 'p' for a common prefix, and the text.
+// formatToken returns the continuation token for e: the base64url encoding of a type byte ('k' for
+// a key, 'p' for a common prefix) followed by the key.
 func makeToken(e *object.ListEntry) string {
 	kindOf := "k"
 	if e.CommonPrefix {

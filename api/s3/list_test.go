@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// oddKeys are keys that XML, URLs or paths give trouble with.
+// specialKeys lists keys with characters that are special in XML, URLs or paths.
 var oddKeys = []string{
 	"a b", "a&b<c>\"d'", "a+b", "a%20b", "a/../b", "a//b", "./c", `a\b`, "é/ü", "日本", "tab\there", "line\nfeed", "\x01control", "\x7fdel",
 	"😀", "x\ufffey", "plain", "dir/one", "dir/two", "dir/sub/three", "?query", "#hash", "[x]", "~tilde*",
@@ -40,7 +40,7 @@ func TestListingsAreTheGoldenOnes(t *testing.T) {
 	}
 }
 
-// v2Page is what a client reads of a listing.
+// v2Page holds the fields that a client reads from a listing page.
 type v2Page struct {
 	Contents              []struct{ Key string }
 	CommonPrefixes        []struct{ Prefix string }
@@ -59,7 +59,7 @@ func (b *bench) page(target string) v2Page {
 	return p
 }
 
-// Page by page, of every size, both versions give each key and each common prefix once.
+// For every page size, both versions of ListObjects return each key and common prefix exactly once.
 func TestPagesAreExact(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -80,7 +80,7 @@ func TestPagesAreExact(t *testing.T) {
 	}
 }
 
-// expected is the listing by definition.
+// expectedListing computes the listing of specialKeys with a simple reference implementation.
 func expected(prefix, delimiter string) []string {
 	set := map[string]bool{}
 	for _, k := range oddKeys {
@@ -157,7 +157,7 @@ func (b *bench) walkV1(base string, size int, delimiter string) (all []string) {
 	return nil
 }
 
-// Keys that XML can hold come back through an XML parser as they are, without encoding-type.
+// Without encoding-type, keys that are valid in XML survive XML parsing unchanged.
 func TestKeysSurviveXML(t *testing.T) {
 	b := newBench(t).fill()
 	var want []string
@@ -199,7 +199,8 @@ func TestListArgumentsThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestAListingGoesOnBehindTheCommonPrefixOfItsMarker, which need not be a common prefix itself.
+// A listing resumes after the common prefix that contains the marker, even if the marker is not
+// itself a common prefix.
 func TestAListingGoesOnBehindTheCommonPrefixOfItsMarker(t *testing.T) {
 	for _, row := range []struct {
 		marker, prefix, delimiter string

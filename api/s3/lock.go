@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The headers of object lock.
+// Object lock request headers.
 const (
 	headerLockEnabled = "X-Amz-Bucket-Object-Lock-Enabled"
 	headerLockMode    = "X-Amz-Object-Lock-Mode"
@@ -28,7 +28,8 @@ func showLock(b *object.BucketInfo) (xmlio.Writable, error) {
 	return &lock.Config{}, nil
 }
 
-// changeLock lets object lock be switched on for a bucket that is versioned, as AWS does since 2023.
+// onPutLockConfig enables object lock. Like AWS since 2023, it allows this on an existing bucket
+// that has versioning enabled.
 func changeLock(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	to.ObjectLock = true
 	if b.ObjectLock {
@@ -37,7 +38,7 @@ func changeLock(_ *call, b *object.BucketInfo, _ xmlio.Writable, to *object.Buck
 	return lock.CheckEnable(versioningOf(b))
 }
 
-// lockedBucket refuses a bucket without object lock.
+// requireObjectLock returns an error unless the bucket has object lock enabled.
 func (c *call) lockedBucket() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -46,7 +47,7 @@ func (c *call) lockedBucket() error {
 	return lock.CheckBucket(b.ObjectLock)
 }
 
-// getObjectRetention sends a version's retention.
+// getObjectRetention implements GetObjectRetention.
 func (c *call) getObjectRetention() error {
 	if err := c.lockedBucket(); err != nil {
 		return err
@@ -63,7 +64,8 @@ func (c *call) getObjectRetention() error {
 	return nil
 }
 
-// putObjectRetention sets, prolongs or, where that is allowed, shortens a version's retention.
+// putObjectRetention sets or extends the retention of a version, or shortens it where that is
+// allowed.
 func (c *call) putObjectRetention() error {
 	text, err := c.readBody(lock.MaxBytes, claimsRequired)
 	if err != nil {
@@ -83,7 +85,7 @@ func (c *call) putObjectRetention() error {
 	return nil
 }
 
-// getObjectLegalHold tells whether a version is held.
+// getObjectLegalHold implements GetObjectLegalHold.
 func (c *call) getObjectLegalHold() error {
 	if err := c.lockedBucket(); err != nil {
 		return err
@@ -100,7 +102,7 @@ func (c *call) getObjectLegalHold() error {
 	return nil
 }
 
-// putObjectLegalHold holds a version, or lets it go.
+// putObjectLegalHold places or removes a legal hold on a version.
 func (c *call) putObjectLegalHold() error {
 	text, err := c.readBody(lock.MaxBytes, claimsRequired)
 	if err != nil {
@@ -121,8 +123,9 @@ func (c *call) putObjectLegalHold() error {
 	return nil
 }
 
-// protection is what a new version is protected by: its headers, and the bucket's default where
-// they name no retention. What cannot be read is no reason to store something unprotected.
+// parseProtection returns the retention and legal hold for a new version. If the headers specify no
+// retention, the bucket default applies. An unreadable default is an error, so that the object is
+// not stored unprotected.
 func (c *call) protection() (object.Protection, error) {
 	var p object.Protection
 	h := c.lockHeaders()
@@ -162,10 +165,12 @@ func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
 	if err != nil {
 		return lock.Retention{}, kind.Wrap(kind.Damaged, err, "the object lock configuration of bucket %q cannot be read", b.Name)
 	}
-	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil // a clock from before the bucket is wrong
+	// the creation time guards against a clock that is set too early
+	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil
 }
 
-// checkLockClaims is for a body that will be protected: AWS wants it vouched for.
+// requireChecksumForLock rejects an upload that has object lock protection but neither Content-MD5
+// nor a checksum, as AWS does.
 func checkLockClaims(a *object.Attributes, u *received) error {
 	if (retentionOf(a.Retention).Mode != lock.NoMode || a.LegalHold) && u.md5 == nil && u.checksum == nil {
 		return badRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
@@ -173,7 +178,7 @@ func checkLockClaims(a *object.Attributes, u *received) error {
 	return nil
 }
 
-// echoLock describes a version's protection.
+// setLockHeaders adds a version's retention and legal hold to the response.
 func echoLock(h *headers, p *object.Protection) {
 	if r := retentionOf(p.Retention); r.Mode != lock.NoMode {
 		h.set("x-amz-object-lock-mode", string(r.Mode))
@@ -184,7 +189,7 @@ func echoLock(h *headers, p *object.Protection) {
 	}
 }
 
-// retentionOf and recordOf go between a stored retention and its document.
+// toLockRetention converts a stored retention to its API form. toStoredRetention is the inverse.
 
 func retentionOf(r *object.Retention) lock.Retention {
 	if r == nil {
@@ -210,14 +215,15 @@ func recordOf(r lock.Retention) *object.Retention {
 	return to
 }
 
-// lockKey is a condition key of the protection that a request asks for, in its headers or its document.
+// lockConditionKey returns the value of an s3:object-lock-* condition key from the request's
+// headers or body.
 func (c *call) lockKey(key string) []string {
 	now, h := c.s.cfg.Now(), c.lockHeaders()
 	switch c.route.op {
 	case "PutObjectRetention":
 		text, err := c.bodyToDecide(lock.MaxBytes, claimsRequired)
 		if err != nil {
-			return nil // the operation will say so
+			return nil // the handler reports the error
 		}
 		r, err := lock.ParseRetention(text, now)
 		if err != nil || r.Mode == lock.NoMode {

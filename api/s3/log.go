@@ -9,14 +9,14 @@ import (
 	"holdfast/internal/kind"
 )
 
-// logFailure writes what the server could not do for a part of a request.
+// logFailure logs a server-side error that affected only part of a request.
 func (s *Server) logFailure(c *call, err error) {
 	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, adviceFor(err),
 		slog.String("operation", c.route.op), slog.String("bucket", c.bucket), slog.String("error", err.Error()))
 }
 
-// log writes a line a request at debug. What the server could not do is written at error, with
-// its cause; the cause of a client's error shows at debug only.
+// logRequest logs a finished request and its error, if any. Server-side failures are logged at
+// error level, subject to a rate limit, and everything else at debug level.
 func (s *Server) log(c *call, seconds float64) {
 	level, msg := slog.LevelDebug, "request"
 	if r := answerOf(c); r >= 500 && r != http.StatusNotImplemented {
@@ -46,7 +46,8 @@ func (s *Server) log(c *call, seconds float64) {
 	s.cfg.Logger.LogAttrs(c.ctx, level, msg, attrs...)
 }
 
-// answerOf is the status that a call's error stands for, even if the answer had already begun.
+// effectiveStatus returns the status that corresponds to the call's error, even if a different
+// status was already sent.
 func answerOf(c *call) int {
 	if c.err == nil {
 		return c.w.status
@@ -54,7 +55,8 @@ func answerOf(c *call) int {
 	return answer(c.err).status
 }
 
-// adviceFor tells the operator what to do about a request that the server failed.
+// failureLogMessage returns the log message for a server-side failure, including advice for the
+// operator.
 func adviceFor(err error) string {
 	switch kind.Of(err) {
 	case kind.Unavailable, kind.NotLeader:
@@ -71,14 +73,16 @@ func adviceFor(err error) string {
 	return "a request failed inside the server: if the cause names a drive, check it; else please report this line"
 }
 
-// failureLines is how many failures of one kind are written a second; the others show at debug. Where drives are full or
-// a group has no majority every request fails, and is tried again: the log would fill the disk.
+// maxFailureLogsPerSecond limits the error-level log lines per failureKey. Further failures are
+// logged at debug level. When drives are full or a group has no quorum, every request fails and is
+// retried, so an unlimited log would fill the disk.
 const failureLines = 10
 
-// failure is a kind of them: there are as many as operations and pieces of advice.
+// failureKey identifies a class of failures for rate limiting. The number of distinct keys is
+// bounded.
 type failure struct{ operation, advice string }
 
-// failures counts what was written of each kind. Safe for concurrent use.
+// failureLogLimiter rate-limits log lines per failureKey. It is safe for concurrent use.
 type failures struct {
 	mu  sync.Mutex
 	all map[failure]*failureCount
@@ -86,10 +90,11 @@ type failures struct {
 
 type failureCount struct {
 	second             int64
-	written, unwritten int // in that second, and since the last line
+	written, unwritten int // lines written in this second, and suppressed since the last line
 }
 
-// take reports whether a failure may be written, and how many like it were not since the last that was.
+// allow reports whether a failure may be logged, and how many with the same key were suppressed
+// since the last line.
 func (f *failures) take(kind failure, now time.Time) (write bool, unwritten int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

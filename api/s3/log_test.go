@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestAFloodOfFailuresIsCountedNotWritten: what is wrong shows, and the log does not fill the disk.
+// Repeated failures are counted instead of logged, so that the log cannot fill the disk.
 func TestAFloodOfFailuresIsCountedNotWritten(t *testing.T) {
 	f := failures{all: map[failure]*failureCount{}}
 	now := time.Unix(1000, 0)

@@ -22,7 +22,8 @@ import (
 
 func showLogging(*object.BucketInfo) (xmlio.Writable, error) { return &logging.Config{}, nil }
 
-// changeLogging refuses a target that could not take the log.
+// onPutLogging checks that logs can be delivered to the target bucket of a new logging
+// configuration.
 func changeLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	config := w.(*logging.Config)
 	if config.Bucket == "" {
@@ -45,7 +46,8 @@ func changeLogging(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.B
 	}
 	to.Documents[settingLogging] = []byte(xmlio.Document(config))
 	r := c.s.rulesOf(d.looked)
-	if err := c.permitted(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, r, false, evidence{}); err != nil { // as for any upload with grants
+	// required for any upload with grants
+	if err := c.permitted(policy.PutObjectAcl, policy.Resource{Bucket: config.Bucket, Key: d.key, BucketOwner: r.account}, r, false, evidence{}); err != nil {
 		return err
 	}
 	if err := r.ownership.CheckSet(); err != nil {
@@ -58,7 +60,9 @@ func (s *Server) logSource(bucket, owner string) logging.Source {
 	return logging.Source{Account: s.account(owner), Region: s.cfg.Region, Bucket: bucket}
 }
 
-// delivery is a request of the service that writes access logs, if its target lets it. There is no connection: the request is as safe as one over TLS.
+// newLogDeliveryCall returns a synthetic PutObject call from the log delivery service, or an error
+// if the target bucket does not allow it. The call never crosses the network, so policies treat it
+// as a TLS request.
 func (s *Server) delivery(ctx context.Context, config *logging.Config, of logging.Source, owner, key string) (*call, error) {
 	r := &http.Request{Method: put, URL: &url.URL{}, Header: http.Header{"Content-Type": {"text/plain"}}, TLS: &tls.ConnectionState{Version: tls.VersionTLS13}}
 	c := &call{s: s, r: r, ctx: ctx, id: requestID(), route: &route{op: opPutObject}, target: target{levelObject, config.Bucket, key}, identity: sigv4.Identity{Anonymous: true}}
@@ -73,7 +77,8 @@ func (s *Server) delivery(ctx context.Context, config *logging.Config, of loggin
 	}
 	account, _ := s.cfg.Directory.Account(owner)
 	c.who = &access.Identity{
-		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account, // so that log objects are the bucket owner's
+		// so that the bucket owner owns the log objects
+		Principal: policy.Principal{Type: policy.Service, Name: policy.LogDelivery, ID: policy.LogDelivery}, Account: account,
 		Tags: map[string][]string{"aws:sourcearn": {"arn:aws:s3:::" + of.Bucket}, "aws:sourceaccount": {of.Account}},
 	}
 	own := s.rulesOf(b)
@@ -84,8 +89,9 @@ func (s *Server) delivery(ctx context.Context, config *logging.Config, of loggin
 	return c, nil
 }
 
-// StoreLog writes an object of an access log. What the target has for all uploads holds for it, too: default encryption and retention, quota, events
-// and replication. It is in no access log itself, so a bucket may have its own.
+// StoreLog writes a batch of access log records as an object. The target bucket's default
+// encryption, retention, quota, events and replication apply as for any upload. The write itself is
+// not logged, so a bucket can be its own log target.
 func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 	of := s.logSource(b.Bucket, b.Owner)
 	if b.Key == "" {
@@ -110,7 +116,7 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 		return err
 	}
 	sse := bucketSSE(conf)
-	if sse.Method == seal.SSEKMS { // the owner has chosen the key for all that is written here
+	if sse.Method == seal.SSEKMS { // no KMS permission check: the owner chose this key for the whole bucket
 		if sse.KeyID, err = s.cfg.KMSNames.ID(sse.KeyID); err != nil {
 			return err
 		}
@@ -120,13 +126,14 @@ func (s *Server) StoreLog(ctx context.Context, b *accesslog.Batch) error {
 		Bucket: c.bucket, Key: c.key, Body: bytes.NewReader(text), Size: int64(len(text)), SSE: sse, Condition: object.Condition{IfNoneMatch: "*"}, Attributes: a,
 		Events: c.outgoing(c.key, notification.ObjectCreatedPut, ""),
 	})
-	if kind.Is(err, kind.PreconditionFailed) { // an attempt before has stored it, and its answer was lost
+	if kind.Is(err, kind.PreconditionFailed) { // an earlier attempt succeeded, but its response was lost
 		return nil
 	}
 	return err
 }
 
-// logList is the list of a log object; nil is the bucket owner's alone. Grants that the bucket has come to forbid do not keep the log from it.
+// logObjectACL returns the ACL for a log object, or nil for the bucket owner's private ACL. If the
+// bucket no longer allows the grants, they are dropped so that the log is still delivered.
 func (c *call) logList(grants []acl.Grant) ([]byte, error) {
 	b, err := c.bucketInfo()
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 	"holdfast/seal/kms"
 )
 
-// permitMaster answers nil if the caller may have a master key of SSE-KMS make a data key (kms:GenerateDataKey) or open one
-// (kms:Decrypt). As on AWS a bucket's policy has no say in that, nobody anonymous may, and the default key is for
-// everybody who is not denied it; also the one that was it before the server went over to a Vault.
+// authorizeMasterKey checks that the caller may perform action (kms:GenerateDataKey or kms:Decrypt)
+// with an SSE-KMS master key. As on AWS, bucket policies do not apply, anonymous callers are
+// denied, and the default key is usable unless a policy denies it. The built-in default key keeps
+// this status after a migration to Vault.
 func (c *call) permitMaster(action string, sse seal.SSE) error {
 	if sse.Method != seal.SSEKMS {
 		return nil
@@ -29,14 +30,15 @@ func (c *call) permitMaster(action string, sse seal.SSE) error {
 	return kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on the resource associated with this ciphertext or key %s", c.who.ARN, action, d.Reason(action))
 }
 
-// opens reports whether somebody may use a master key, by what the policies say of it.
+// canUseMasterKey reports whether principal may use a master key, given the policy decision d.
 func opens(names *kms.Names, who *access.Identity, key string, d *policy.Decision) bool {
 	usual, _ := names.ID("")
 	everybodys := key == usual || key == kms.KeyDefault
 	return d.Allowed() || d.Effect == policy.ImplicitDeny && everybodys && who.Type != policy.Anonymous
 }
 
-// MayDecrypt reports whether somebody who makes no request may have a master key open data keys now, as for replication.
+// CanDecrypt reports whether principal has kms:Decrypt on a master key at the given time. It is for
+// background work, such as replication, that has no request.
 func MayDecrypt(names kms.Names, who *access.Identity, key string, now time.Time) bool {
 	p := policy.Policies{Identity: who.Policies, Session: who.Session}
 	req := policy.Request{Action: policy.KMSDecrypt, Resource: policy.Resource{ARN: names.ARN(key)}, Principal: who.Principal, Time: now}
@@ -46,15 +48,16 @@ func MayDecrypt(names kms.Names, who *access.Identity, key string, now time.Time
 	return opens(&names, who, key, &d)
 }
 
-// permitSourceMaster is permitMaster of what a copy reads.
+// authorizeSourceMasterKey checks kms:Decrypt for the source of a copy.
 func (c *call) permitSourceMaster() error {
 	if c.who.IsRoot() && len(c.who.Session) == 0 {
-		return nil // without a look at the source
+		return nil // always allowed, so skip the lookup
 	}
 	return c.permitMaster(policy.KMSDecrypt, c.seeSource().SSE)
 }
 
-// seeSource looks at the source of a copy, once; what is not there is the zero Info.
+// statCopySource returns the cached metadata of the copy source, looking it up if necessary. It
+// returns a zero Info if the source does not exist.
 func (c *call) seeSource() *object.Info {
 	at := &c.sourceSeen
 	if src, err := parseCopySource(c.header(headerCopySource)); !at.done && err == nil {

@@ -8,14 +8,16 @@ import (
 	"holdfast/object"
 )
 
-// headerMay names actions, such as s3:PutObject, of which a client wants to know whether it may do them. The answer, a refusal too, names
-// those that it may, in the bucket of the request and below its prefix. The console offers nothing else.
+// headerAllowedActions lets a client query its permissions. The request header lists actions, such
+// as s3:PutObject. The response header, which is also sent with errors, lists those allowed for the
+// request's bucket and prefix. The console uses it to hide actions that would be denied.
 const headerMay = "X-Holdfast-May"
 
-// maxMay is the longest such header, in bytes: all actions together are shorter.
+// maxAllowedActionsLen is the maximum length of headerAllowedActions in bytes. It is enough to list
+// every action.
 const maxMay = 400
 
-// askable are the actions that headerMay can name, with what they are about.
+// queryableActions maps the actions that headerAllowedActions supports to their requirements.
 var askable = map[string]need{
 	"s3:CreateBucket":               {action: policy.CreateBucket},
 	"s3:DeleteBucket":               {action: policy.DeleteBucket, of: ofBucket},
@@ -26,15 +28,16 @@ var askable = map[string]need{
 	"s3:DeleteObject":               {action: policy.DeleteObject, of: ofWrite},
 }
 
-// tellMay answers headerMay.
+// setAllowedActionsHeader sets headerAllowedActions in the response if the request has it.
 func (c *call) tellMay() {
 	asked := c.header(headerMay)
-	if asked == "" || len(asked) > maxMay || c.identity.Presigned || c.identity.Anonymous { // a link must not tell what its maker may do
+	// a presigned URL must not reveal its signer's permissions
+	if asked == "" || len(asked) > maxMay || c.identity.Presigned || c.identity.Anonymous {
 		return
 	}
 	var b *object.BucketInfo
 	if c.bucket != "" {
-		b, _ = c.bucketInfo() // without it, nothing in it is allowed
+		b, _ = c.bucketInfo() // if the lookup fails, no bucket action is allowed
 	}
 	may := []string{}
 	for name := range strings.SplitSeq(asked, ",") {
@@ -45,7 +48,8 @@ func (c *call) tellMay() {
 	c.w.Header().Set(headerMay, strings.Join(may, ","))
 }
 
-// mayDo decides by an example: a key below the prefix, or a bucket of a name that the policies allow.
+// isActionAllowed evaluates n for a sample key under the request's prefix. An account-level action
+// is allowed if the policies permit it for any bucket name.
 func (c *call) mayDo(n *need, b *object.BucketInfo) bool {
 	if n.of != ofAccount {
 		return b != nil && c.permitKey(*n, b, c.query.get("prefix")+"x", "") == nil

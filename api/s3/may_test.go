@@ -2,7 +2,7 @@ package s3
 
 import "testing"
 
-// A client learns what it may do where it is, also if it may not read there. Nobody else's answer changes.
+// The header is returned even if the request is denied, and only to clients that ask for it.
 func TestClientsLearnWhatTheyMay(t *testing.T) {
 	const write = `{"Effect":"Allow","Action":["s3:PutObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::docs/in/*"}`
 	for _, row := range []struct{ statements, target, want string }{

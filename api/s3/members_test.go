@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// ignoredMembers are what AWS's clients can send and nothing reads, each with its reason.
+// ignoredMembers maps the request members that the server deliberately ignores to the reason.
 func ignoredMembers() map[string]string {
 	const (
 		noArchives = "asks for RestoreStatus, and there are no archives"
@@ -30,8 +30,8 @@ func ignoredMembers() map[string]string {
 	}
 }
 
-// refusedMembers are elements of bodies that no handler names, because it refuses all that it does not know. A member that
-// begins with the key is covered by the body beside it.
+// rejectedMembers lists body elements that handlers reject as unknown without mentioning them. Each
+// key is a member prefix, and its value is a sample body that contains such a member.
 func refusedMembers() map[string]string {
 	const (
 		rule        = "<ReplicationConfiguration><Role>arn:aws:iam::111122223333:role/r</Role><Rule><Status>Enabled</Status><Priority>1</Priority><DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"
@@ -59,7 +59,7 @@ func refusedMembers() map[string]string {
 	}
 }
 
-// requestsOf are the requests that the bodies of refusedMembers belong to.
+// operationRequests returns the method and target for each operation in rejectedMembers.
 func requestsOf() map[string][2]string {
 	return map[string][2]string{
 		"PutBucketReplication": {put, "/docs?replication"}, "PutObjectLockConfiguration": {put, "/docs?object-lock"}, "PutObjectRetention": {put, "/docs/key?retention"},
@@ -80,15 +80,16 @@ func TestUnknownElementsAreRefused(t *testing.T) {
 	}
 }
 
-// TestEveryMemberOfARequestIsReadOrListed holds the handlers against the API's model: what a client can send is read, refused
-// with its body, or listed above with the reason. A member that is dropped unnoticed promises what is not kept.
+// TestAllRequestMembersAreHandled compares the handlers with the S3 API model. Every member that a
+// client can send must be read, rejected, or listed in ignoredMembers. Silently dropping a member
+// would mislead the client.
 func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/members.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	members := map[string][]string{} // by operation: place and name
+	members := map[string][]string{} // location and name of each member, by operation
 	for line := range strings.Lines(string(text)) {
 		if op, member, ok := strings.Cut(strings.TrimSpace(line), " "); ok && op != "#" {
 			members[op] = append(members[op], member)
@@ -125,7 +126,8 @@ func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
 	}
 }
 
-// known reports whether a handler has the name of a member among its strings, in one or in two pieces.
+// isMemberRead reports whether a member's name is among the strings that a handler uses, either
+// whole or in two pieces.
 func known(read map[string]bool, query, member string) bool {
 	place, name, _ := strings.Cut(strings.ToLower(member), " ")
 	switch place {
@@ -154,7 +156,8 @@ type routeExpression struct {
 	decl      ast.Node
 }
 
-// routeExpressions reads the tables of routes.go: what runs for each operation is built by functions, which only the source names.
+// routeExpressions parses the route tables in routes.go. It uses the source because some handlers
+// are closures, which cannot be identified at run time.
 func routeExpressions(t *testing.T, x *sourceIndex) []routeExpression {
 	t.Helper()
 	var all []routeExpression

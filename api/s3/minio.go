@@ -8,13 +8,14 @@ import (
 	"holdfast/internal/kind"
 )
 
-// minioPrefixes are the APIs that MinIO has below /minio/ besides S3.
+// minioPrefixes lists the paths of MinIO's own APIs under /minio/.
 var minioPrefixes = []string{"admin/", "kms/", "health/", "metrics/", "v2/metrics/", "prometheus/"}
 
-// minioQueries make a request for a bucket a call of MinIO, which has them beside those of S3.
+// minioQueries lists the bucket query parameters that select a MinIO extension instead of an S3
+// operation.
 var minioQueries = []string{"replication-metrics", "replication-reset", "replication-reset-status"}
 
-// minioQuery is the one in a request, "" for none.
+// minioQuery returns the parameter from minioQueries that the request has, or "".
 func (c *call) minioQuery() string {
 	if c.level != levelBucket || c.s.cfg.MinIO == nil {
 		return ""
@@ -27,9 +28,9 @@ func (c *call) minioQuery() string {
 	return ""
 }
 
-// forMinIO reports whether a request is for one of MinIO's own APIs. A bucket may be called minio, too: what is signed for
-// a region is for an object in it, if there is such a bucket, and what is not signed likewise. MinIO's clients sign for no
-// region, which S3's never do.
+// isMinIORequest reports whether the request is for a MinIO-specific API. The path is ambiguous,
+// because a bucket can be named "minio". MinIO clients sign with an empty region, which S3 clients
+// never do. All other requests, including unsigned ones, go to that bucket if it exists.
 func (c *call) forMinIO() bool {
 	if c.minioQuery() != "" {
 		return true
@@ -47,10 +48,11 @@ func (c *call) forMinIO() bool {
 	return kind.Is(err, kind.NoSuchBucket)
 }
 
-// answerMinIO answers calls of the admin API, and refuses the rest with what there is instead. mc prints the message.
+// serveMinIO forwards MinIO admin API calls to Config.MinIO. For other MinIO APIs it returns an
+// error that points to the alternative, which mc prints.
 func (c *call) answerMinIO() error {
 	if name := c.minioQuery(); name != "" {
-		c.route = c.s.router.none // it is in the log as no operation of S3
+		c.route = c.s.router.none // do not log it as an S3 operation
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
 		c.other = true

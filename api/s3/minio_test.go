@@ -12,7 +12,8 @@ func TestAPIsOfMinIOAreRefusedWithAHint(t *testing.T) {
 	admin := func(method, target, body string) reply {
 		r := b.request(method, target, body)
 		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
-		r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), "us-east-1", "", 1)) // as mc: for no region
+		// like mc, use an empty region
+		r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), "us-east-1", "", 1))
 		return b.send(r)
 	}
 	hint := func(got reply) {
@@ -30,9 +31,10 @@ func TestAPIsOfMinIOAreRefusedWithAHint(t *testing.T) {
 	refused()
 	hint(b.send(b.request("GET", "/minio/v2/metrics/cluster", "", "Authorization", "Bearer token")))
 	hint(b.send(b.request("GET", "/minio/prometheus/metrics", "")))
-	b.wantError(404, "NoSuchBucket", b.do("PUT", "/minio/report.txt", "x")) // an S3 client makes the bucket then
+	// so that an S3 client knows to create the bucket
+	b.wantError(404, "NoSuchBucket", b.do("PUT", "/minio/report.txt", "x"))
 
-	// A bucket of that name works, whatever its keys.
+	// A bucket named "minio" works with any key.
 	b.want(200, b.do("PUT", "/minio", ""))
 	for _, key := range []string{"report.txt", "admin/v3/info", "health/live"} {
 		b.want(200, b.do("PUT", "/minio/"+key, key))

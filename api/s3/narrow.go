@@ -9,15 +9,17 @@ import (
 	"holdfast/object"
 )
 
-// narrowed is what a caller's own policies allow. Who may not list all buckets sees those that it covers, as at MinIO: its clients begin
-// with the list of buckets.
+// identityAccess evaluates the caller's identity and session policies. A caller without
+// s3:ListAllMyBuckets sees the buckets that these policies give access to. This matches MinIO,
+// whose clients start by listing buckets.
 type narrowed struct {
 	request policy.Request
 	own     policy.Policies
-	refused error // the answer if there is no such bucket
+	refused error // returned if no bucket is accessible
 }
 
-// narrow lets ListBuckets go on with some buckets, unless a policy denies it.
+// fallBackToFilteredList turns an implicit denial of ListBuckets into a filtered listing. In all
+// other cases it returns denial.
 func (c *call) narrow(refused error) error {
 	if c.route.op != opListBuckets || c.who.Type == policy.Anonymous || len(c.who.Policies) == 0 {
 		return refused
@@ -31,7 +33,8 @@ func (c *call) narrow(refused error) error {
 	return nil
 }
 
-// own is what the caller's own policies say about an action.
+// newIdentityAccess prepares the evaluation of action against the caller's identity and session
+// policies.
 func (c *call) own(action string) *narrowed {
 	r := &narrowed{own: policy.Policies{Identity: c.who.Policies, Session: c.who.Session}}
 	r.request = policy.Request{Action: action, Principal: c.who.Principal, Time: c.s.cfg.Now(), Cache: new(policy.Cache)}
@@ -39,7 +42,8 @@ func (c *call) own(action string) *narrowed {
 	return r
 }
 
-// folders finds folders for who asks for them, which the console does. It is nil for all others: AWS tells none.
+// folderAccess returns the evaluator for the Folder elements of ListBuckets, an extension that the
+// console requests. It returns nil for other clients.
 func (c *call) folders() *narrowed {
 	switch {
 	case c.header(headerMay) == "" || c.identity.Presigned || c.who.IsRoot():
@@ -50,12 +54,14 @@ func (c *call) folders() *narrowed {
 	return c.own(policy.ListAllMyBuckets)
 }
 
-// covers reports whether ListBuckets shows a bucket of the caller's account.
+// canAccessBucket reports whether ListBuckets should include b. A nil receiver includes every
+// bucket.
 func (r *narrowed) covers(b *object.BucketInfo) bool {
 	return r == nil || policy.Reaches(&r.request, &r.own, b.Name)
 }
 
-// foldersOf are those of a bucket that the caller may list, if it may not list the whole bucket: the console opens them.
+// listableFolders returns the prefixes that the caller can list, for the console to open. It
+// returns nil if the caller can list the whole bucket.
 func (r *narrowed) foldersOf(bucket string) (all []string) {
 	if r == nil {
 		return nil

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestUsersSeeTheirFolders: who may list only a part of a bucket learns which. Who may list all of it, or nothing, gets the list as on AWS.
+// A user who can list only part of a bucket gets the listable prefixes. All other users get the
+// standard AWS response.
 func TestUsersSeeTheirFolders(t *testing.T) {
 	const object, list = `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::docs/a b/*"}`, `{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::docs"`
 	for _, row := range []struct{ statements, want string }{
@@ -25,8 +26,8 @@ func TestUsersSeeTheirFolders(t *testing.T) {
 	}
 }
 
-// TestUsersSeeBucketsInReach: without s3:ListAllMyBuckets, users see the buckets that their policies name, and no others. If there are
-// none, or the list is denied, they are refused.
+// Without s3:ListAllMyBuckets, users see only the buckets that their policies cover. The request is
+// denied if there are none, or if a policy explicitly denies it.
 func TestUsersSeeBucketsInReach(t *testing.T) {
 	const photos = `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*"}`
 	for _, row := range []struct{ statements, want string }{

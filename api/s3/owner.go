@@ -9,8 +9,8 @@ import (
 	"holdfast/object"
 )
 
-// owner writes who owns something: a canonical ID, where "" is the bucket's owner. Where lists do not
-// count, everything is the bucket owner's.
+// writeOwner writes an owner element for a canonical ID. It uses the bucket owner if the ID is
+// empty or ACLs are disabled.
 func (c *call) owner(x *xmlio.Writer, element, canonical string) {
 	if b, err := c.bucketInfo(); err == nil && (canonical == "" || !c.s.rulesOf(b).listsCount()) {
 		canonical = b.Owner
@@ -26,7 +26,8 @@ func (s *Server) writeUser(x *xmlio.Writer, element, canonical string) {
 	x.Close(element)
 }
 
-// ownerID is what is stored of the caller as somebody's owner or initiator: "" for the bucket's owner.
+// ownerID returns the ID to store for the caller as an owner or initiator. It is "" for the bucket
+// owner.
 func (c *call) ownerID() string {
 	if b, err := c.bucketInfo(); err == nil && b.Owner == c.who.Account.Canonical {
 		return ""
@@ -34,7 +35,8 @@ func (c *call) ownerID() string {
 	return c.who.Account.Canonical
 }
 
-// writer is what is stored of the caller as who wrote an object. All sessions of a role are one writer.
+// writerID returns the ID to store for the caller as the writer of an object. All sessions of a
+// role share one ID.
 func (c *call) writer() string {
 	switch c.who.Type {
 	case policy.Anonymous:
@@ -46,14 +48,15 @@ func (c *call) writer() string {
 	return c.who.ID
 }
 
-// The headers by which a client says whom it takes for the owner.
+// Headers with which a client states the expected bucket owner and the payer.
 const (
 	headerExpectedOwner       = "X-Amz-Expected-Bucket-Owner"
 	headerSourceExpectedOwner = "X-Amz-Source-Expected-Bucket-Owner"
 	headerRequestPayer        = "X-Amz-Request-Payer"
 )
 
-// expectOwner refuses a header that does not name the account with a canonical ID, by that or by its number.
+// matchExpectedOwner returns an error unless the header values equal the owner's canonical ID or
+// account ID.
 func (s *Server) expectOwner(said []string, canonical string) error {
 	switch text := strings.Join(said, ","); {
 	case text == canonical || text == s.account(canonical):
@@ -71,7 +74,7 @@ func isHex(s string, length int) bool {
 	return len(s) == length && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// checkExpectedOwner refuses a request for a bucket that somebody else has than the client thinks.
+// checkExpectedOwner enforces the x-amz-expected-bucket-owner header.
 func (c *call) checkExpectedOwner() error {
 	want, ok := c.r.Header[headerExpectedOwner]
 	if !ok || c.level == levelService || c.route.op == opCreateBucket {
@@ -84,7 +87,7 @@ func (c *call) checkExpectedOwner() error {
 	return c.s.expectOwner(want, b.Owner)
 }
 
-// checkSourceOwner is checkExpectedOwner of a copy's source.
+// checkSourceOwner enforces the x-amz-source-expected-bucket-owner header of a copy.
 func (c *call) checkSourceOwner(bucket string) error {
 	want, ok := c.r.Header[headerSourceExpectedOwner]
 	if !ok {

@@ -8,11 +8,13 @@ import (
 	"holdfast/object"
 )
 
-// patiently runs what may take long, and answers with the document that result writes. After a while the answer begins: with
-// 200, the head of the document, and a space now and then, so that nobody on the way takes the silence for the end. An error
-// after that stands in the document, as on AWS; headers that result sets come too late then.
-// The early response therefore carries the headers of the preview that do reports, and does not
-// start before there is one.
+// respondWithKeepAlive runs the potentially slow operation do and responds with the XML that result
+// writes. If do takes longer than Config.keepAlive, it sends status 200, the XML declaration and
+// periodic spaces, so that clients and proxies do not time out. As on AWS, a later error is
+// reported in the body.
+//
+// In that case the headers that result sets are too late. The early response uses the preview that
+// do reports instead, and does not start until a preview is available.
 func (c *call) patiently(do func(object.PreviewFunc) error, result func(*xmlio.Writer)) error {
 	err := c.await(do)
 	if err != nil && (!c.w.begun || c.w.broken != nil) {
@@ -34,7 +36,7 @@ func (c *call) patiently(do func(object.PreviewFunc) error, result func(*xmlio.W
 	return nil
 }
 
-// await runs do, and keeps the connection alive meanwhile.
+// runWithKeepAlive runs do and sends white space periodically until it returns.
 func (c *call) await(do func(object.PreviewFunc) error) (err error) {
 	var early earlyHeaders
 	done := make(chan struct{})
@@ -68,7 +70,7 @@ func (c *call) await(do func(object.PreviewFunc) error) (err error) {
 			c.w.Header()["Content-Type"] = contentXML
 			text = xmlio.Head
 		}
-		if c.w.broken == nil { // else the engine is about to hear of it too
+		if c.w.broken == nil { // after a failed write, the context cancellation will stop the engine
 			_, _ = c.w.Write([]byte(text))
 			_ = c.w.control.Flush()
 		}

@@ -14,7 +14,8 @@ import (
 
 const existingTag = "s3:existingobjecttag/"
 
-// asksForTags reports whether a policy that has a say decides by the tags that an object has.
+// policiesUseObjectTags reports whether an applicable policy has a condition on the object's
+// existing tags.
 func (c *call) asksForTags(r *rules) bool {
 	asks := func(p *policy.Policy) bool {
 		return p != nil && slices.ContainsFunc(p.Keys(), func(k string) bool { return strings.HasPrefix(k, existingTag) })
@@ -22,14 +23,14 @@ func (c *call) asksForTags(r *rules) bool {
 	return asks(r.policy) || slices.ContainsFunc(c.who.Policies, asks) || slices.ContainsFunc(c.who.Session, asks)
 }
 
-// evidence is what a decision goes by besides the request.
+// conditionInput holds the inputs to condition keys that are not part of the request.
 type evidence struct {
-	info  *object.Info // the object, if it was looked at
-	entry *doomed      // one of those that a DeleteObjects deletes
+	info  *object.Info // the object, if it was looked up
+	entry *doomed      // the DeleteObjects entry being authorized
 }
 
-// conditionKeys are the keys of a request that its policies ask for, and that the action has. info is the
-// object, if it was looked at.
+// conditionKeys returns the values of the condition keys that the policies use and the action
+// supports. info is the object, if it was looked up.
 func (c *call) conditionKeys(req *policy.Request, p *policy.Policies, info *object.Info) map[string][]string {
 	return c.keysBy(req, p, evidence{info: info})
 }
@@ -60,7 +61,7 @@ func (c *call) keysBy(req *policy.Request, p *policy.Policies, by evidence) map[
 	return keys
 }
 
-// keyHeaders are the condition keys that are a header of the request.
+// keyHeaders maps condition keys to the request headers that supply their values.
 var keyHeaders = map[string]string{
 	"aws:referer": "Referer", "aws:useragent": "User-Agent",
 	"s3:x-amz-acl": headerACL, "s3:x-amz-grant-full-control": headerGrantFullControl, "s3:x-amz-grant-read": headerGrantRead,
@@ -72,7 +73,7 @@ var keyHeaders = map[string]string{
 	"s3:x-amz-website-redirect-location": "X-Amz-Website-Redirect-Location",
 }
 
-// conditionKey is the value of one key; none if the request does not have it.
+// conditionKey returns the values of a condition key, or nil if the request has none.
 func (c *call) conditionKey(key string, by evidence) []string {
 	if values, ok := c.recordedKeys[key]; ok {
 		return values
@@ -102,7 +103,7 @@ func (c *call) conditionKey(key string, by evidence) []string {
 		if c.route.op != "DeleteObjects" {
 			return c.r.Header[ifMatch]
 		}
-		if by.entry == nil { // the request's header says nothing of any entry
+		if by.entry == nil { // the request header does not apply to the entries
 			return nil
 		}
 		return some(by.entry.etag)
@@ -141,7 +142,7 @@ func some(v string) []string {
 	return []string{v}
 }
 
-// argument is a key that is an argument of the query.
+// queryConditionKey returns the value of a condition key that comes from a query parameter.
 func (c *call) argument(name string) []string {
 	if name == "prefix" && c.sought != "" {
 		return []string{c.sought}
@@ -164,7 +165,8 @@ func (c *call) signatureKey(key string) []string {
 		return []string{"REST-QUERY-STRING"}
 	case key == "s3:authtype":
 		return []string{"REST-HEADER"}
-	case !c.identity.Presigned || c.identity.Signed.IsZero(): // the age is a presigned URL's; one of version 2 tells only its end
+	// only presigned URLs have an age, and V2 URLs carry only an expiry time
+	case !c.identity.Presigned || c.identity.Signed.IsZero():
 		return nil
 	}
 	return []string{strconv.FormatInt(max(c.came().Sub(c.identity.Signed), 0).Milliseconds(), 10)}
@@ -183,7 +185,8 @@ func (c *call) tlsVersion() []string {
 	return nil
 }
 
-// copySourceKey is the source in both of its spellings, decoded once: policies are written with either.
+// copySourceConditionKey returns the decoded copy source with and without a leading slash, because
+// policies use both forms.
 func (c *call) copySourceKey() []string {
 	if c.r.Header[headerCopySource] == nil {
 		return nil
@@ -196,8 +199,8 @@ func (c *call) copySourceKey() []string {
 	return []string{name, "/" + name}
 }
 
-// createsObject tells the writes that end with an object from the steps of a multipart upload that do not: these are
-// spared by policies that want each write to be conditional.
+// creationConditionKey returns the value of s3:ObjectCreationOperation. Policies that require
+// conditional writes use it to exempt the intermediate steps of a multipart upload.
 func (c *call) createsObject() []string {
 	switch c.route.op {
 	case "CreateMultipartUpload", "UploadPart", "UploadPartCopy":
@@ -208,7 +211,7 @@ func (c *call) createsObject() []string {
 	return nil
 }
 
-// requestTags are the tags that the request sets, in the stored spelling.
+// requestTags returns the tags that the request sets, in their stored encoding.
 func (c *call) requestTags() string {
 	if c.copiesTags() {
 		return c.seeSource().Tags
@@ -237,8 +240,8 @@ func (c *call) bucketTag(name string) []string {
 	return tagIn(set, name)
 }
 
-// tagOf finds a tag in the stored spelling. Names of tags are told apart by case, those of condition keys
-// are not: what a policy asks for in any case is found.
+// findStoredTag returns the value of a tag in a stored tag set. Tag keys are case-sensitive but
+// condition keys are not, so the match ignores case.
 func tagOf(stored, name string) []string {
 	set, err := tagging.ParseHeader(stored)
 	if err != nil {

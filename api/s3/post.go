@@ -15,14 +15,14 @@ import (
 	"holdfast/object"
 )
 
-// postObject stores the file of a browser's form. Its fields stand for the headers of PutObject; what
-// the request has of such headers itself is dropped, since nothing vouches for it.
+// postObject implements browser-based POST uploads. The form fields take the place of the PutObject
+// headers. The request's own headers are dropped, because the signature does not cover them.
 func (c *call) postObject() error {
 	boundary := boundaryOf(c.header("Content-Type"))
 	if boundary == "" || len(c.r.Header["Authorization"]) > 0 || len(c.query) > 0 {
 		return c.noForm(boundary)
 	}
-	if err := c.hold(postMemory); err != nil { // anybody may send one
+	if err := c.hold(postMemory); err != nil { // the sender is not authenticated yet
 		return err
 	}
 	f := newPostForm(c.r.Body, boundary)
@@ -30,7 +30,7 @@ func (c *call) postObject() error {
 	if err := f.readFields(); err != nil {
 		return err
 	}
-	c.wire.within(0) // the file may take its time
+	c.wire.within(0) // no time limit for the file
 	if _, there := f.fields["key"]; !there {
 		return missingField("key")
 	}
@@ -40,7 +40,9 @@ func (c *call) postObject() error {
 	if b, there := f.fields["bucket"]; there && b != c.bucket {
 		return againstPolicy("Bucket name does not match.")
 	}
-	f.fields["bucket"] = c.bucket // said or not: a policy that does not name it would hold for every bucket of its signer
+	// always set, so that a policy without a bucket condition fails instead of matching every
+	// bucket
+	f.fields["bucket"] = c.bucket
 	p, err := c.verifyForm(f)
 	if err != nil {
 		return err
@@ -68,14 +70,14 @@ func (c *call) postObject() error {
 	return c.storeForm(f, p)
 }
 
-// noForm is for a POST to a bucket that is none by a form: it is authenticated like others, and then
-// told what it should be.
+// rejectInvalidForm handles a POST to a bucket that is not a valid form upload. It authenticates
+// the request normally and then returns an error that describes the problem.
 func (c *call) noForm(boundary string) (err error) {
 	if c.identity, c.payload, err = c.s.verifier.Verify(c.r); err != nil {
 		return err
 	}
 	if c.identity.Anonymous && boundary == "" {
-		if c.header("Content-Type") != "" { // a form that was meant to be one
+		if c.header("Content-Type") != "" { // probably a form with the wrong encoding
 			return plain(kind.PostNoForm)
 		}
 		return plain(kind.AccessDenied)
@@ -98,8 +100,8 @@ func missingField(name string) error {
 
 func cleanKey(s string) bool { return strings.ToValidUTF8(s, "") == s }
 
-// verifyForm authenticates a form and holds it against its policy. A form without a policy and a
-// signature is anonymous.
+// verifyForm authenticates a form and checks it against its policy. A form with neither a policy
+// nor a signature is anonymous.
 func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	get := func(name string) string { return f.fields[name] }
 	c.formToken = get("x-amz-security-token")
@@ -141,10 +143,11 @@ func (c *call) verifyForm(f *postForm) (*postPolicy, error) {
 	return p, p.check(f.fields, c.s.cfg.Now())
 }
 
-// keptHeaders are those of the request itself that stay when the form's fields take their place.
+// keptHeaders lists the request headers that are kept when the form fields replace the rest.
 var keptHeaders = []string{"User-Agent", "Referer", headerOrigin, "X-Forwarded-Proto", "X-Forwarded-For"}
 
-// takeFields makes the headers of PutObject of the fields.
+// convertFieldsToHeaders replaces the request headers with the PutObject headers that correspond to
+// the form fields.
 func (c *call) takeFields(f *postForm) error {
 	h := http.Header{}
 	for _, name := range keptHeaders {
@@ -166,7 +169,7 @@ func (c *call) takeFields(f *postForm) error {
 		case canonical == headerCopySource || canonical == "X-Amz-Tagging":
 			return badArgument("%s is no field of a form.", name)
 		case strings.Contains(" x-amz-signature x-amz-credential x-amz-algorithm x-amz-date x-amz-security-token x-amz-content-sha256 ", " "+name+" "):
-			continue // the hash is nothing's that anybody would check
+			continue // signature fields are not headers, and the payload hash is never verified for a form
 		case strings.HasPrefix(canonical, prefixAmz), isStored(canonical), canonical == "Content-Md5":
 		default:
 			continue
@@ -177,7 +180,7 @@ func (c *call) takeFields(f *postForm) error {
 		h[canonical] = []string{value}
 	}
 	delete(f.fields, wireCustomerKey)
-	c.r.Header = h // of the call's own copy of the request
+	c.r.Header = h // c.r is a copy of the original request
 	return nil
 }
 
@@ -190,7 +193,7 @@ func isStored(canonical string) bool {
 	return false
 }
 
-// storeForm stores the file as PutObject does its body.
+// storeForm stores the form's file as an object.
 func (c *call) storeForm(f *postForm, p *postPolicy) error {
 	a, err := c.attributes()
 	if err != nil {
@@ -243,7 +246,7 @@ func (c *call) storeForm(f *postForm, p *postPolicy) error {
 	return c.answerForm(f, res)
 }
 
-// answerForm answers as the form asked: with a redirect, or one of three statuses.
+// sendFormResponse sends the redirect or the status (200, 201 or 204) that the form requested.
 func (c *call) answerForm(f *postForm, res object.PutResult) error {
 	h := newHeaders(c.w.Header())
 	h.set("ETag", quote(res.ETag))
@@ -282,7 +285,8 @@ func (c *call) answerForm(f *postForm, res object.PutResult) error {
 	return nil
 }
 
-// redirectTo adds to a page's URL what was stored; "" if it is no URL of a page.
+// redirectURL appends the bucket, key and ETag to the query of page. It returns "" if page is not
+// an absolute HTTP or HTTPS URL.
 func redirectTo(page, bucket, key, etag string) string {
 	u, err := url.Parse(page)
 	if err != nil || !u.IsAbs() || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

@@ -22,15 +22,14 @@ import (
 
 const testScope = "20261122/us-east-1/s3/aws4_request"
 
-// browserForm is a form with a policy; the conditions say what the fields are, unless a test
-// changes one of them.
+// browserForm builds a POST form with a policy. By default, the fields satisfy the conditions.
 type browserForm struct {
 	fields     [][2]string
 	conditions []any
 	expires    time.Time
 	file       []byte
 	filename   string
-	after      string // the value of a field behind the file
+	after      string // value of a field that follows the file
 	noFile     bool
 	unsigned   bool
 }
@@ -134,7 +133,7 @@ func TestPostObjectStoresWhatItsPolicyAllows(t *testing.T) {
 	}
 }
 
-// What is behind the file counts for nothing, however long the file is: often it is the button of the form.
+// Fields after the file, typically the submit button, are ignored for every file size.
 func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -167,7 +166,7 @@ func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
 	}
 }
 
-// The name of the file goes into every field, and the policy sees it there.
+// ${filename} is expanded in every field before the policy is checked.
 func TestPostObjectNamesTheFileInAllFields(t *testing.T) {
 	b := newBench(t).fill()
 	f := newBrowserForm()
@@ -194,8 +193,8 @@ func TestPostObjectJoinsRepeatedFields(t *testing.T) {
 	}
 }
 
-// Each condition is negated once, each field is forged once: 403 (or what AWS has instead), and
-// nothing is stored.
+// Each case violates one condition or forges one field. The form must fail with the same error as
+// on AWS, and nothing may be stored.
 func TestAttack_A7_AFormIsHeldAgainstItsPolicy(t *testing.T) {
 	b := newBench(t).fill()
 	for _, c := range []struct {
@@ -256,7 +255,7 @@ func TestAttack_A7_AFormIsHeldAgainstItsPolicy(t *testing.T) {
 			t.Fatalf("%s: stored", c.name)
 		}
 	}
-	// What the request has of headers itself counts for nothing.
+	// The request's own headers are ignored.
 	b.want(204, b.post(newBrowserForm(), "X-Amz-Acl", "public-read", "X-Amz-Meta-More", "x"))
 	if m := b.engine.objects["docs/up/cat.jpg"].Metadata; len(m) != 1 {
 		t.Fatalf("metadata by headers: %v", m)

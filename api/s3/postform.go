@@ -13,31 +13,33 @@ import (
 	"holdfast/internal/kind"
 )
 
-// The limits of a browser's form.
+// Limits for browser POST forms.
 const (
-	maxPostFields  = 20 << 10 // bytes of all names and values before the file, as AWS has it
-	maxPostHead    = 64 << 10 // bytes of everything before the file, with boundaries and part headers
-	maxPostCount   = 256      // fields
-	maxPostLine    = 8 << 10  // bytes of a part's header line
+	maxPostFields  = 20 << 10 // total size of field names and values before the file, as on AWS
+	maxPostHead    = 64 << 10 // bytes before the file, including boundaries and part headers
+	maxPostCount   = 256      // number of fields
+	maxPostLine    = 8 << 10  // length of a part header line
 	postBuffer     = 16 << 10
-	postAhead      = 1 << 20  // bytes of a file whose length is found by looking, not by Content-Length
-	maxPostBehind  = 64 << 10 // bytes of everything behind a larger file
+	postAhead      = 1 << 20  // files up to this size are buffered to determine their length
+	maxPostBehind  = 64 << 10 // bytes allowed after a file larger than postReadAhead
 	maxBoundaryLen = 70       // RFC 2046
-	// postMemory is what a form holds up to its file: the buffer, a line, and the fields twice.
+	// postMemory is the memory needed to parse a form up to its file: the buffer, one line and two
+	// copies of the fields.
 	postMemory = postBuffer + maxPostLine + 2*maxPostFields
 )
 
-// postForm reads multipart/form-data: fields up to the file, then the file as a stream.
+// postForm parses multipart/form-data. It reads the fields that precede the file and then streams
+// the file.
 type postForm struct {
 	src    *countingReader
 	br     *bufio.Reader
 	delim  []byte // "\r\n--boundary"
-	ended  bool   // of the part: its delimiter is next
+	ended  bool   // the current part has been read up to its delimiter
 	fields map[string]string
-	name   string // the file's, as the browser gave it
+	name   string // file name sent by the browser
 }
 
-// countingReader fails after limit bytes, until limit is lifted (-1).
+// countingReader counts the bytes read and fails after limit bytes. A limit of -1 means no limit.
 type countingReader struct {
 	r        io.Reader
 	n, limit int64
@@ -56,7 +58,8 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// boundaryOf is the boundary of a multipart/form-data body; "" if the request is something else.
+// parseBoundary returns the boundary of a multipart/form-data content type, or "" for any other
+// type.
 func boundaryOf(contentType string) string {
 	typ, params, err := mime.ParseMediaType(contentType)
 	if b := params["boundary"]; err == nil && typ == "multipart/form-data" && len(b) <= maxBoundaryLen {
@@ -70,7 +73,7 @@ func newPostForm(r io.Reader, boundary string) *postForm {
 	return &postForm{src: src, br: bufio.NewReaderSize(src, postBuffer), delim: []byte("\r\n--" + boundary), fields: map[string]string{}}
 }
 
-// readFields reads up to the first byte of the file.
+// readFields reads the form up to the first byte of the file.
 func (f *postForm) readFields() error {
 	line, err := f.line()
 	if err != nil {
@@ -98,7 +101,7 @@ func (f *postForm) readFields() error {
 		if size += len(name) + len(value); size > maxPostFields {
 			return plain(kind.PostFieldsTooLarge)
 		}
-		if before, twice := f.fields[lower]; twice { // as with a header that is there twice
+		if before, twice := f.fields[lower]; twice { // join the values, as for a repeated header
 			value = append([]byte(before+","), value...)
 		}
 		f.fields[lower] = string(value)
@@ -113,7 +116,7 @@ func (f *postForm) readFields() error {
 	return plain(kind.PostFieldsTooLarge)
 }
 
-// line reads a line without its end.
+// readLine reads a line and strips the trailing CRLF.
 func (f *postForm) line() (string, error) {
 	b, err := f.br.ReadSlice('\n')
 	if err != nil {
@@ -125,7 +128,7 @@ func (f *postForm) line() (string, error) {
 	return string(b[:len(b)-2]), nil
 }
 
-// formError says in S3's terms what broke a form.
+// formError converts a parse failure to the corresponding S3 error.
 func formError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, bufio.ErrBufferFull) {
 		return plain(kind.MalformedPost)
@@ -133,7 +136,7 @@ func formError(err error) error {
 	return err
 }
 
-// partHead reads a part's header lines and gives the name of its field.
+// readPartHeader reads the header lines of a part and returns its field name.
 func (f *postForm) partHead() (string, error) {
 	var name string
 	for {
@@ -163,7 +166,7 @@ func (f *postForm) partHead() (string, error) {
 	return name, nil
 }
 
-// Read reads the part up to its delimiter.
+// Read reads from the current part and returns io.EOF at its delimiter.
 func (f *postForm) Read(p []byte) (int, error) {
 	if f.ended {
 		return 0, io.EOF
@@ -181,14 +184,14 @@ func (f *postForm) Read(p []byte) (int, error) {
 		f.ended = true
 		return 0, io.EOF
 	case n < 0:
-		n = len(b) - len(f.delim) + 1 // what follows may be the begin of one
+		n = len(b) - len(f.delim) + 1 // the remaining bytes may be the start of a delimiter
 	}
 	n = copy(p, b[:n])
 	_, _ = f.br.Discard(n)
 	return n, nil
 }
 
-// cut is for a body that ends within a part.
+// truncationError converts an EOF inside a part to kind.MalformedPost.
 func (f *postForm) cut(err error) error {
 	if errors.Is(err, io.EOF) {
 		return plain(kind.MalformedPost)
@@ -196,7 +199,7 @@ func (f *postForm) cut(err error) error {
 	return err
 }
 
-// delimiter reads the delimiter after a part: was it the last one?
+// readDelimiter consumes the delimiter after a part and reports whether it ends the form.
 func (f *postForm) delimiter() (last bool, err error) {
 	if _, err := f.br.Discard(len(f.delim)); err != nil {
 		return false, formError(err)
@@ -214,9 +217,13 @@ func (f *postForm) delimiter() (last bool, err error) {
 	return false, nil
 }
 
-// file gives the file and its length, which is found by reading it, if it is small. Of a larger one it gives a first part,
-// whose length follows from that of the body: only so much can be behind the file. What remains of it is for tail. hold waits for
-// the memory for that; release gives it back once the reader of a larger file is past that.
+// openFile returns a reader for the file and the number of bytes that it yields. A file of up to
+// postReadAhead bytes is buffered, and complete is true. For a larger file, the reader yields a
+// prefix whose length is derived from contentLength and maxPostTrailing, and readTail returns the
+// rest.
+//
+// reserve is called to wait for the memory of the read-ahead buffer. For a larger file, release is
+// called once that buffer has been consumed.
 func (f *postForm) file(contentLength int64, hold func(int64) error, release func()) (r io.Reader, size int64, whole bool, err error) {
 	start := f.src.n - int64(f.br.Buffered())
 	room := int64(postAhead + 1 + bytes.MinRead)
@@ -241,7 +248,7 @@ func (f *postForm) file(contentLength int64, hold func(int64) error, release fun
 	return &sureReader{r: io.MultiReader(&lastReader{ahead, release}, f), left: size}, size, false, nil
 }
 
-// lastReader tells when a reader has nothing more.
+// notifyingReader calls onDone when the underlying reader is exhausted.
 type lastReader struct {
 	io.Reader
 	ended func()
@@ -250,22 +257,24 @@ type lastReader struct {
 func (l *lastReader) Read(p []byte) (int, error) {
 	n, err := l.Reader.Read(p)
 	if err != nil {
-		l.Reader = http.NoBody // the memory goes
+		l.Reader = http.NoBody // let the buffer be garbage collected
 		l.ended()
 	}
 	return n, err
 }
 
-// tail reads the file from where the reader of file has ended. Fields behind it do not count.
+// readTail returns the rest of the file after the reader from openFile is exhausted. Fields after
+// the file are ignored.
 func (f *postForm) tail() ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(f, maxPostBehind+1))
-	if err == nil && len(b) > maxPostBehind { // the body is longer than it said
+	if err == nil && len(b) > maxPostBehind { // the body is longer than its declared length
 		err = plain(kind.MalformedPost)
 	}
 	return b, err
 }
 
-// sureReader reads the bytes that a file has at least, unless too much is behind it.
+// exactReader reads a fixed-length prefix of the file. An early EOF means that too much data
+// follows the file.
 type sureReader struct {
 	r    io.Reader
 	left int64
@@ -284,7 +293,8 @@ func (s *sureReader) Read(p []byte) (int, error) {
 
 const fileVariable = "${filename}"
 
-// nameFile writes the name of the file into all fields that ask for it. Some browsers give a path: its last element counts.
+// expandFilename replaces ${filename} in all fields. Some browsers send a full path, so only the
+// last element is used.
 func (f *postForm) nameFile() error {
 	name := f.name[strings.LastIndexAny(f.name, `/\`)+1:]
 	size := 0
@@ -300,7 +310,7 @@ func (f *postForm) nameFile() error {
 	return nil
 }
 
-// missing are those of the named fields that the form does not have.
+// missingFields returns the names that the form has no field for.
 func (f *postForm) missing(names ...string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
 		_, there := f.fields[strings.ToLower(name)]

@@ -12,19 +12,20 @@ import (
 	"holdfast/object"
 )
 
-// postPolicy is the policy document of a browser's upload: what its form may say, and until when.
+// postPolicy is the policy document of a browser POST upload. It restricts the form's fields and
+// has an expiration time.
 type postPolicy struct {
 	expires    time.Time
 	conditions []postCondition
-	ranged     bool // there is a content-length-range
+	ranged     bool // the policy has a content-length-range
 	min, max   int64
 }
 
-// postCondition is one condition: that a field has a value, or begins with it.
+// postCondition requires a field to equal a value or to start with it.
 type postCondition struct {
-	field, value string // the field in lower case
+	field, value string // field is in lower case
 	prefix       bool
-	broken       []string // a condition that nothing can meet, as it was written
+	broken       []string // original text of a condition that can never match
 }
 
 const (
@@ -40,7 +41,7 @@ func againstPolicy(format string, args ...any) error {
 	return kind.New(kind.AccessDenied, "Invalid according to Policy: "+format, args...)
 }
 
-// parsePostPolicy reads a policy in base64. Names in it are case-sensitive, but for those of fields
+// parsePostPolicy parses a base64-encoded policy. Names are case-sensitive, except for field names
 // and operators.
 func parsePostPolicy(text string) (*postPolicy, error) {
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
@@ -89,7 +90,7 @@ func policyExpiry(raw json.RawMessage) (time.Time, error) {
 	return time.Time{}, invalidPolicy("Invalid 'expiration' value: '%s'", printable(s))
 }
 
-// add takes one condition: {"field": "value"} or ["operator", a, b].
+// addCondition parses one condition: {"field": "value"} or ["operator", a, b].
 func (p *postPolicy) add(raw json.RawMessage) error {
 	var simple map[string]json.RawMessage
 	if json.Unmarshal(raw, &simple) == nil {
@@ -122,7 +123,7 @@ func (p *postPolicy) add(raw json.RawMessage) error {
 			p.addBroken(operator, strings.Trim(string(list[1]), `"`), strings.Trim(string(list[2]), `"`))
 			return nil
 		}
-		if p.ranged { // both have to hold
+		if p.ranged { // multiple ranges are intersected
 			low, high = max(low, p.min), min(high, p.max)
 		}
 		p.ranged, p.min, p.max = true, low, high
@@ -132,7 +133,8 @@ func (p *postPolicy) add(raw json.RawMessage) error {
 	return nil
 }
 
-// addBroken takes a condition that is written so that nothing meets it. AWS tells so when a form comes, and not sooner.
+// addUnsatisfiable adds a malformed condition that never matches. As on AWS, it is reported as a
+// failed condition and not as a parse error.
 func (p *postPolicy) addBroken(words ...string) {
 	p.conditions = append(p.conditions, postCondition{broken: words})
 }
@@ -151,13 +153,13 @@ func (p *postPolicy) addSimple(simple map[string]json.RawMessage) error {
 	return nil
 }
 
-// policyNumber takes a number, or one in a string, as some tools write it.
+// parsePolicyNumber parses a non-negative integer, which some tools encode as a string.
 func policyNumber(raw json.RawMessage) (int64, bool) {
 	n, err := strconv.ParseInt(strings.Trim(string(raw), `"`), 10, 64)
 	return n, err == nil && n >= 0
 }
 
-// check holds a form against the policy. fields are by lower-case name.
+// check validates the form fields against the policy. The keys of fields are in lower case.
 func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 	if !now.Before(p.expires) {
 		return againstPolicy("Policy expired.")
@@ -180,7 +182,8 @@ func (p *postPolicy) check(fields map[string]string, now time.Time) error {
 	return nil
 }
 
-// holds compares. A prefix of a Content-Type has to be one of each member of a list, as AWS has it.
+// matches reports whether value satisfies the condition. As on AWS, starts-with on Content-Type
+// must match every element of a comma-separated list.
 func (c postCondition) holds(have string) bool {
 	if c.broken != nil {
 		return false
@@ -199,14 +202,14 @@ func (c postCondition) holds(have string) bool {
 	return true
 }
 
-// String is the condition as AWS shows it to who broke it.
+// String formats the condition as it appears in AWS error messages.
 func (c postCondition) String() string {
 	operator := "eq"
 	if c.prefix {
 		operator = "starts-with"
 	}
 	value := c.value
-	if c.field == wireCustomerKey { // a key is shown to nobody, nor logged
+	if c.field == wireCustomerKey { // never return or log an SSE-C key
 		value = "REDACTED"
 	}
 	words := []string{operator, "$" + c.field, value}
@@ -217,8 +220,9 @@ func (c postCondition) String() string {
 	return strings.ReplaceAll(string(b), `","`, `", "`)
 }
 
-// exemptField reports whether a field needs no condition. A checksum is none of AWS's exemptions: it
-// grants nothing, and whoever made the policy could not know it.
+// isExemptField reports whether a field is allowed without a policy condition. Unlike on AWS,
+// checksums are exempt, because they grant nothing and the policy's author cannot know them in
+// advance.
 func exemptField(name string) bool {
 	switch name {
 	case "policy", "signature", "awsaccesskeyid", "x-amz-signature", "file":
@@ -230,8 +234,8 @@ func exemptField(name string) bool {
 	return slices.ContainsFunc(algorithms[:], func(a *algorithm) bool { return a.wire == name })
 }
 
-// checkSize holds the file's length against what one request may store and content-length-range. Unless n is the whole of
-// it, the file may still become long enough.
+// checkSize checks the file size n against content-length-range and the maximum upload size. The
+// minimum is enforced only if complete is set, because more data may follow otherwise.
 func (p *postPolicy) checkSize(n int64, whole bool) error {
 	least, most := int64(0), int64(object.MaxPutSize)
 	if p != nil && p.ranged {
@@ -246,7 +250,7 @@ func (p *postPolicy) checkSize(n int64, whole bool) error {
 	return nil
 }
 
-// printable is a client's text, cut and quoted as far as it has to be to be shown.
+// printable truncates and escapes a client-supplied string for use in an error message.
 func printable(s string) string {
 	const most = 64
 	if len(s) > most {

@@ -7,8 +7,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Policies against overwriting ask whether a conditional header is there. So a header that would let the write replace
-// an object whatever its ETag is refused, as on AWS.
+// Policies that prevent overwrites check only that a conditional header is present. As on AWS,
+// values that would allow replacing an arbitrary object are therefore rejected.
 func TestWritesRefuseOtherConditions(t *testing.T) {
 	b := newBench(t).fill("k", "source")
 	const upload = "00000000000000000000000000000001"
@@ -63,7 +63,7 @@ func TestDeleteObjectsDecidesByEachETag(t *testing.T) {
 	}
 }
 
-// Who may delete and not read must not find out by a condition what the object is.
+// A caller with delete but not read permission must not learn about an object through conditions.
 func TestComparingDeletesNeedReadAccess(t *testing.T) {
 	modified := testTime.Format("Mon, 02 Jan 2006 15:04:05 GMT")
 	for _, row := range []struct {
@@ -95,7 +95,7 @@ func TestComparingDeletesNeedReadAccess(t *testing.T) {
 	}
 }
 
-// AWS refuses these to the anonymous whatever policies and lists allow.
+// AWS denies these operations to anonymous callers regardless of policies and ACLs.
 func TestAnonymousNeverMay(t *testing.T) {
 	b := newBench(t)
 	b.want(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read-write"))
@@ -125,7 +125,8 @@ func TestAnonymousNeverMay(t *testing.T) {
 	b.want(200, b.doAs(nil, "GET", "/docs?acl", ""))
 }
 
-// The policy of a bucket belongs to its owner's account. AWS answers 405 to others whom the policy allows it.
+// Only the owner's account can access a bucket policy. As on AWS, other callers get 405 if the
+// policy allows the action.
 func TestBucketPoliciesBelongToTheOwner(t *testing.T) {
 	b := newBench(t, as(rootOf(otherAccount))).fill()
 	for action, status := range map[string]int{"s3:GetObject": 403, everyS3: 405} {

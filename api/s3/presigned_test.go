@@ -7,8 +7,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// The AWS SDK for JavaScript has no body when it presigns a PUT, and puts the checksum of nothing into the URL. AWS does
-// not mind it. Any other checksum was meant.
+// The AWS SDK for JavaScript puts the checksum of an empty body into presigned PUT URLs, and AWS
+// ignores it. Any other checksum is enforced.
 func TestAPresignedChecksumOfNothingClaimsNothing(t *testing.T) {
 	b := newBench(t).fill()
 	presigned := func(query, body string) reply {

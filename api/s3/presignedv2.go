@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// queryV2 says what presigned URLs with Signature Version 2 cover; nil where they are turned off.
+// queryV2 returns the configuration for verifying Signature Version 2 presigned URLs, or nil if
+// they are disabled.
 func (s *Server) queryV2() *sigv4.QueryV2 {
 	if !s.cfg.PresignSignatureV2 {
 		return nil
@@ -21,16 +22,17 @@ func (s *Server) queryV2() *sigv4.QueryV2 {
 	}
 }
 
-// selects reports whether an argument of the query selects an operation, a version or a part.
+// isSubresource reports whether a query parameter selects an operation, a version or a part.
 func (rt router) selects(argument string) bool {
 	return argument == "versionId" || argument == "partNumber" || slices.ContainsFunc(rt.sub[:], func(names map[string]bool) bool { return names[argument] })
 }
 
-// presignedV2 reports whether the query has a signature of version 2, or a part of one.
+// hasSignatureV2 reports whether the query has any Signature Version 2 credentials.
 func (q query) presignedV2() bool { return q.has("AWSAccessKeyId") || q.has("Signature") }
 
-// takeSourceV2 moves the source of a copy from a URL that was presigned with Signature Version 2 to the headers. Clients put
-// it there, but it has to be known before the operation is: it tells a copy from an upload. The signature covers it.
+// moveV2CopySourceToHeader moves x-amz-copy-source from the query of a Signature Version 2
+// presigned URL to the headers. It must run before routing, because the header distinguishes a copy
+// from an upload. The signature covers the value.
 func (c *call) takeSourceV2() {
 	i := slices.IndexFunc(c.query, func(p param) bool { return p.name == "x-amz-copy-source" })
 	if i >= 0 && c.s.cfg.PresignSignatureV2 && c.query.presignedV2() && len(c.r.Header[headerCopySource]) == 0 {
@@ -39,7 +41,7 @@ func (c *call) takeSourceV2() {
 	}
 }
 
-// verify authenticates the request.
+// authenticate verifies the request's signature and sets the caller's identity.
 func (c *call) verify() (err error) {
 	if c.query.presignedV2() && !c.s.cfg.PresignSignatureV2 {
 		return badRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +

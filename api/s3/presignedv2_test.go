@@ -16,8 +16,8 @@ import (
 
 func withV2(c *Config) { c.PresignSignatureV2, c.Domains = true, []string{"s3.test"} }
 
-// sendV2 sends a request whose URL is presigned with Signature Version 2 for a minute. signed is the string to sign
-// between the time and the end.
+// sendV2 presigns r with Signature Version 2, valid for one minute, and sends it. signed is the
+// part of the string to sign that follows the expiry time.
 func (b *bench) sendV2(r *http.Request, signed string) reply {
 	b.t.Helper()
 	expires := strconv.FormatInt(testTime.Add(time.Minute).Unix(), 10)
@@ -48,12 +48,13 @@ func TestPresignedV2URLsWork(t *testing.T) {
 	b.wantError(404, "NoSuchTagSet", b.sendV2(b.request("GET", "/docs?tagging&x-id=1", ""), "/docs/?tagging"))
 }
 
-// A URL for one operation must open no other, so all arguments that select one are signed.
+// All parameters that select an operation are signed, so that a URL cannot be used for another
+// operation.
 func TestPresignedV2URLsCoverTheOperation(t *testing.T) {
 	b := newBench(t, withV2).fill("k")
 	for _, rt := range routes() {
 		name, value, _ := strings.Cut(rt.query, "=")
-		if name == "" || name == "list-type" || rt.open || rt.form { // list-type changes the form of the answer alone
+		if name == "" || name == "list-type" || rt.open || rt.form { // list-type changes only the response format
 			continue
 		}
 		target := map[level]string{levelBucket: "/docs", levelObject: "/docs/k"}[rt.level]

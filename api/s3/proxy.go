@@ -10,14 +10,14 @@ import (
 )
 
 // Client returns the client's address, or "" if it is unknown, and whether the client uses TLS.
-// Other services on the same port evaluate their policies with it.
+// Other APIs on the same port use it to evaluate policies.
 func (s *Server) Client(r *http.Request) (address string, secure bool) {
 	return s.sourceIP(r), s.overTLS(r)
 }
 
-// Private reports whether a response may contain a new secret key: the client uses TLS or is on
-// this machine, or the operator allows plain HTTP. A client that reaches a local proxy without TLS
-// does not count as local.
+// CanSendSecrets reports whether a response may contain a new secret key. This is the case if the
+// client uses TLS or is on this machine, or if the operator allows plain HTTP. A client that
+// reaches a local proxy without TLS does not count as local.
 func (s *Server) Private(r *http.Request) bool {
 	return s.cfg.SecretsOverHTTP || s.overTLS(r) || loopback.Peer(r.RemoteAddr) && allHTTPS(r.Header["X-Forwarded-Proto"])
 }

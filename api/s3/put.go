@@ -9,7 +9,7 @@ import (
 	"holdfast/object"
 )
 
-// putObject stores the body under the key.
+// putObject implements PutObject.
 func (c *call) putObject() error {
 	if c.header(headerReplica) != "" {
 		return c.putReplica()
@@ -50,7 +50,7 @@ func (c *call) putObject() error {
 	return nil
 }
 
-// received is a body of object bytes with the claims about it.
+// uploadBody is a stream of object data with its expected size and checksums.
 type received struct {
 	body     io.Reader
 	size     int64
@@ -58,8 +58,8 @@ type received struct {
 	checksum *object.Checksum
 }
 
-// receive opens the body of PutObject or UploadPart and checks what can be told before its first
-// byte; only then does the client get its 100 Continue.
+// openUploadBody opens the body of PutObject or UploadPart. It validates the headers first, so that
+// the client gets 100 Continue only if they are acceptable.
 func (c *call) receive() (received, error) {
 	var u received
 	var err error

@@ -110,7 +110,7 @@ func TestHeadersThatAreRefused(t *testing.T) {
 			{"PUT", "/docs/k", ""}, {"PUT", "/docs/k", "docs/src"}, {"POST", "/docs/k?uploads", ""},
 		} {
 			if op.method == "POST" && strings.HasPrefix(row.name, "If-") || op.source == "" && strings.HasPrefix(row.name, "x-amz-source-") {
-				continue // no conditions, and no source there
+				continue // the header does not apply to this operation
 			}
 			headers := []string{row.name, row.value}
 			if op.source != "" {
@@ -143,7 +143,7 @@ func TestConditionalWritesReachTheEngine(t *testing.T) {
 	if c := b.engine.lastDelete.Condition; c.IfMatch != "*" || *c.IfSize != 1 || !c.IfLastModified.Equal(testTime) {
 		t.Errorf("the engine got %+v", c)
 	}
-	b.want(204, b.do("DELETE", "/docs/k", "")) // gone, and no error
+	b.want(204, b.do("DELETE", "/docs/k", "")) // deleting a missing key succeeds
 }
 
 func TestChecksumsOfABody(t *testing.T) {
@@ -187,7 +187,7 @@ func TestChecksumsOfABody(t *testing.T) {
 	b.wantError(400, "InvalidRequest", b.do("PUT", "/docs/n", body, "x-amz-sdk-checksum-algorithm", "ROT13"))
 }
 
-// chunked sends a body in the aws-chunked framing with an unsigned trailer.
+// putChunked sends a body in aws-chunked encoding with an unsigned trailer.
 func (b *bench) chunked(target, body string, declared int64, trailers map[string]string, announced string, pairs ...string) reply {
 	b.t.Helper()
 	r := b.request("PUT", target, sigv4test.Chunks(body, nil, 8<<10, trailers), pairs...)
@@ -225,8 +225,8 @@ func TestChecksumsInTrailers(t *testing.T) {
 	}
 }
 
-// TestChecksumInHeaderAndAnnounced: over plain HTTP, the AWS SDK for Java 2 names the header's checksum in x-amz-trailer too,
-// and sends no trailer.
+// Over plain HTTP, the AWS SDK for Java 2 sends the checksum in a header and also declares it in
+// x-amz-trailer, but sends no trailer.
 func TestChecksumInHeaderAndAnnounced(t *testing.T) {
 	b := newBench(t).fill()
 	body, crc, sha := "0123456789", algorithms[0], algorithms[4]
@@ -250,7 +250,8 @@ func TestChecksumInHeaderAndAnnounced(t *testing.T) {
 			t.Errorf("%s: answer %v", kind, got.Header)
 		}
 		b.wantError(400, "BadDigest", announced(kind, crc.wire, crc.wire, wrong))
-		b.wantError(400, "InvalidRequest", announced(kind, sha.wire, crc.wire, right)) // it never comes
+		// the declared trailer is never sent
+		b.wantError(400, "InvalidRequest", announced(kind, sha.wire, crc.wire, right))
 	}
 	size := int64(len(body))
 	for _, row := range []struct {
@@ -262,7 +263,8 @@ func TestChecksumInHeaderAndAnnounced(t *testing.T) {
 			b.wantError(400, "BadDigest", got)
 		}
 	}
-	b.want(400, b.chunked("/docs/k", body, size, nil, crc.wire, crc.wire, right)) // this form promises a trailer
+	// this payload type requires a trailer
+	b.want(400, b.chunked("/docs/k", body, size, nil, crc.wire, crc.wire, right))
 }
 
 func TestSizesOfABody(t *testing.T) {
@@ -288,7 +290,8 @@ func TestSizesOfABody(t *testing.T) {
 	}
 }
 
-// TestEmptyBodyIsContinued: boto3 takes the next answer for that of this request otherwise.
+// Without 100 Continue, boto3 mistakes the next response on the connection for the response to this
+// request.
 func TestEmptyBodyIsContinued(t *testing.T) {
 	b := newBench(t).fill()
 	continued := false
@@ -301,7 +304,7 @@ func TestEmptyBodyIsContinued(t *testing.T) {
 	}
 }
 
-// counted is an endless body that counts what is read of it.
+// countingBody is an endless body that counts the bytes read from it.
 type counted struct{ n int64 }
 
 func (c *counted) Read(p []byte) (int, error) {
@@ -412,7 +415,7 @@ func TestWhatCompleteRefuses(t *testing.T) {
 		t.Errorf("the engine was called: %v", b.calls())
 	}
 	all := "<CompleteMultipartUpload>" + strings.Repeat(part, 10_000) + "</CompleteMultipartUpload>"
-	b.wantError(400, "InvalidPart", b.do("POST", target, all)) // the engine's word: there is no part
+	b.wantError(400, "InvalidPart", b.do("POST", target, all)) // passes parsing; the engine finds no such part
 	b.wantError(400, "InvalidRequest", b.do("POST", target, ""))
 	b.wantError(404, "NoSuchUpload", b.do("POST", "/docs/k?uploadId=none", ""))
 }

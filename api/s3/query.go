@@ -8,15 +8,16 @@ import (
 	"holdfast/internal/kind"
 )
 
-// param is one argument of the query, decoded.
+// param is a decoded query parameter.
 type param struct{ name, value string }
 
-// query is the arguments in their order. Requests have few of them: a map would cost more.
+// query holds the parameters in request order. Requests have few parameters, so a slice is cheaper
+// than a map.
 type query []param
 
-// parseQuery decodes a raw query by the rules of net/url, as sigv4 does, and refuses what net/url
-// would drop in silence. A name given twice is refused too: the canonical request is sorted, so
-// who carries a signed request could swap the two.
+// parseQuery decodes a raw query in the same way as net/url and sigv4, but rejects input that
+// net/url would silently drop. It also rejects duplicate names. The canonical request is sorted, so
+// an intermediary could swap duplicates without invalidating the signature.
 func parseQuery(dst query, raw string) (query, error) {
 	for raw != "" {
 		var part string
@@ -55,7 +56,7 @@ func (q query) has(name string) bool {
 	return false
 }
 
-// get is the argument's value, "" when it is not there.
+// get returns the value of a parameter, or "" if it is absent.
 func (q query) get(name string) string {
 	for i := range q {
 		if q[i].name == name {

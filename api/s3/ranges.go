@@ -7,9 +7,9 @@ import (
 	"holdfast/object"
 )
 
-// parseRange takes a Range header of one byte range (RFC 9110, section 14). What it cannot read,
-// other units and several ranges are ignored, as the RFC allows and S3 does: the answer is then
-// the whole object.
+// parseRange parses a Range header with a single byte range (RFC 9110, section 14). It returns nil
+// for malformed values, other units and multiple ranges. The whole object is then served, as the
+// RFC allows and S3 does.
 func parseRange(v string) *object.Range {
 	spec, ok := strings.CutPrefix(strings.TrimSpace(v), "bytes=")
 	if !ok || strings.IndexByte(spec, ',') >= 0 {
@@ -39,14 +39,15 @@ func parseRange(v string) *object.Range {
 	return r
 }
 
-// ofNothing reports whether a range asks for the last bytes of an object that has none. Those who read a file from its end
-// ask so for every file: AWS sends them the whole object, which is empty. Another range of nothing is InvalidRange.
+// isSuffixOfEmptyObject reports whether r requests the last bytes of an empty object. Clients that
+// read files from the end send such ranges, and AWS responds with the empty object. Any other range
+// on an empty object is InvalidRange.
 func ofNothing(r *object.Range, size int64) bool { return size == 0 && r.IsSuffix && r.Suffix > 0 }
 
-// maxPosition stands for every larger number: no object is that long.
+// maxPosition is the value that larger offsets are clamped to. No object is that large.
 const maxPosition = 1<<63 - 2
 
-// parsePosition takes 1*DIGIT of any length.
+// parsePosition parses a non-empty string of decimal digits of any length.
 func parsePosition(s string) (int64, bool) {
 	if s == "" || strings.Trim(s, "0123456789") != "" {
 		return 0, false
@@ -58,7 +59,8 @@ func parsePosition(s string) (int64, bool) {
 	return n, true
 }
 
-// parseCopyRange takes x-amz-copy-source-range, which must be first and last, both given.
+// parseCopyRange parses x-amz-copy-source-range, which must specify both the first and the last
+// byte.
 func parseCopyRange(v string) (*object.Range, error) {
 	r := parseRange(v)
 	if r == nil || r.IsSuffix || r.Last < 0 {
@@ -67,7 +69,7 @@ func parseCopyRange(v string) (*object.Range, error) {
 	return r, nil
 }
 
-// contentRange is the value of Content-Range.
+// formatContentRange returns the value of a Content-Range header.
 func contentRange(first, length, size int64) string {
 	b := append(make([]byte, 0, 64), "bytes "...)
 	b = strconv.AppendInt(b, first, 10)

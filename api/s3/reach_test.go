@@ -11,11 +11,12 @@ import (
 	"testing"
 )
 
-// sourceIndex finds the strings that a handler of this package can compare a request with: those in its own body, and in all
-// functions, constants and tables that it leads to, here and in the packages of bucket/.
+// sourceIndex finds the string literals that a handler can compare a request with. They come from
+// the handler and from all functions, constants and tables that it references, in this package and
+// under bucket/.
 type sourceIndex struct {
-	decls   map[string][]ast.Node          // by package and name; methods by their name alone, whatever their type
-	imports map[ast.Node]map[string]string // of the file that a declaration stands in: local name to package
+	decls   map[string][]ast.Node          // by package and name; methods are indexed without their receiver type
+	imports map[ast.Node]map[string]string // imports of each declaration's file, by local name
 }
 
 func indexSources(t *testing.T) *sourceIndex {
@@ -74,8 +75,9 @@ func (x *sourceIndex) add(f *ast.File) {
 	}
 }
 
-// reach are the strings that the roots lead to, in lower case. A table whose keys are constants counts only with the entries
-// whose keys were reached: else every bucket setting would know the elements of all others.
+// stringCollector gathers the string literals reachable from a set of roots, in lower case. In a
+// map with constant keys, it follows only the entries whose keys were reached. Otherwise every
+// bucket setting would appear to read the elements of all others.
 type reach struct {
 	x       *sourceIndex
 	seen    map[string]bool
@@ -108,7 +110,7 @@ func (x *sourceIndex) from(pkg string, imports map[string]string, roots ...ast.N
 
 func (r *reach) visit(pkg, name string) {
 	full := pkg + "." + name
-	if r.seen[full] || full == "s3.routes" { // the router leads to everything
+	if r.seen[full] || full == "s3.routes" { // everything is reachable from the route table
 		return
 	}
 	r.seen[full] = true

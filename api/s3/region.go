@@ -12,11 +12,12 @@ const (
 	headerBucketARN    = "x-amz-bucket-arn"
 )
 
-// bucketARN is the name of a bucket in policies.
+// bucketARN returns the ARN of a bucket.
 func bucketARN(name string) string { return "arn:aws:s3:::" + name }
 
-// explainRegion adds the region to the answers by which SDKs look for it: that a request was signed for another one, and
-// that a bucket is closed to the caller. An answer to HEAD has no body to tell it.
+// addRegionToError adds the region header to the errors that SDKs use for region discovery: a
+// signature for the wrong region, and a 403 on a bucket. It must be a header because HEAD responses
+// have no body.
 func (c *call) explainRegion(err error) {
 	e := (*sigv4.Error)(nil)
 	wrong := errors.As(err, &e) && e.Region != ""
@@ -25,7 +26,7 @@ func (c *call) explainRegion(err error) {
 	}
 }
 
-// withRegion is a handler that names the bucket's region, as AWS does in lists of objects.
+// withRegionHeader wraps a handler to report the bucket's region, as AWS does for object listings.
 func withRegion(run func(*call) error) func(*call) error {
 	return func(c *call) error {
 		b, err := c.bucketInfo()

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// SDKs sign again for the region that the header names.
+// SDKs retry with a signature for the region in the header.
 func TestErrorsNameTheRegionToSignFor(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.Region = "eu-central-1" })
 	for _, method := range []string{"GET", "HEAD", "PUT", "DELETE"} {
@@ -30,7 +30,7 @@ func TestErrorsNameTheRegionToSignFor(t *testing.T) {
 	}
 }
 
-// An answer to HEAD has no body: status and headers have to tell an SDK all that it acts on.
+// HEAD responses have no body, so the status and headers must carry everything that SDKs need.
 func TestHeadErrorsTellAllInHeaders(t *testing.T) {
 	b := newBench(t).fill("k")
 	busy := func() reply {
@@ -66,7 +66,7 @@ func TestHeadErrorsTellAllInHeaders(t *testing.T) {
 	}
 }
 
-// headFrom sends a HEAD request that is signed for another region.
+// headWithRegion sends a HEAD request signed for the given region.
 func (b *bench) headFrom(region, target string) reply {
 	r := b.request("HEAD", target, "")
 	sigv4.Sign(r, testCredentials, region, "s3", testTime, sigv4.UnsignedPayload)

@@ -7,7 +7,7 @@ import (
 	"holdfast/object"
 )
 
-// replace has somebody store another object under a key, right after it was looked at for the nth time.
+// replaceAfterStat stores a different object under key immediately after the nth Stat call.
 func (b *bench) replace(key string, nth int, a object.Attributes) {
 	b.engine.afterStat = func() {
 		if nth--; nth == 0 {
@@ -16,7 +16,8 @@ func (b *bench) replace(key string, nth int, a object.Attributes) {
 	}
 }
 
-// TestTagsChangeOnWhatWasAllowed: who may tag public objects does not make a secret one public that took the place of one.
+// A user who can tag only public objects must not be able to retag a secret object that replaced a
+// public one.
 func TestTagsChangeOnWhatWasAllowed(t *testing.T) {
 	t.Parallel()
 	const may = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:PutObjectTagging","s3:DeleteObjectTagging"],"Resource":"*","Condition":{"StringEquals":{"s3:ExistingObjectTag/class":"public"}}}]}`
@@ -36,7 +37,8 @@ func TestTagsChangeOnWhatWasAllowed(t *testing.T) {
 	}
 }
 
-// TestListsAndDeletionsMeetWhatWasAllowed: an account that may change its own objects in a bucket changes none that took their place.
+// An account that can modify only its own objects must not modify an object that replaced one of
+// them.
 func TestListsAndDeletionsMeetWhatWasAllowed(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, as(rootOf(otherAccount)))

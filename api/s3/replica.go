@@ -22,16 +22,18 @@ import (
 	"holdfast/seal"
 )
 
-// headerReplica is for clusters that replicate to buckets here. With a PUT it describes a version: see object.ReplicaText. The answer says
-// replicaDone if the version is here now, or else the number of the first part that is needed. With other requests it asks whether this
-// cluster takes replicas: replicaDone, or replicaRefused for the credentials of a user.
+// headerReplica is sent by clusters that replicate to this one. In a PUT it describes a version
+// (see object.ReplicaText), and the response value is replicaDone if the version is stored, or else
+// the number of the first missing part. In other requests it asks whether this cluster accepts
+// replicas, and the response value is replicaDone, or replicaRefused for user credentials.
 const (
 	headerReplica  = "X-Holdfast-Replica"
 	replicaDone    = "done"
 	replicaRefused = "refused"
 )
 
-// putReplica takes a version of another cluster. A request without a body asks whether the data is needed.
+// putReplica stores a version from another cluster. A request without a body asks whether the data
+// needs to be sent.
 func (c *call) putReplica() error {
 	if c.cluster == nil {
 		return c.refuseReplica()
@@ -72,14 +74,15 @@ func (c *call) putReplica() error {
 	return nil
 }
 
-// receiveReplica holds a replica to what holds for an upload to its bucket. Only its ID, time, ETag and locks are its own, and its locks are
-// no weaker than the bucket's default.
+// applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
+// upload. The replica keeps its version ID, time, ETag and locks, but its retention is at least the
+// bucket default.
 func (c *call) receiveReplica(r *object.Replica) error {
 	r.LiftLocks = c.cluster.LiftLocks
 	if r.DeleteMarker {
 		return nil
 	}
-	for name := range r.Metadata { // net/http has looked at those of a real header
+	for name := range r.Metadata { // these names were not validated by net/http
 		if !headerName(name) {
 			return badArgument("The name of a metadata header has characters that no header may have.")
 		}
@@ -112,7 +115,7 @@ func (c *call) receiveReplica(r *object.Replica) error {
 	return err
 }
 
-// uploadHeaders are those by which an upload would say the same of an object.
+// uploadHeaders returns the headers of an upload that would produce the attributes a.
 func uploadHeaders(a *object.Attributes) http.Header {
 	h := http.Header{headerStorageClass: {a.StorageClass}, headerTagging: {a.Tags}}
 	for _, name := range storedHeaders {
@@ -124,17 +127,18 @@ func uploadHeaders(a *object.Attributes) http.Header {
 	return h
 }
 
-// The events by which versions are replicated.
+// Event names used for replication.
 const (
 	replicaPut     = object.ReplicaEvent + "Put"
 	replicaChanged = object.ReplicaEvent + "Changed"
 	replicaMarker  = object.ReplicaEvent + "DeleteMarker"
-	// eventLock is a change of retention or legal hold. S3 has no notification of it.
+	// eventLock is the event for a change of retention or legal hold. S3 has no notification for
+	// it.
 	eventLock = "ObjectLock:Put"
 )
 
-// replicated adds the stores that a bucket's replication rules have for a key. What else the rules say, the sender decides, by the version as
-// it is then.
+// addReplicationSubscribers adds to o the targets of the replication rules that match key. The
+// replicator evaluates the rest of each rule when it sends the version.
 func (c *call) replicated(o *metapb.Outgoing, b *object.BucketInfo, key, name string, marker bool) *metapb.Outgoing {
 	config := c.s.rulesOf(b).replicas
 	if config == nil {
@@ -155,24 +159,28 @@ func replicaStore(b *object.BucketInfo, r *replication.Rule) string {
 	return cmp.Or(r.Destination.Store(), string(b.Documents[object.DocumentReplicaStore]))
 }
 
-// Replicas are the stores that the operator has defined for replication.
+// Replicas provides access to the replication targets that the operator has defined.
 type Replicas interface {
-	// Find completes the name of a store: "" is the only one there is. It returns "" if there is none of the name.
+	// Find resolves a target name. An empty name selects the only target. Find returns "" if there
+	// is no match.
 	Find(ctx context.Context, name string) (string, error)
-	// Begin replicates what is in a bucket with new rules already, if existing says that they are for that, too.
+	// Begin is called when a bucket gets new rules. If existing is set, it starts replicating the
+	// objects already in the bucket.
 	Begin(ctx context.Context, bucket string, existing bool) error
-	// Permit refuses an account, by its ID, a bucket of a store that it may not replicate to.
+	// Permit returns an error if the account with the given ID may not replicate to bucket on the
+	// named target.
 	Permit(ctx context.Context, name, account, bucket string) error
-	// Release forgets a store that was defined with its first rule and has none any more.
+	// Release removes a target that was created together with its first rule, if no rule uses it
+	// anymore.
 	Release(ctx context.Context, name string) error
 }
 
-// changeReplication refuses rules that could not work.
+// onPutReplication validates and authorizes new replication rules and records their author.
 func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	if versioningOf(b) != versioning.Enabled {
 		return badRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
 	}
-	to.IfRevision = b.Revision // versioning stays as it is
+	to.IfRevision = b.Revision // fail if versioning changes concurrently
 	config, used, existing, encrypted := w.(*replication.Config), false, false, false
 	for i := range config.Rules {
 		if !config.Rules[i].Enabled {
@@ -217,8 +225,9 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 	return c.s.cfg.Replicas.Begin(c.ctx, c.bucket, existing)
 }
 
-// mayUse refuses a target to an account: rules are carried out with the target's credentials. The owner of the bucket and the account that sets
-// its rules must both have the right. bucket is that of a store; "" for events.
+// authorizeTarget checks that both the caller's account and the bucket owner may use a target,
+// because rules run with the target's credentials. bucket is the destination bucket for
+// replication, or "" for events.
 func (c *call) mayUse(t interface {
 	Permit(ctx context.Context, name, account, bucket string) error
 }, b *object.BucketInfo, target, bucket string) error {
@@ -228,11 +237,12 @@ func (c *call) mayUse(t interface {
 	return t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)
 }
 
-// mayReplicate refuses a rule that copies what its author may not read, or writes to a bucket where he could not write if that were here. On AWS,
-// the role of the rule needs such rights, and the author the right to pass the role on.
+// authorizeReplicationRule rejects a rule if its author cannot read the source objects, or could
+// not write to the destination bucket if it were local. On AWS, the rule's role needs these
+// permissions and the author needs iam:PassRole.
 //
-// It tries sample keys, and only serves to report mistakes early. CheckReplication enforces the
-// permissions for each version.
+// It checks only sample keys, to report mistakes early. CheckReplication enforces the permissions
+// for each version.
 func (c *call) mayReplicate(b *object.BucketInfo, r *replication.Rule) error {
 	p := policy.Policies{Identity: c.who.Policies, Session: c.who.Session, Bucket: c.s.rulesOf(b).policy}
 	req := policy.Request{Principal: c.who.Principal, Time: c.s.cfg.Now()}
@@ -257,8 +267,9 @@ func (c *call) mayReplicateKey(b *object.BucketInfo, r *replication.Rule, key st
 	return err
 }
 
-// answerFor notes the principal that sets rules for objects under SSE-KMS. Whether it may decrypt an object is asked when that is replicated, for
-// each master key, so its rights must be known then.
+// recordKMSPrincipal stores the caller as the principal for replicating SSE-KMS objects. Its
+// kms:Decrypt permission is checked for each master key at replication time, so it must be a
+// principal whose permissions can be looked up later.
 func (c *call) answerFor(b *object.BucketInfo, to *object.BucketChange) error {
 	if !c.who.Lasts() {
 		return kind.New(kind.AccessDenied, "Replication rules for objects under SSE-KMS cannot be set by a session or an access key that has policies or tags of its own. Use the credentials of a user.")
@@ -275,7 +286,7 @@ func (c *call) answerFor(b *object.BucketInfo, to *object.BucketChange) error {
 	return c.permitMaster(policy.KMSDecrypt, sse)
 }
 
-// deleteReplication removes the rules of a bucket.
+// deleteReplication implements DeleteBucketReplication.
 func (c *call) deleteReplication() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -285,7 +296,7 @@ func (c *call) deleteReplication() error {
 		return err
 	}
 	c.releaseStores(b)
-	if strings.Contains(c.header("User-Agent"), "minio-go/") { // it takes the 204 that S3 answers for an error
+	if strings.Contains(c.header("User-Agent"), "minio-go/") { // minio-go treats the standard 204 as an error
 		c.sendEmpty(http.StatusOK)
 		return nil
 	}
@@ -293,7 +304,8 @@ func (c *call) deleteReplication() error {
 	return nil
 }
 
-// releaseStores forgets the stores that only the rules of this bucket needed. The rules are gone: a failure is logged and nothing else.
+// releaseReplicationTargets removes the targets that only this bucket's rules used. The rules are
+// already deleted, so failures are only logged.
 func (c *call) releaseStores(b *object.BucketInfo) {
 	config := c.s.rulesOf(b).replicas
 	if config == nil || c.s.cfg.Replicas == nil {

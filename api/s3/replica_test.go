@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// fakeReplicas has one store, and counts the buckets that are looked through.
+// fakeReplicas provides the single target "dr" and records calls to Begin and Release.
 type fakeReplicas struct{ begun, released []string }
 
 func (*fakeReplicas) Find(_ context.Context, name string) (string, error) {
@@ -43,7 +43,7 @@ func replicationRule(status, arn string) string {
 		"</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication><Destination><Bucket>" + arn + "</Bucket></Destination></Rule></ReplicationConfiguration>"
 }
 
-// TestReplicationNeedsATarget: a rule that could not work is refused, unless it is switched off.
+// A rule with an unknown target is rejected unless it is disabled.
 func TestReplicationNeedsATarget(t *testing.T) {
 	replicas := &fakeReplicas{}
 	b := newBench(t, func(c *Config) { c.Replicas = replicas }).fill()
@@ -62,14 +62,14 @@ func TestReplicationNeedsATarget(t *testing.T) {
 	if r := b.wantError(409, "InvalidBucketState", b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>")); !strings.Contains(r.message(), "delete the replication configuration") {
 		t.Error(r.message())
 	}
-	// Requests name the store.
+	// Writes publish events for the replication target.
 	for _, row := range []struct {
 		method, key string
 		header      []string
 		want        string
 	}{
 		{"PUT", "a", nil, "dr Replica:Put"}, {"PUT", "b", nil, ""}, {"DELETE", "a", nil, "dr Replica:DeleteMarker"},
-		// To other operations the header of replicas means nothing.
+		// Operations other than PutObject ignore the replica header.
 		{"PUT", "a", nil, "dr Replica:Put"}, {"PUT", "a?tagging", []string{headerReplica, "?"}, "dr Replica:Changed"}, {"DELETE", "a", []string{headerReplica, "?"}, "dr Replica:DeleteMarker"},
 	} {
 		b.engine.announced = nil
@@ -90,7 +90,7 @@ func TestReplicationNeedsATarget(t *testing.T) {
 			t.Errorf("%s %s announces %q, want %q", row.method, row.key, got, row.want)
 		}
 	}
-	// The store may go with the rules, and with the bucket. minio-go takes an answer of 204 for an error.
+	// Deleting the rules releases the target. minio-go gets 200 because it treats 204 as an error.
 	b.want(200, b.do("DELETE", "/docs?replication", "", "User-Agent", "MinIO (linux; amd64) minio-go/v7.0.88"))
 	b.want(204, b.do("DELETE", "/docs?replication", ""))
 	if !slices.Equal(replicas.released, []string{"dr"}) {

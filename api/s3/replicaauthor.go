@@ -18,7 +18,7 @@ import (
 // settingReplicationAuthor is the bucket document that holds a replicationAuthor as JSON.
 const settingReplicationAuthor = "replication-author"
 
-// replicationAuthor records the caller that put the replication rules of a bucket.
+// replicationAuthor records the caller that set the replication rules of a bucket.
 type replicationAuthor struct {
 	// RulesDigest is the SHA-256 of the rules. Nodes of 0.3.0 and earlier replace the rules without
 	// updating this record, which must then not be applied to the new rules.
@@ -52,8 +52,8 @@ func (c *call) recordAuthor(to *object.BucketChange) (err error) {
 	return err
 }
 
-// authorOf returns the author of a bucket's replication rules. It returns nil if the bucket has no
-// rules, or if they were stored by a release that did not record authors.
+// loadReplicationAuthor returns the author of a bucket's replication rules. It returns nil if the
+// bucket has no rules, or if they were stored by a release that did not record authors.
 func (s *Server) authorOf(b *object.BucketInfo) *replicationAuthor {
 	rules, doc := b.Documents[settingReplication], b.Documents[settingReplicationAuthor]
 	if len(rules) == 0 {
@@ -63,7 +63,7 @@ func (s *Server) authorOf(b *object.BucketInfo) *replicationAuthor {
 	if err := json.Unmarshal(doc, author); err != nil && len(doc) > 0 {
 		s.cfg.Logger.Error("the author of the replication rules is corrupt, so all versions fail: put the rules again",
 			"bucket", b.Name, "error", err)
-		return new(replicationAuthor) // refers to no account
+		return new(replicationAuthor) // matches no account
 	}
 	if author.RulesDigest != rulesDigest(rules) {
 		s.cfg.Logger.Info("replication rules from an earlier release run without permission checks: put them again",
@@ -106,8 +106,8 @@ func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *obj
 	})
 }
 
-// authorLacks returns a denial. It does not name the author, because every reader of the version
-// can see the reason.
+// newAuthorDenial returns the error for a permission that the author lacks. It omits the author's
+// name, because every reader of the version can see the reason.
 func authorLacks(code, action, resource string) error {
 	reason := fmt.Sprintf("the author of the replication rules is not allowed %s on %s", action, resource)
 	return &replication.Denial{Code: code, Reason: reason}

@@ -6,20 +6,21 @@ import (
 	"time"
 )
 
-// response counts what is sent and moves the write deadline as data flows.
+// response wraps an http.ResponseWriter to count bytes and to extend the write deadline while data
+// flows.
 type response struct {
 	http.ResponseWriter
 	control *http.ResponseController
 	idle    time.Duration
-	moved   time.Time // when the deadline was last moved
+	moved   time.Time // when the deadline was last extended
 	status  int       // 0 until the header is sent
 	out     int64
-	begun   bool      // the header was handed to net/http
-	broken  error     // what a write failed with: the client is gone or has stalled
-	first   time.Time // when the answer began
+	begun   bool      // the header was passed to net/http
+	broken  error     // set if a write failed because the client disconnected or stalled
+	first   time.Time // when the header was written
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (w *response) WriteHeader(status int) {
@@ -28,8 +29,8 @@ func (w *response) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// Write sends b; the first one sends the header too, with the status that was prepared. Nothing is
-// no first byte: as long as the header is not sent an error can still be told.
+// Write sends b, preceded on the first call by the header with the pending status. An empty write
+// does not send the header, so an error response is still possible afterward.
 func (w *response) Write(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -54,8 +55,8 @@ func (w *response) prepared() int {
 	return http.StatusOK
 }
 
-// extend gives the client another idle timeout to take what was sent. now is the machine's: deadlines are the kernel's,
-// not the protocol's. Writers without deadlines (tests) are left alone.
+// extendDeadline moves the write deadline to one idle timeout after now, which must be the real
+// time and not Config.Now. Writers that do not support deadlines, as in tests, are ignored.
 func (w *response) extend(now time.Time) {
 	if now.Sub(w.moved) < w.idle/deadlineSlack {
 		return
@@ -64,7 +65,7 @@ func (w *response) extend(now time.Time) {
 	_ = w.control.SetWriteDeadline(now.Add(w.idle))
 }
 
-// dropObjectHeaders takes back all headers but those of every answer.
+// dropObjectHeaders removes all headers except the CORS headers and those common to every response.
 func (w *response) dropObjectHeaders() {
 	w.status = 0
 	h := w.Header()

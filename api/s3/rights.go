@@ -10,7 +10,7 @@ import (
 
 const apiS3 = "S3"
 
-// Rights lists who may use which operation, from the routes and their needs.
+// Permissions lists the permissions that each operation requires, for the manual.
 func (s *Server) Rights() []rights.Row {
 	var rows []rights.Row
 	for _, r := range routes() {
@@ -46,7 +46,8 @@ func (n *need) row(op string) rights.Row {
 	return row
 }
 
-// otherRights are those that depend on more than the request, so that needs cannot say when.
+// conditionalPermissions lists the permissions that depend on more than the request, which
+// operationRequirements cannot express.
 var otherRights = []rights.Row{
 	{API: apiS3, Route: "deletions and weaker retention", Right: policy.BypassGovernanceRetention, On: "object", With: []string{headerLockBypass}},
 	{API: apiS3, Route: "CopyObject of tags", Right: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, On: "object", With: []string{"X-Amz-Tagging-Directive"}},

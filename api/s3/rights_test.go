@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// harmlessHeaders need no right: they are checked, compared, or stored with an object that the caller may write.
+// harmlessHeaders lists the headers that require no permission. They are only validated, compared,
+// or stored with an object that the caller may write.
 var harmlessHeaders = strings.Fields(`
 	X-Holdfast-May
 	X-Amz-Account-Id X-Amz-Expected-Bucket-Owner X-Amz-Source-Expected-Bucket-Owner X-Forwarded-For X-Forwarded-Proto
@@ -26,9 +27,9 @@ var harmlessHeaders = strings.Fields(`
 	X-Amz-Bucket-Namespace X-Amz-Skip-Destination-Validation X-Amz-Transition-Default-Minimum-Object-Size
 	X-Amz-Object-Lock-Event-Hold X-Amz-Object-Lock-Event-Hold-Duration-Days X-Amz-Object-Lock-Event-Hold-Duration-Years`)
 
-// TestRightsNameEveryHeader: a header that the code reads is in the table of rights, or known to need none.
+// Every header that the code reads must be in the permissions table or in harmlessHeaders.
 func TestRightsNameEveryHeader(t *testing.T) {
-	known := append(slices.Clone(harmlessHeaders), headerCopySource) // its route has needs of its own
+	known := append(slices.Clone(harmlessHeaders), headerCopySource) // copies have their own routes and requirements
 	for _, row := range newBench(t).server.Rights() {
 		known = append(known, row.With...)
 	}
@@ -51,13 +52,13 @@ func TestRightsNameEveryHeader(t *testing.T) {
 	}
 }
 
-// TestRightsNameEveryAction: the code asks for no action that is missing from the table.
+// Every action that the code checks must be in the permissions table.
 func TestRightsNameEveryAction(t *testing.T) {
 	table := ""
 	for _, row := range newBench(t).server.Rights() {
 		table += row.Right + " "
 	}
-	actions := map[string]string{} // by the names of the constants
+	actions := map[string]string{} // by constant name
 	each(t, "../../identity/policy", func(n ast.Node) {
 		if v, ok := n.(*ast.ValueSpec); ok && len(v.Names) == 1 && len(v.Values) == 1 {
 			if text := literal(v.Values[0]); strings.Contains(text, ":") && !strings.ContainsAny(text, " *") {
@@ -83,7 +84,7 @@ func TestRightsNameEveryAction(t *testing.T) {
 	}
 }
 
-// TestRightsNameEveryRoute: an operation that is built needs a right, or is known to need none.
+// Every implemented operation must require a permission unless its route is public.
 func TestRightsNameEveryRoute(t *testing.T) {
 	s := newBench(t).server
 	for _, r := range routes() {
@@ -93,7 +94,7 @@ func TestRightsNameEveryRoute(t *testing.T) {
 	}
 }
 
-// each visits the nodes of a package's files, except tests.
+// walkPackage calls visit for every AST node in the non-test files of dir.
 func each(t *testing.T, dir string, visit func(ast.Node)) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -112,7 +113,7 @@ func each(t *testing.T, dir string, visit func(ast.Node)) {
 	}
 }
 
-// literal is the text of a string constant; "" if n is something else.
+// stringLiteral returns the value of n if it is a string literal, and "" otherwise.
 func literal(n ast.Node) string {
 	lit, ok := n.(*ast.BasicLit)
 	if !ok || lit.Kind != token.STRING {

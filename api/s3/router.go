@@ -6,28 +6,29 @@ import (
 	"holdfast/internal/kind"
 )
 
-// route is one operation of S3: its name, and what its requests look like.
+// route describes an S3 operation and the requests that match it.
 type route struct {
-	op     string // as AWS names it; also the label of metrics and logs
+	op     string // AWS operation name; also used in metrics and logs
 	method string
 	level  level
-	query  string // "name" or "name=value" that must be in the query; "" for none
-	also   string // a second one
-	header string // a header that must be there, by its canonical name
-	bucket string // the one bucket name that this is about, "" for any
+	query  string // required query parameter, "name" or "name=value"; optional
+	also   string // second required query parameter; optional
+	header string // canonical name of a required header; optional
+	bucket string // if set, matches only this bucket name
 	run    func(*call) error
-	form   bool // authenticated by the fields of its body: the handler authenticates and authorises
-	open   bool // answered without authentication, and without the engine
+	form   bool // POST form: the handler does its own authentication and authorization
+	open   bool // served without authentication
 }
 
-// router finds the route of a request. Routes that ask for more come before those that ask for
-// less, in the order of the table.
+// router matches requests to routes. Routes are tried in table order, so more specific routes must
+// come first.
 type router struct {
 	byMethod map[string]*[3][]route
-	// sub are the sub-resources of each level. A request for one of them by a method that it does
-	// not have must not fall through to the resource itself: DELETE ?acl deletes nothing.
+	// subresources holds the sub-resource names of each level. An unsupported method on a
+	// sub-resource must not fall through to the resource itself. For example, DELETE ?acl must not
+	// delete the object.
 	sub [3]map[string]bool
-	// none stands for what is no operation of S3 at all.
+	// unknown is the route for requests that match no S3 operation.
 	none *route
 }
 
@@ -56,7 +57,7 @@ func (rt router) find(c *call) *route {
 	return rt.among(m[c.level], c)
 }
 
-// among finds the route of a request in those of one method and level.
+// findIn returns the matching route in list, which holds the routes of one method and level.
 func (rt router) among(list []route, c *call) *route {
 	for i := range list {
 		if !list[i].matches(c) {
@@ -70,7 +71,7 @@ func (rt router) among(list []route, c *call) *route {
 	return rt.none
 }
 
-// namesSub reports whether the query names a sub-resource.
+// hasSubresource reports whether the query contains a sub-resource.
 func (rt router) namesSub(c *call) bool {
 	for i := range c.query {
 		if rt.sub[c.level][c.query[i].name] {
@@ -80,7 +81,8 @@ func (rt router) namesSub(c *call) bool {
 	return false
 }
 
-// allowed lists the methods that the target of a request has, for the Allow header of a 405.
+// allowedMethods returns the methods that the request's target supports, for the Allow header of a
+// 405 response.
 func (rt router) allowed(c *call) string {
 	var list []string
 	for _, method := range []string{get, head, put, post, del} {
@@ -102,7 +104,7 @@ func (r *route) matches(c *call) bool {
 	return r.bucket == "" || r.bucket == c.bucket
 }
 
-// matches reports whether "name" or "name=value" is among the arguments.
+// matches reports whether the query contains want, given as "name" or "name=value".
 func (q query) matches(want string) bool {
 	if len(q) == 0 {
 		return false

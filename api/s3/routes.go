@@ -17,9 +17,10 @@ const (
 	opPutObject    = "PutObject"
 )
 
-// routes is every operation of the S3 API. Where two have one shape the older name is left out:
-// GetBucketLifecycle, PutBucketLifecycle, GetBucketNotification, PutBucketNotification, and
-// ListDirectoryBuckets, which AWS tells from ListBuckets by its endpoint.
+// routes returns every operation of the S3 API. It omits those whose requests are indistinguishable
+// from another operation: the deprecated GetBucketLifecycle, PutBucketLifecycle,
+// GetBucketNotification and PutBucketNotification, and ListDirectoryBuckets, which differs from
+// ListBuckets only in its endpoint.
 func routes() []route {
 	return append(append(serviceRoutes(), bucketRoutes()...), objectRoutes()...)
 }
@@ -151,7 +152,8 @@ func objectRoutes() []route {
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},
 		{op: "PutObjectTagging", method: put, level: o, query: "tagging", run: (*call).putObjectTagging},
 		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: headerCopySource, run: (*call).uploadPartCopy},
-		// A part number alone must not become a PutObject over the whole key.
+		// A request with partNumber but no uploadId must not be routed to PutObject and overwrite
+		// the key.
 		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: headerCopySource, run: (*call).uploadPartCopy},
 		{op: "UploadPart", method: put, level: o, query: "uploadId", run: (*call).uploadPart},
 		{op: "UploadPart", method: put, level: o, query: "partNumber", run: (*call).uploadPart},

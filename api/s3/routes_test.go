@@ -13,7 +13,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// sample is a request that has the shape of a route.
+// sampleRequest returns the target and headers of a request that matches r.
 func sample(r route) (target string, header http.Header) {
 	header = http.Header{}
 	switch r.level {
@@ -153,7 +153,7 @@ func TestUnbuiltOperationsSayTheirName(t *testing.T) {
 	}
 }
 
-// A method that a sub-resource does not have must not reach the resource itself.
+// An unsupported method on a sub-resource must not reach the resource itself.
 func TestAttack_A5_SubResourcesDoNotFallThrough(t *testing.T) {
 	b := newBench(t).fill("k")
 	b.resetCalls()
@@ -195,8 +195,8 @@ func TestAPartNumberAloneStoresNoObject(t *testing.T) {
 	}
 }
 
-// AWS keeps giving an object new sub-resources by the method of the object itself. What is sent to one that
-// is not built must not become the object.
+// AWS keeps adding sub-resources that use the same methods as the object. A body sent to an
+// unimplemented one must not overwrite the object.
 func TestAttack_A5_AnAnnotationDoesNotReplaceItsObject(t *testing.T) {
 	b := newBench(t).fill("k")
 	b.resetCalls()

@@ -15,48 +15,50 @@ import (
 	"holdfast/object"
 )
 
-// rules are what the settings of a bucket say of who may do what, and of how long what is in it lives, compiled. They are not changed.
+// bucketRules holds the parsed settings of a bucket, such as its policy, ACL and lifecycle rules.
+// It is immutable.
 type rules struct {
-	policy    *policy.Policy // nil for none
-	bindsRoot bool           // the policy binds the root of the bucket's owner too
-	list      *acl.List      // nil where it cannot be read: it grants nothing
+	policy    *policy.Policy // nil if unset
+	bindsRoot bool           // the policy also applies to the owner's root user
+	list      *acl.List      // nil if unreadable, which grants nothing
 	ownership acl.Ownership
 	block     acl.PublicAccessBlock
-	events    *notification.Config // nil for none, or where they cannot be read
-	replicas  *replication.Config  // likewise
-	lifecycle *lifecycle.Config    // nil for none, or where it cannot be read: its runner says so
-	logging   *logging.Config      // likewise, or where it cannot be read
-	cors      *cors.Config         // nil for none
-	corsError error                // why they cannot be read
-	author    *replicationAuthor   // of the replication rules; nil if none is recorded
+	events    *notification.Config // nil if unset or unreadable
+	replicas  *replication.Config  // nil if unset or unreadable
+	lifecycle *lifecycle.Config    // nil if unset or unreadable; the lifecycle worker reports errors
+	logging   *logging.Config      // nil if unset or unreadable
+	cors      *cors.Config         // nil if unset
+	corsError error                // error from parsing the CORS rules
+	author    *replicationAuthor   // author of the replication rules, or nil
 
-	account string // the owner's, and the documents: what they were compiled of
+	account string // the owner's account ID and the documents are the inputs of compileRules
 	from    [len(ruleDocuments)][]byte
 }
 
-// ruleDocuments are the documents that rules are compiled of, in the order of rules.from.
+// ruleDocuments lists the bucket documents that bucketRules is compiled from, in the order of
+// bucketRules.documents.
 var ruleDocuments = [...]string{settingPolicy, settingPolicyIDs, settingPolicyBindsRoot, settingACL, settingOwnership, settingPublicAccess, settingLifecycle, settingNotification, settingReplication, settingLogging, settingCORS, settingReplicationAuthor}
 
-// listsCount reports whether access control lists say anything in the bucket.
+// aclsEnabled reports whether ACLs affect access to the bucket.
 func (r *rules) listsCount() bool { return r.ownership != acl.Enforced }
 
-// maxRules is how many buckets' rules are kept compiled.
+// maxCachedRules is the maximum number of buckets in a ruleCache.
 const maxRules = 4096
 
-// ruleCache keeps the rules of buckets that have any. What it holds is compared with the bucket's documents at each
-// use, so that it can be out of date for nobody.
+// ruleCache caches compiled rules by bucket name. An entry is compared with the bucket's documents
+// on every use, so stale rules are never returned.
 type ruleCache struct {
 	mu     sync.Mutex
 	byName map[string]*rules
 }
 
-// of gives the rules of a bucket.
+// rulesFor returns the compiled rules of b, from the cache if possible.
 func (s *Server) rulesOf(b *object.BucketInfo) *rules {
 	var from [len(ruleDocuments)][]byte
 	for i, name := range ruleDocuments {
 		from[i] = b.Documents[name]
 	}
-	account := s.account(b.Owner) // an owner who could not be looked up then may be known now
+	account := s.account(b.Owner) // part of the cache key, because an earlier lookup may have failed
 	s.rules.mu.Lock()
 	r := s.rules.byName[b.Name]
 	s.rules.mu.Unlock()
@@ -83,7 +85,8 @@ func sameDocuments(a, b *[len(ruleDocuments)][]byte) bool {
 	return true
 }
 
-// compile reads the documents of a bucket of an account. One that cannot be read denies what it might deny, and allows nothing.
+// compileRules parses the documents of a bucket owned by account. An unreadable access setting is
+// replaced by its most restrictive value.
 func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 	r := &rules{ownership: s.cfg.DefaultOwnership, bindsRoot: len(b.Documents[settingPolicyBindsRoot]) > 0}
 	unreadable := func(name string, err error) {
@@ -145,7 +148,8 @@ func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 	return r
 }
 
-// readList reads a stored list, with the names that accounts have now; none is the private one of the owner, a canonical ID.
+// parseStoredACL parses a stored ACL and fills in the current account names. If doc is empty, it
+// returns the private ACL of owner, which is a canonical ID.
 func (s *Server) readList(doc []byte, owner string) (*acl.List, error) {
 	if len(doc) > 0 {
 		l, err := acl.Parse(string(doc), nil)
@@ -164,7 +168,7 @@ func (s *Server) readList(doc []byte, owner string) (*acl.List, error) {
 	return acl.Canned("private", acl.Object, user, user)
 }
 
-// user is an account as lists name it.
+// aclUser returns the ACL user for a canonical ID.
 func (s *Server) user(canonical string) acl.User {
 	if a, ok := s.cfg.Directory.Account(canonical); ok {
 		return acl.User{ID: a.Canonical, Name: a.Name}
@@ -172,8 +176,8 @@ func (s *Server) user(canonical string) acl.User {
 	return acl.User{ID: canonical, Name: canonical}
 }
 
-// account is the ID of an account by its canonical ID. One that nobody knows is nobody's: it must not be "", which
-// stands for the caller's own.
+// accountID returns the account ID for a canonical ID. For an unknown account it returns a
+// placeholder that matches no account, because "" would mean the caller's own account.
 func (s *Server) account(canonical string) string {
 	if a, ok := s.cfg.Directory.Account(canonical); ok {
 		return a.ID
@@ -181,7 +185,7 @@ func (s *Server) account(canonical string) string {
 	return "unknown:" + canonical
 }
 
-// grantees is the accounts as package acl asks for them.
+// grantees adapts the account directory to the lookup interface of package acl.
 type grantees struct{ s *Server }
 
 func (g grantees) ByID(id string) (acl.User, bool) {

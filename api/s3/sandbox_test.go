@@ -2,7 +2,8 @@ package s3
 
 import "testing"
 
-// TestObjectsHaveAnotherOrigin, whatever their type: browsers learn new ones. With path-style requests, an object has the origin of the web console. Its scripts must not run there.
+// Path-style objects share the origin of the web console, so their scripts must be sandboxed. This
+// applies to every content type, because browsers keep adding scriptable types.
 func TestObjectsHaveAnotherOrigin(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.Console, c.Domains = true, []string{"s3.example.com"} })
 	b.want(200, b.do("PUT", "/docs", ""))
@@ -13,7 +14,7 @@ func TestObjectsHaveAnotherOrigin(t *testing.T) {
 		{"text/html", "", "", true}, {"Text/HTML; charset=utf-8", "", "", true}, {"image/svg+xml", "", "", true}, {"application/xhtml+xml", "", "", true},
 		{"text/plain", "", "", true}, {"application/pdf", "", "", true}, {"", "", "", true}, {"text/javascript", "", "", true},
 		{"text/plain", "?response-content-type=text/html", "", true},
-		{"text/html", "", "docs.s3.example.com", false}, // it has an origin of its own
+		{"text/html", "", "docs.s3.example.com", false}, // already a separate origin
 	} {
 		b.want(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", c.contentType))
 		path := "/docs/page"

@@ -15,22 +15,23 @@ import (
 	"holdfast/object"
 )
 
-// Server is the S3 API as an http.Handler.
+// Server is an http.Handler that serves the S3 API.
 type Server struct {
 	cfg      Config
 	router   router
 	verifier *sigv4.Verifier
-	sources  *sigv4.Verifier // of other clusters; nil: none may replicate to this one
+	sources  *sigv4.Verifier // verifies replication sources; nil if none are allowed
 	needs    map[string][]need
 	rules    ruleCache
-	bodies   budget.Senders // the long ones
+	bodies   budget.Senders // bodies larger than maxSmallBody or of unknown length
 	failures failures
-	// documents is the memory for bodies that are read at once, and senders are the requests whose body is on its way into it.
+	// documents is the memory budget for bodies that are buffered in full. senders tracks the
+	// requests that are still receiving such a body.
 	documents *budget.Budget
 	senders   budget.Senders
 }
 
-// New makes a Server.
+// New returns a Server for cfg.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -49,10 +50,10 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// EndSlowest ends uploads that are too slow, because others wait for memory.
+// EndSlowest aborts uploads that are too slow. Call it when other requests are waiting for memory.
 func (s *Server) EndSlowest() { s.bodies.EndSlowest(time.Now()) }
 
-// ServeHTTP answers one request.
+// ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := s.begin(w, r)
 	defer s.end(c)
@@ -62,19 +63,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// begin makes the call and sets the headers of every answer.
+// newCall creates the call for a request and sets the headers common to all responses.
 func (s *Server) begin(w http.ResponseWriter, r *http.Request) *call {
 	c := &call{s: s, r: r, began: time.Now(), id: requestID(), route: s.router.none}
 	c.response = response{ResponseWriter: w, control: http.NewResponseController(w), idle: s.cfg.idleTimeout}
 	c.w, c.requestID[0] = &c.response, c.id
 	c.ctx, c.decided = object.SameBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.began
 	if r.ContentLength == 0 && r.Header["Expect"] != nil && r.ProtoAtLeast(1, 1) {
-		// net/http does not say it where there is no body. boto3 and the AWS CLI then take the next answer on the connection for this one.
+		// net/http omits 100 Continue for an empty body. boto3 and the AWS CLI then mismatch the
+		// responses on the connection.
 		w.WriteHeader(http.StatusContinue)
 	}
 	if r.Body != nil && r.Body != http.NoBody {
-		// In a copy: net/http looks at the body of its own request when it ends it, for instance
-		// whether the client still waits for 100 Continue.
+		// Replace the body in a copy of the request. net/http inspects the original body afterward,
+		// for example to see whether the client is still waiting for 100 Continue.
 		c.wire.ReadCloser, c.wire.w = r.Body, c.w
 		if c.wire.long = r.ContentLength < 0 || r.ContentLength > smallBody; c.wire.long {
 			s.bodies.Add(&c.wire)
@@ -91,7 +93,7 @@ func (s *Server) begin(w http.ResponseWriter, r *http.Request) *call {
 	return c
 }
 
-// Shared header values; nobody appends to them.
+// These header values are shared between responses and must not be modified.
 var (
 	nosniff    = []string{"nosniff"}
 	serverName = []string{"Holdfast"}
@@ -101,8 +103,8 @@ var (
 // hostID is sent as x-amz-id-2 and in errors.
 const hostID = "holdfast"
 
-// requestID is 16 upper-case hexadecimal digits. It names a request and guards nothing, so the
-// fast generator will do.
+// newRequestID returns 16 random upper-case hexadecimal digits. Request IDs are not secrets, so a
+// non-cryptographic generator is sufficient.
 func requestID() string {
 	const hex = "0123456789ABCDEF"
 	var b [16]byte
@@ -114,7 +116,7 @@ func requestID() string {
 	return string(b[:])
 }
 
-// serve finds the operation, authenticates, authorises, and only then looks at anything else.
+// serve routes, authenticates and authorizes the request, and then runs its handler.
 func (c *call) serve() error {
 	if isControl(c.r) {
 		return c.serveControl()
@@ -164,11 +166,12 @@ func (c *call) serve() error {
 	if err := c.auditable(); err != nil {
 		return err
 	}
-	c.authorized = c.route.op != "DeleteObjects" // which is authorized for each object
+	c.authorized = c.route.op != "DeleteObjects" // DeleteObjects authorizes each object separately
 	return c.conceal(c.run())
 }
 
-// end logs and counts a finished request, and turns a panic into an answer.
+// finishCall releases the request's resources, logs it and records its metrics. It must be
+// deferred, because it also recovers from panics.
 func (s *Server) end(c *call) {
 	v := recover()
 	c.finish()
@@ -193,7 +196,8 @@ func (s *Server) end(c *call) {
 	c.wire.leave()
 }
 
-// rescue answers 500 after a panic if it still can; else the connection must be broken.
+// respondAfterPanic sends a 500 response if that is still possible. It returns true if the
+// connection must be aborted instead.
 func (s *Server) rescue(c *call, v any) (abort bool) {
 	c.err = s.panicked(c, v)
 	defer func() { abort = recover() != nil }()
@@ -202,7 +206,7 @@ func (s *Server) rescue(c *call, v any) (abort bool) {
 	return false
 }
 
-// panicked logs a panic with its stack and makes an error of it.
+// logPanic logs a panic with its stack trace and returns it as an error.
 func (s *Server) panicked(c *call, v any) error {
 	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "a request panicked: this is a bug, please report it with this line",
 		slog.String("operation", c.route.op), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))

@@ -19,48 +19,50 @@ import (
 	"holdfast/object"
 )
 
-// setting is a sub-resource of a bucket that is a document. One mechanism serves them all: PUT
-// checks a document and stores it in its one spelling, GET sends what is stored, DELETE forgets it.
+// setting describes a bucket sub-resource that is stored as a document. All settings share the same
+// handlers: PUT validates the document and stores its canonical form, GET returns it, and DELETE
+// removes it.
 type setting struct {
-	limit   int // bytes of the document
+	limit   int // maximum document size in bytes
 	parse   func(doc string) (xmlio.Writable, error)
 	about   claims
-	missing kind.Kind // what GET answers when nothing is stored
-	status  int       // what PUT answers; 0 is 200
+	missing kind.Kind // error for GET if nothing is stored
+	status  int       // status of a successful PUT; 0 means 200
 
-	// The rest is nil but where a setting is more than its document.
+	// The remaining fields are optional hooks.
 
-	// show is what GET answers when nothing is stored.
+	// defaultValue returns the response to GET if nothing is stored.
 	show func(b *object.BucketInfo) (xmlio.Writable, error)
-	// change checks a new document against the bucket, and may change more of it.
+	// onPut validates a new document against the bucket, and may add further changes to the update.
 	change func(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error
 }
 
-// The names of the settings, which are those of their sub-resources and of their documents.
+// Setting names, which are used for both the sub-resource and the stored document.
 const (
 	settingACL        = "acl"
 	settingCORS       = "cors"
 	settingEncryption = "encryption"
 	settingLifecycle  = "lifecycle"
-	// settingLeastTransition is what was put along with the lifecycle's rules, if it was not the usual.
+	// settingMinTransitionSize stores a non-default value of headerMinTransitionSize.
 	settingLeastTransition = "lifecycle-least-transition"
 	settingLock            = "object-lock"
 	settingLogging         = object.DocumentLogging
 	settingNotification    = object.DocumentEvents
 	settingOwnership       = "ownershipControls"
 	settingPolicy          = "policy"
-	// settingPolicyBindsRoot is there where the policy binds the root of the bucket's owner too.
+	// settingPolicyBindsRoot is present if the bucket policy also applies to the owner's root user.
 	settingPolicyBindsRoot = "policy-binds-root"
 	settingPayer           = "requestPayment"
 	settingPublicAccess    = "publicAccessBlock"
 	settingReplication     = "replication"
 	settingTagging         = "tagging"
 	settingVersioning      = "versioning"
-	// settingNoMFADelete is there where the last VersioningConfiguration said that MFA delete is off.
+	// settingNoMFADelete is present if the last VersioningConfiguration explicitly disabled MFA
+	// delete.
 	settingNoMFADelete = "versioning-no-mfa-delete"
 )
 
-// settings is the table of them. Where AWS insists on Content-MD5 or a checksum, so do we.
+// settings maps names to settings. Content-MD5 or a checksum is required wherever AWS requires it.
 var settings = map[string]setting{
 	settingCORS:         {limit: cors.MaxBytes, parse: parsed(cors.Parse), about: claimsRequired, missing: kind.NoCORS},
 	settingEncryption:   {limit: encryption.MaxBytes, parse: parsed(encryption.Parse), missing: kind.NoBucketEncryption, change: keepBlock},
@@ -76,12 +78,12 @@ var settings = map[string]setting{
 	settingVersioning:   {limit: versioning.MaxBytes, parse: parsed(versioning.Parse), show: showVersioning, change: changeVersioning},
 }
 
-// parsed gives the Parse functions of the packages in bucket/ one type.
+// asWritableParser adapts the Parse function of a bucket/ package to the type of setting.parse.
 func parsed[T xmlio.Writable](parse func(string) (T, error)) func(string) (xmlio.Writable, error) {
 	return func(doc string) (xmlio.Writable, error) { return parse(doc) }
 }
 
-// getSetting, putSetting and deleteSetting are the handlers of the settings.
+// getSetting returns the GET handler for the named setting.
 
 func getSetting(name string) func(*call) error {
 	return func(c *call) error {
@@ -145,7 +147,7 @@ func deleteSetting(name string) func(*call) error {
 	}
 }
 
-// dropNoTags makes a bucket whose tags are an empty set one without tags.
+// removeEmptyTagSet deletes the tagging document if the new tag set is empty.
 func dropNoTags(_ *call, _ *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	if len(w.(tagging.Set)) == 0 {
 		to.Documents[settingTagging] = nil

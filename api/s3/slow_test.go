@@ -22,7 +22,8 @@ import (
 	"holdfast/object"
 )
 
-// raw opens a connection to the bench and sends a signed request's head by hand.
+// sendRawHeader opens a connection, writes the signed header of r without a body, and returns the
+// connection.
 func (b *bench) raw(r *http.Request, length int64) net.Conn {
 	b.t.Helper()
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
@@ -48,7 +49,7 @@ func (b *bench) raw(r *http.Request, length int64) net.Conn {
 	return c
 }
 
-// watchEngine tells how its Put and its Get's body ended.
+// watchEngine reports the errors with which uploads and downloads end.
 type watchEngine struct {
 	*fakeEngine
 	put  chan error
@@ -77,24 +78,25 @@ func (e *watchEngine) Get(context.Context, object.GetRequest) (*object.Reading, 
 	}), nil
 }
 
-// HeadBucket of the bucket "slow" waits until the client is gone.
+// HeadBucket blocks until the client disconnects if the bucket is named "slow".
 func (e *watchEngine) HeadBucket(ctx context.Context, name string) (object.BucketInfo, error) {
 	if name != "slow" {
 		return object.BucketInfo{Name: name, Owner: rootAccount.Canonical}, nil
 	}
 	<-ctx.Done()
 	e.ctx <- ctx.Err()
-	return object.BucketInfo{}, kind.New(kind.Unavailable, "the group did not answer") // whatever it makes of it
+	// deliberately not a cancellation error
+	return object.BucketInfo{}, kind.New(kind.Unavailable, "the group did not answer")
 }
 
-// watching is a bench with a watchEngine that does not listen yet.
+// newUnstartedWatchServer returns a testServer with a watchEngine that is not listening yet.
 func watching(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
 	e := &watchEngine{newFake(), make(chan error, 1), make(chan error, 1), make(chan error, 1)}
 	e.buckets["docs"] = object.BucketInfo{Name: "docs", Owner: rootAccount.Canonical}
 	return unserved(t, func(c *Config) { c.Engine, c.idleTimeout = e, idle }), e
 }
 
-// watched is a bench over plain HTTP with a watchEngine and a short idle timeout.
+// newWatchServer returns a plain HTTP testServer with a watchEngine and the given idle timeout.
 func watched(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
 	b, e := watching(t, idle)
 	b.http = httptest.NewServer(b.server)
@@ -102,8 +104,8 @@ func watched(t *testing.T, idle time.Duration) (*bench, *watchEngine) {
 	return b, e
 }
 
-// serveInMemory has the bench listen on a network in memory, for tests in synctest: there no deadline passes because the machine
-// is busy. start is the server's Start or StartTLS.
+// serveInMemory starts the server on an in-memory network for use with synctest, where a busy
+// machine cannot cause timeouts. start is httptest.Server's Start or StartTLS.
 func (b *bench) serveInMemory(start func(*httptest.Server)) {
 	host := sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
 	l, err := host.Listen("127.0.0.1:9000")
@@ -117,7 +119,7 @@ func (b *bench) serveInMemory(start func(*httptest.Server)) {
 	b.t.Cleanup(b.http.Close)
 }
 
-// waited receives from a channel that must not take for ever.
+// receiveWithTimeout receives from c, and fails the test after 20 seconds.
 func waited(t *testing.T, what string, c <-chan error) error {
 	t.Helper()
 	select {
@@ -149,7 +151,7 @@ func TestAttack_A18_AStalledUploadIsEnded(t *testing.T) {
 	})
 }
 
-// A slow client is no stalled one: the deadline moves with each byte.
+// A slow client does not time out, because each byte extends the deadline.
 func TestASlowUploadIsNotEnded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -159,7 +161,7 @@ func TestASlowUploadIsNotEnded(t *testing.T) {
 		c := b.raw(b.request("PUT", "/docs/k", ""), 10)
 		tick := time.NewTicker(idle / 5)
 		defer tick.Stop()
-		for range 10 { // twice the idle timeout in all
+		for range 10 { // takes twice the idle timeout in total
 			<-tick.C
 			_, _ = io.WriteString(c, "x")
 		}
@@ -173,8 +175,8 @@ func TestASlowUploadIsNotEnded(t *testing.T) {
 	})
 }
 
-// TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor: the slowest is ended, one at a time, and nobody who is
-// quick, or waits for us.
+// When requests wait for memory, the slowest upload is aborted, one at a time. Fast uploads and
+// uploads that are waiting for the server are not.
 func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, e := watching(t, time.Minute)
@@ -193,9 +195,9 @@ func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.
 				}
 			}
 		}()
-		idle := &wire{} // its upload waits for memory: nobody reads
+		idle := &wire{} // an upload that is waiting for memory and not reading
 		b.server.bodies.Add(idle)
-		b.server.EndSlowest() // when nothing is known yet
+		b.server.EndSlowest() // no measurements yet
 		slow := b.raw(b.request("PUT", "/docs/slow", ""), 1<<20)
 		_, _ = io.WriteString(slow, "a few bytes")
 		ended := func() bool {
@@ -230,13 +232,13 @@ func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.
 
 func TestAttack_A18_AStalledDownloadIsEnded(t *testing.T) {
 	b, e := watched(t, 50*time.Millisecond)
-	b.raw(b.request("GET", "/docs/k", ""), -1) // and nobody reads
+	b.raw(b.request("GET", "/docs/k", ""), -1) // never read the response
 	if err := waited(t, "the end of the download", e.sent); err == nil {
 		t.Error("the engine could write for ever")
 	}
 }
 
-// A client that goes away in the middle of its upload leaves an error, not a short object.
+// A disconnect during an upload must cause an error, not a truncated object.
 func TestAClientThatVanishesStoresNothing(t *testing.T) {
 	t.Parallel()
 	b, e := watched(t, time.Minute)
@@ -264,8 +266,8 @@ func TestAClientThatVanishesCancelsTheContext(t *testing.T) {
 	}
 }
 
-// The deadline of a body must not outlive it: net/http would take it for the client's leaving, and
-// the next request on the connection must find none of it.
+// The read deadline must be cleared after the body. Otherwise net/http would treat its expiry as a
+// disconnect, and it would affect the next request on the connection.
 func TestADeadlineEndsWithItsBody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -282,7 +284,7 @@ func TestADeadlineEndsWithItsBody(t *testing.T) {
 	})
 }
 
-// slowEngine takes its time after a body was read.
+// slowEngine delays Put after the body has been read.
 type slowEngine struct {
 	*fakeEngine
 	wait time.Duration
@@ -290,7 +292,7 @@ type slowEngine struct {
 
 func (e *slowEngine) Put(ctx context.Context, r object.PutRequest) (object.PutResult, error) {
 	res, err := e.fakeEngine.Put(ctx, r)
-	if _, e := io.Copy(io.Discard, r.Body); e != nil { // look for the end, as the engine does
+	if _, e := io.Copy(io.Discard, r.Body); e != nil { // read to EOF, as the real engine does
 		return res, e
 	}
 	select {

@@ -13,15 +13,18 @@ import (
 	"holdfast/object"
 )
 
-// Sources are the other clusters that an operator lets replicate to buckets here; *access.Store has them.
+// Sources provides the clusters that are allowed to replicate to this one. *access.Store implements
+// it.
 type Sources interface {
-	// Source is a sigv4.Lookup. What it finds has an *access.Source as Who.
+	// Source is a sigv4.Lookup. The Who field of its result is an *access.Source.
 	Source(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
-	// NoteRefused tells the operator of a cluster that replicates with the key of a user.
+	// NoteRefused records, for the operator, that a cluster tried to replicate with a user's access
+	// key.
 	NoteRefused(ctx context.Context, bucket, accessKey string)
 }
 
-// verifySource authenticates another cluster. It is no user: what it may do is in admitSource alone.
+// authenticateSourceCluster verifies a request from a replication source. A source is not a user,
+// so only authorizeSourceCluster determines its permissions.
 func (c *call) verifySource() (err error) {
 	if c.identity, c.payload, err = c.s.sources.Verify(c.r); err != nil {
 		return err
@@ -33,17 +36,18 @@ func (c *call) verifySource() (err error) {
 	return nil
 }
 
-// sourceOperations are those that a source may use.
+// sourceOperations lists the operations that a replication source may call.
 var sourceOperations = []string{opListBuckets, "HeadBucket", "GetBucketVersioning", opPutObject}
 
-// admitSource is authorise for a source. It may deliver replicas to its buckets, and look at what its cluster checks before that. The header
-// that describes a replica must be signed, and a presigned URL is not enough: somebody else may have it.
+// authorizeSourceCluster authorizes a request from a replication source. A source may write
+// replicas to its buckets and make the read-only calls needed to check them. The replica header
+// must be signed. Presigned URLs are rejected because third parties may hold them.
 func (c *call) admitSource() error {
 	describes := c.header(headerReplica) != "" && c.identity.HasSigned(strings.ToLower(headerReplica))
 	if c.identity.Presigned || !slices.Contains(sourceOperations, c.route.op) || c.route.op == opPutObject && !describes {
 		return c.notForSources()
 	}
-	if c.route.op == opListBuckets { // it sees its own
+	if c.route.op == opListBuckets { // the listing is filtered to the source's buckets
 		return nil
 	}
 	b, err := c.bucketInfo()
@@ -61,7 +65,8 @@ func (c *call) notForSources() error {
 	return kind.New(kind.AccessDenied, "These are the credentials of the replication source %s, which can deliver replicas by signed headers and do nothing else.", c.cluster.Name)
 }
 
-// refuseReplica tells both operators what to do about a cluster that replicates with the key of a user, as those of release 0.2.0 do.
+// rejectUserReplica rejects a replica sent with a user's access key, as clusters of release 0.2.0
+// do. It reports the fix to the operators of both clusters.
 func (c *call) refuseReplica() error {
 	if allowed := c.permit(&need{action: policy.ReplicateObject, of: ofWrite}) == nil; allowed && c.s.cfg.Sources != nil {
 		c.s.cfg.Sources.NoteRefused(c.ctx, c.bucket, c.identity.AccessKey)
@@ -71,7 +76,8 @@ func (c *call) refuseReplica() error {
 		"Then, with the credentials that it prints, on the sending cluster: holdfast admin replication target add TARGET --url URL --target-credentials FILE", shell.Word(c.bucket, "BUCKET"))
 }
 
-// answerSource tells another cluster that this is a Holdfast, and whether it may deliver replicas with these credentials.
+// setReplicaSupportHeader responds to headerReplica. It identifies the server as Holdfast and
+// reports whether the caller's credentials can deliver replicas.
 func (c *call) answerSource(h *headers) {
 	switch {
 	case c.header(headerReplica) == "":
@@ -82,7 +88,7 @@ func (c *call) answerSource(h *headers) {
 	}
 }
 
-// sees reports whether ListBuckets shows a bucket to the caller.
+// isBucketVisible reports whether ListBuckets shows b to the caller.
 func (c *call) sees(b *object.BucketInfo) bool {
 	if c.cluster != nil {
 		return c.cluster.Takes(b.Name, b.Owner)

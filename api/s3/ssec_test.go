@@ -30,12 +30,12 @@ func keyMD5(b byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// ssec are the three headers for a key of 32 equal bytes.
+// ssecHeaders returns the three SSE-C headers for a key that consists of 32 copies of b.
 func ssec(b byte) []string {
 	return []string{algHeader, "AES256", keyHeader, keyText(b), md5Header, keyMD5(b)}
 }
 
-// sourceSSEC are the three headers of a copy's source.
+// sourceSSECHeaders is like ssecHeaders, but for the source of a copy.
 func sourceSSEC(b byte) []string {
 	const p = "x-amz-copy-source-server-side-encryption-customer-"
 	return []string{p + "algorithm", "AES256", p + "key", keyText(b), p + "key-MD5", keyMD5(b)}
@@ -58,8 +58,8 @@ const (
 	saysMisspelled = "x-amz-copy-source-server-side-encryption-customer-"
 )
 
-// The table of errors of docs on SSE-C, row by row, through HTTP over TLS. HEAD rows have the
-// status of GET and no body.
+// This test covers each row of the SSE-C error table in the documentation, over TLS. HEAD returns
+// the same status as GET, without a body.
 func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
 	b := newBench(t).fill("plain")
 	b.want(200, b.do("PUT", "/docs/sealed", "secret", ssec('k')...))
@@ -153,7 +153,7 @@ func TestSSECErrorsAreThoseOfAWS(t *testing.T) {
 	}
 }
 
-// A bucket that blocks SSE-C is known to the engine; its answer is named so.
+// When the engine reports that SSE-C is blocked, the error message explains the block.
 func TestABlockedBucketNamesTheBlock(t *testing.T) {
 	b := newBench(t).fill()
 	b.engine.fail["Put"] = kind.New(kind.SSECBlocked, "blocked")
@@ -163,7 +163,7 @@ func TestABlockedBucketNamesTheBlock(t *testing.T) {
 	}
 }
 
-// sendTo sends a signed request to another listener than the bench's own.
+// sendTo sends a signed request to s instead of the default listener.
 func (b *bench) sendTo(s *httptest.Server, method, target, body string, pairs ...string) reply {
 	b.t.Helper()
 	old := b.http
@@ -200,8 +200,8 @@ func TestACustomersKeyNeedsTLSOrATrustedProxy(t *testing.T) {
 	}
 }
 
-// Every operation refuses a key over plain HTTP, also where it would not use one, and before it
-// asks the engine anything.
+// Every operation rejects an SSE-C key over plain HTTP before it calls the engine, even if it would
+// not use the key.
 func TestNoOperationTakesAKeyOverPlainHTTP(t *testing.T) {
 	b := newBench(t).fill("some/key")
 	b.resetCalls()
@@ -265,8 +265,7 @@ func TestAnswersEchoAlgorithmAndMD5Alone(t *testing.T) {
 	}
 }
 
-// Rules 2 and A21: after the request the key is zeroed, and it is in no log line, not even of a
-// panic, and in no header that a later handler could print.
+// A21: keys are zeroed after the request and never appear in the log, even after a panic.
 func TestAttack_A21_KeysAreZeroedAndNotLogged(t *testing.T) {
 	b := newBench(t).fill()
 	b.want(200, b.do("PUT", "/docs/k", "x", ssec('k')...))
@@ -337,7 +336,7 @@ func TestManagedEncryptionThatIsRefused(t *testing.T) {
 	}
 }
 
-// TestAnUploadKeepsItsEncryption: mc and minio-go repeat the headers that it began with.
+// mc and minio-go repeat the SSE headers in every request of a multipart upload.
 func TestAnUploadKeepsItsEncryption(t *testing.T) {
 	b := newBench(t).fill("src")
 	sse := []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "mine", "x-amz-server-side-encryption-context", "e30=",

@@ -13,7 +13,7 @@ import (
 
 const headerTagging = "X-Amz-Tagging"
 
-// getObjectTagging sends a version's tags; one without has an empty set.
+// getObjectTagging implements GetObjectTagging. A version without tags yields an empty set.
 func (c *call) getObjectTagging() error {
 	i, err := c.stat()
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *call) getObjectTagging() error {
 	return nil
 }
 
-// putObjectTagging replaces a version's tags.
+// putObjectTagging implements PutObjectTagging.
 func (c *call) putObjectTagging() error {
 	text, err := c.readBody(tagging.MaxBytes, claimsOptional)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *call) putObjectTagging() error {
 	return nil
 }
 
-// deleteObjectTagging takes a version's tags away.
+// deleteObjectTagging implements DeleteObjectTagging.
 func (c *call) deleteObjectTagging() error {
 	none := ""
 	if err := c.update(object.UpdateRequest{Tags: &none, Announce: c.outgoing(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
@@ -56,8 +56,8 @@ func (c *call) deleteObjectTagging() error {
 	return nil
 }
 
-// ofMarker turns the absence of a key into MethodNotAllowed where its current version is a delete marker, which has no
-// tags. AWS does so here and in no other place.
+// mapDeleteMarkerError converts NoSuchKey to MethodNotAllowed if the current version is a delete
+// marker. AWS does this only for the tagging operations.
 func (c *call) ofMarker(err error) error {
 	if !kind.Is(err, kind.NoSuchKey) {
 		return err
@@ -68,13 +68,13 @@ func (c *call) ofMarker(err error) error {
 	return plain(kind.MethodNotAllowed)
 }
 
-// tagsOf reads the x-amz-tagging header into the one spelling that is stored.
+// parseTaggingHeader parses x-amz-tagging and returns the tags in their stored encoding.
 func tagsOf(h http.Header) (string, error) {
 	set, err := tagging.ParseHeader(first(h[headerTagging]))
 	return set.Header(), err
 }
 
-// countTags is the number of pairs in the stored spelling.
+// countTags returns the number of tags in a stored tag set.
 func countTags(s string) int {
 	if s == "" {
 		return 0

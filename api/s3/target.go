@@ -10,7 +10,7 @@ import (
 	"holdfast/object"
 )
 
-// level is what a request addresses.
+// level specifies whether a request addresses the service, a bucket or an object.
 type level uint8
 
 const (
@@ -19,14 +19,14 @@ const (
 	levelObject
 )
 
-// target is what a request names: nothing, a bucket, or a key in a bucket.
+// target is the resource that a request addresses: the service, a bucket, or a key in a bucket.
 type target struct {
 	level       level
 	bucket, key string
 }
 
-// parseTarget splits host and path. The path is r.URL.Path: unescaped once by net/http, and the
-// very string that sigv4 signs. It is never cleaned and never unescaped again.
+// parseTarget extracts the bucket and key from the host and path. It uses r.URL.Path, which
+// net/http has unescaped once and which sigv4 signs. The path is never cleaned or unescaped again.
 func parseTarget(r *http.Request, domains []string) (target, error) {
 	path := r.URL.Path
 	if path == "" || path[0] != '/' {
@@ -51,7 +51,7 @@ func parseTarget(r *http.Request, domains []string) (target, error) {
 	return t, nil
 }
 
-// check refuses names that no bucket or key can have.
+// validate rejects invalid bucket names and keys that are too long.
 func (t target) check() error {
 	if t.level == levelService {
 		return nil
@@ -65,8 +65,9 @@ func (t target) check() error {
 	return nil
 }
 
-// validBucket holds a name against AWS's rules for general purpose buckets ("Bucket naming
-// rules" in the Amazon S3 User Guide), but for reserved prefixes and suffixes; see reservedBucket.
+// validBucketName reports whether name follows the AWS rules for general purpose buckets ("Bucket
+// naming rules" in the Amazon S3 User Guide). Reserved prefixes and suffixes are checked by
+// isReservedBucketName.
 func validBucket(name string) bool {
 	if len(name) < 3 || len(name) > 63 {
 		return false
@@ -94,8 +95,8 @@ func looksLikeIPv4(name string) bool {
 	return err == nil || strings.Trim(name, "0123456789.") == ""
 }
 
-// reservedBucket reports whether AWS keeps names of this form for itself. They are refused for
-// new buckets, so that whatever moves to AWS later keeps its name.
+// isReservedBucketName reports whether name has a prefix or suffix that AWS reserves. Such names
+// are rejected for new buckets, so that a bucket can later move to AWS under the same name.
 func reservedBucket(name string) bool {
 	for _, p := range []string{"xn--", "sthree-", "amzn-s3-demo-"} {
 		if strings.HasPrefix(name, p) {

@@ -55,7 +55,7 @@ func TestPathAndHostNameBucketAndKey(t *testing.T) {
 	}
 }
 
-// A5: a key is bytes. It is stored under itself, whatever it looks like as a path.
+// A5: keys are opaque bytes and are stored unchanged, even if they look like paths.
 func TestAttack_A5_KeysAreLiteral(t *testing.T) {
 	b := newBench(t).fill()
 	for _, key := range []string{"..", ".", "../../etc/passwd", "a/./b", "a//b", "//", "/lead", "trail/", `..\..\x`, "a\x00b", "a%2Fb", "%2e%2e", strings.Repeat("k", 1024), strings.Repeat("é", 512), "a;b", "a b", "\u202e"} {
@@ -111,7 +111,7 @@ func FuzzTarget(f *testing.F) {
 				t.Fatalf("%q was split into %q and %q", u.Path, got.bucket, got.key)
 			}
 		}
-		// Where net/url reads the query whole, so does this, with the same values.
+		// Any query that parseQuery accepts must have the same values in net/url.
 		q, err := parseQuery(nil, raw)
 		if err != nil {
 			return

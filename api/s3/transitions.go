@@ -5,8 +5,8 @@ import (
 	"holdfast/object"
 )
 
-// headerLeastTransition says how small an object is not moved to a cheaper storage class. None is moved here, but Terraform
-// waits until it reads what it has put.
+// headerMinTransitionSize specifies the minimum object size for storage class transitions. Holdfast
+// performs no transitions, but stores the value because Terraform waits until it can read it back.
 const headerLeastTransition = "X-Amz-Transition-Default-Minimum-Object-Size"
 
 const (
@@ -14,7 +14,7 @@ const (
 	transitionsByStorage = "varies_by_storage_class"
 )
 
-// getLifecycle sends the rules, and what was put along with them.
+// getLifecycle returns the lifecycle rules and the stored headerMinTransitionSize.
 func (c *call) getLifecycle() error {
 	b, err := c.bucketInfo()
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *call) tellLeastTransition(stored []byte) {
 	c.w.Header()[headerLeastTransition] = []string{value}
 }
 
-// changeLifecycle keeps the header beside the rules.
+// onPutLifecycle stores headerMinTransitionSize together with the lifecycle rules.
 func changeLifecycle(c *call, _ *object.BucketInfo, _ xmlio.Writable, to *object.BucketChange) error {
 	var keep []byte
 	switch v := c.header(headerLeastTransition); v {

@@ -2,7 +2,8 @@ package s3
 
 import "testing"
 
-// Terraform puts a lifecycle and waits until it reads the same, this header included.
+// After it puts a lifecycle configuration, Terraform waits until it reads back the same one,
+// including this header.
 func TestTheLeastSizeOfTransitionsComesBack(t *testing.T) {
 	b := newBench(t).fill()
 	const header, usual, varies = "X-Amz-Transition-Default-Minimum-Object-Size", "all_storage_classes_128K", "varies_by_storage_class"

@@ -5,8 +5,9 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// getUnused answers the GET of a setting that is not built as AWS does in a bucket that does not use it: with an empty
-// document. Whoever manages a bucket by its settings reads all of them.
+// getEmptySetting returns a GET handler for an unimplemented setting. It responds with an empty
+// document, as AWS does if the setting is unused. Tools that manage buckets read every setting and
+// would fail on an error.
 func getUnused(root string) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.bucketInfo(); err != nil {
@@ -17,16 +18,17 @@ func getUnused(root string) func(*call) error {
 	}
 }
 
-// empty is a document of a root element alone.
+// emptyDocument is an XML document that consists of only the named root element.
 type empty string
 
-// WriteXML prints the document.
+// WriteXML writes the document to x.
 func (e empty) WriteXML(x *xmlio.Writer) {
 	x.Root(string(e))
 	x.Close(string(e))
 }
 
-// getBucketWebsite is the one such setting that has an error for it.
+// getBucketWebsite returns NoSuchWebsiteConfiguration. Unlike other unused settings, AWS reports
+// this one as an error.
 func (c *call) getBucketWebsite() error {
 	if _, err := c.bucketInfo(); err != nil {
 		return err

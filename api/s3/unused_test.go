@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Who manages a bucket by its settings reads all of them, those too that only AWS has.
+// Tools that manage buckets read every setting, including those that only AWS implements.
 func TestSettingsThatAreNotBuiltAreUnset(t *testing.T) {
 	b := newBench(t).fill()
 	for query, root := range map[string]string{

@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// createUpload begins a multipart upload.
+// createUpload implements CreateMultipartUpload.
 func (c *call) createUpload() error {
 	req := object.CreateUploadRequest{Bucket: c.bucket, Key: c.key, Initiator: c.ownerID()}
 	var err error
@@ -46,8 +46,8 @@ func (c *call) createUpload() error {
 	return nil
 }
 
-// uploadChecksum takes the algorithm and the type of an upload's checksum, by AWS's table: CRC64NVME
-// is of the full object only, the SHAs are composite only, the other CRCs may be either.
+// parseUploadChecksum parses the checksum algorithm and type of a multipart upload. As on AWS,
+// CRC64NVME supports only FULL_OBJECT, the SHA algorithms only COMPOSITE, and the other CRCs both.
 func (c *call) uploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
 	name, kindOf := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
 	if name == "" {
@@ -89,7 +89,7 @@ func checksumType(s string) (metapb.Checksum_Type, error) {
 	return 0, badRequest("Value for x-amz-checksum-type header is invalid.")
 }
 
-// uploadID takes ?uploadId, which must name something.
+// uploadID returns the uploadId query parameter, which must not be empty.
 func (c *call) uploadID() (string, error) {
 	id := c.query.get("uploadId")
 	if id == "" || len(id) > maxVersionID {
@@ -98,7 +98,7 @@ func (c *call) uploadID() (string, error) {
 	return id, nil
 }
 
-// uploadPart stores one part.
+// uploadPart implements UploadPart.
 func (c *call) uploadPart() error {
 	id, number, err := c.part()
 	if err != nil {
@@ -118,7 +118,7 @@ func (c *call) uploadPart() error {
 	}
 	h := newHeaders(c.w.Header())
 	h.set("ETag", quote(res.ETag))
-	if v := res.Checksum; v != nil { // without a type: that is the object's
+	if v := res.Checksum; v != nil { // the checksum type applies only to whole objects
 		if a := algorithmOf(v.Algorithm); a != nil {
 			h.set(a.wire, v.Value)
 		}
@@ -128,7 +128,7 @@ func (c *call) uploadPart() error {
 	return nil
 }
 
-// part takes the upload ID and the part number of a request.
+// parsePartParams returns the upload ID and part number from the query.
 func (c *call) part() (id string, number int, err error) {
 	if id, err = c.uploadID(); err != nil {
 		return "", 0, err
@@ -137,7 +137,7 @@ func (c *call) part() (id string, number int, err error) {
 	return id, number, err
 }
 
-// uploadPartCopy stores one part from another object.
+// uploadPartCopy implements UploadPartCopy.
 func (c *call) uploadPartCopy() error {
 	id, number, err := c.part()
 	if err != nil {
@@ -176,7 +176,7 @@ func (c *call) uploadPartCopy() error {
 	})
 }
 
-// abortUpload drops an upload and its parts.
+// abortUpload implements AbortMultipartUpload.
 func (c *call) abortUpload() error {
 	id, err := c.uploadID()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"holdfast/object"
 )
 
-// listParts lists the parts of an upload.
+// listParts implements ListParts.
 func (c *call) listParts() error {
 	id, err := c.uploadID()
 	if err != nil {
@@ -34,7 +34,8 @@ func (c *call) listParts() error {
 	if err != nil {
 		return err
 	}
-	if err := c.permitMaster(policy.KMSDecrypt, page.SSE); err != nil { // it shows checksums of the plaintext
+	// the response includes checksums of the plaintext
+	if err := c.permitMaster(policy.KMSDecrypt, page.SSE); err != nil {
 		return err
 	}
 	if limit == 0 {
@@ -52,7 +53,7 @@ func (c *call) listParts() error {
 	c.owner(x, "Owner", page.Owner)
 	x.Elem("StorageClass", storageClass(page.StorageClass))
 	x.Number("PartNumberMarker", int64(after))
-	next := 0 // AWS tells it of every page, also of the last one
+	next := 0 // AWS returns this marker even on the last page
 	if n := len(page.Parts); n > 0 {
 		next = page.Parts[n-1].Number
 	}
@@ -126,7 +127,7 @@ func (c *call) listUploads() error {
 	x.Elem("Bucket", c.bucket)
 	x.Key("KeyMarker", c.query.get("key-marker"), encode)
 	x.Elem("UploadIdMarker", marker)
-	var last object.UploadEntry // AWS tells the markers of every page, also of the last one
+	var last object.UploadEntry // AWS returns the next markers even on the last page
 	if n := len(page.Entries); n > 0 {
 		last = page.Entries[n-1]
 	}
@@ -152,13 +153,14 @@ func (c *call) listUploads() error {
 func (c *call) uploadsRequest() (req object.ListUploadsRequest, encode bool, limit int, err error) {
 	q := c.query
 	req = object.ListUploadsRequest{Bucket: c.bucket, Prefix: q.get("prefix"), Delimiter: q.get("delimiter"), KeyAfter: q.get("key-marker")}
-	if req.KeyAfter != "" { // by itself an upload ID has no place in the order
+	if req.KeyAfter != "" { // upload-id-marker is ignored without key-marker
 		req.UploadAfter = q.get("upload-id-marker")
 		if _, err := id.Parse[id.Upload](req.UploadAfter); err != nil && req.UploadAfter != "" {
 			return req, false, 0, wrongArgument("upload-id-marker", req.UploadAfter, "Invalid uploadId marker")
 		}
 	}
-	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled { // uploads in there have no place of their own
+	// skip all uploads under the common prefix
+	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
 		req.KeyAfter, req.UploadAfter, req.AfterPrefix = after, "", true
 	}
 	if limit, _, err = c.limit("max-uploads", object.MaxListKeys); err != nil {

@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// versioningOf is the state of a bucket in the words of its document. The state is a field of the
-// bucket's record and not a document: the groups decide by it.
+// versioningState returns the bucket's versioning state in its API form. The state is a field of
+// the bucket record, not a document, because the metadata groups depend on it.
 func versioningOf(b *object.BucketInfo) versioning.State {
 	switch b.Versioning {
 	case metapb.Versioning_ENABLED:
@@ -28,7 +28,8 @@ func showVersioning(b *object.BucketInfo) (xmlio.Writable, error) {
 
 func changeVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *object.BucketChange) error {
 	asked, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
-	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !asked.NoMFADelete { // who sends a second factor relies on it, but to switch it off
+	// a client that sends x-amz-mfa relies on MFA delete, unless it is disabling it
+	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !asked.NoMFADelete {
 		return unbuilt("Versioning with a second factor (x-amz-mfa)")
 	}
 	if asked.State == versioning.Enabled {
@@ -42,14 +43,14 @@ func changeVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 		return kind.New(kind.InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change the versioning state. To change the versioning state, first delete the replication configuration.")
 	}
 	to.IfRevision = b.Revision
-	if b.ObjectLock { // the system group refuses it too, whatever this record says
+	if b.ObjectLock { // the system group also enforces this, in case b is stale
 		return asked.State.CheckLocked()
 	}
 	return nil
 }
 
-// explainMarker has the answer say that what it does not find is a delete marker. One that was
-// addressed by its version is a 405, which tells when it was made as well.
+// addDeleteMarkerHeaders adds headers to the error response if i is a delete marker. A marker
+// addressed by version ID yields a 405, which also includes its creation time.
 func (c *call) explainMarker(i *object.Info) {
 	if !i.DeleteMarker {
 		return
@@ -63,7 +64,7 @@ func (c *call) explainMarker(i *object.Info) {
 	}
 }
 
-// stat describes the version that the request names, or says why there is none.
+// statObject returns the metadata of the version that the request addresses.
 func (c *call) stat() (object.Info, error) {
 	version, err := c.versionID()
 	if err != nil {
@@ -77,8 +78,9 @@ func (c *call) stat() (object.Info, error) {
 	return i, c.confirm(&i)
 }
 
-// update changes the version that the request names, and puts its ID into the answer. If rights were decided by what the object is, it is that
-// version and no other: the current one may have been replaced, and the null one too.
+// updateObject modifies the version that the request addresses and sets its version ID in the
+// response. If authorization looked up the object, the update is pinned to that exact version,
+// because the current or null version may have been replaced since.
 func (c *call) update(r object.UpdateRequest) error {
 	r.Bucket, r.Key = c.bucket, c.key
 	var err error
@@ -102,7 +104,7 @@ func (c *call) update(r object.UpdateRequest) error {
 	return nil
 }
 
-// echoVersion puts a version ID into the answer; a bucket without versions has none.
+// setVersionHeader sets x-amz-version-id unless id is empty, as it is in unversioned buckets.
 func (c *call) echoVersion(id string) {
 	if id != "" {
 		c.w.Header()["x-amz-version-id"] = []string{id}
@@ -161,7 +163,8 @@ func (c *call) versionsRequest() (req object.ListVersionsRequest, encode bool, e
 	case len(req.VersionAfter) > maxVersionID:
 		return req, false, wrongArgument("version-id-marker", req.VersionAfter, "Invalid version id specified")
 	}
-	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled { // versions in there have no place of their own
+	// skip all versions under the common prefix
+	if after, rolled := pastMarker(req.KeyAfter, req.Prefix, req.Delimiter); rolled {
 		req.KeyAfter, req.VersionAfter, req.AfterPrefix = after, "", true
 	}
 	if req.Limit, _, err = c.limit("max-keys", object.MaxListKeys); err != nil {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestMFADeleteThatWasSaidToBeOffReadsSo: Terraform, which has said it, else plans to say it again at every run.
+// An explicit MfaDelete=Disabled must be returned, or Terraform would plan the same change on every
+// run.
 func TestMFADeleteThatWasSaidToBeOffReadsSo(t *testing.T) {
 	b := newBench(t).fill()
 	const off = "<MfaDelete>Disabled</MfaDelete>"
@@ -17,7 +18,7 @@ func TestMFADeleteThatWasSaidToBeOffReadsSo(t *testing.T) {
 	}
 }
 
-// A second factor that is not looked at must not seem to protect anything.
+// MFA tokens are not verified, so accepting one would give a false sense of protection.
 func TestVersioningWithSecondFactorIsRefused(t *testing.T) {
 	b := newBench(t).fill()
 	const on, off = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", "<VersioningConfiguration><Status>Enabled</Status><MfaDelete>Disabled</MfaDelete></VersioningConfiguration>"

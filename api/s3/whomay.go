@@ -8,12 +8,13 @@ import (
 	"holdfast/identity/policy"
 )
 
-// People finds the users and roles of an account; *access.Store does.
+// PrincipalLister lists the users and roles of an account. *access.Store implements it.
 type People interface {
 	People(ctx context.Context, account string) ([]access.Person, error)
 }
 
-// WhoMay lists who of the owner's account may read or write objects of a bucket. Its root may always.
+// ListBucketUsers returns the users and roles in the owner's account that can read or write objects
+// in a bucket. The root user always has access.
 func (s *Server) WhoMay(ctx context.Context, all People, bucket string) (rights.BucketUsers, error) {
 	found := rights.BucketUsers{Users: []rights.BucketUser{}}
 	b, err := s.cfg.Engine.HeadBucket(ctx, bucket)

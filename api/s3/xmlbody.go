@@ -12,16 +12,16 @@ import (
 	"holdfast/object"
 )
 
-// claims says what the checksum headers of a request with an XML body are about.
+// checksumMode specifies how the checksum headers of a request with an XML body are treated.
 type claims uint8
 
 const (
-	claimsOptional claims = iota // the body, if there are any
-	claimsRequired               // the body, and Content-MD5 or one of them must be there
-	claimsForeign                // something else than the body
+	claimsOptional claims = iota // verified against the body if present
+	claimsRequired               // Content-MD5 or a checksum of the body is required
+	claimsForeign                // the checksum headers describe the object, not the body
 )
 
-// readXML reads a request's body as readBody does, and parses it. An empty body is nil.
+// readXML reads the request body with readBody and parses it. It returns nil for an empty body.
 func (c *call) readXML(root string, limit int64, about claims) (xmlio.Doc, error) {
 	text, err := c.readBody(limit, about)
 	if err != nil || text == "" {
@@ -31,20 +31,22 @@ func (c *call) readXML(root string, limit int64, about claims) (xmlio.Doc, error
 }
 
 const (
-	// documentMemory is what the documents of all requests may hold together, in bytes: hundreds of the usual ones, and 10 of
-	// the largest.
+	// documentMemory is the memory budget in bytes for the documents of all requests. It fits
+	// hundreds of typical documents or 10 of the largest.
 	documentMemory = 64 << 20
-	// documentPatience is how long a request waits for its part of that: after that the answer is SlowDown.
+	// documentWaitTimeout is how long a request waits for documentMemory before it fails with
+	// SlowDown.
 	documentPatience = 10 * time.Second
 )
 
-// bodyText is a short body, or why there is none.
+// bodyText holds a buffered request body or the error from reading it.
 type bodyText struct {
 	text string
 	err  error
 }
 
-// readBody reads a body of at most limit bytes and holds it against the claims about it. What was looked at before may be out of date after it.
+// readBody reads a body of at most limit bytes and verifies its checksums. It may authorize the
+// request again, so earlier bucket and object lookups must not be reused.
 func (c *call) readBody(limit int64, about claims) (string, error) {
 	text, err := c.bodyToDecide(limit, about)
 	if err == nil {
@@ -53,7 +55,8 @@ func (c *call) readBody(limit int64, about claims) (string, error) {
 	return text, err
 }
 
-// bodyToDecide is readBody for the decision whether the request is allowed. Later calls return the same text.
+// readBodyOnce is like readBody but does not authorize again, so it is safe to call during
+// authorization. Later calls return the cached result.
 func (c *call) bodyToDecide(limit int64, about claims) (string, error) {
 	if c.text == nil {
 		c.text = &bodyText{}
@@ -62,7 +65,8 @@ func (c *call) bodyToDecide(limit int64, about claims) (string, error) {
 	return c.text.text, c.text.err
 }
 
-// hold waits for memory that a body is going to take. While its client sends, others may have it ended if it is slow.
+// reserveMemory waits for memory to buffer a body. While the body is being received, the request
+// may be aborted if it is slow and other requests need the memory.
 func (c *call) hold(bytes int64) error {
 	if err := c.s.documents.Acquire(c.ctx, bytes); err != nil {
 		return err
@@ -72,7 +76,7 @@ func (c *call) hold(bytes int64) error {
 	return nil
 }
 
-// settleDocument gives back what the document does not need, now that it is known.
+// releaseExcessMemory shrinks the reservation to what the received document needs.
 func (c *call) settleDocument(text string) {
 	c.s.senders.Remove(&c.wire)
 	rest := c.held - 2*int64(len(text)) - xmlio.Footprint(text)
@@ -80,7 +84,8 @@ func (c *call) settleDocument(text string) {
 	c.s.documents.Release(rest)
 }
 
-// releaseHeld gives back all that is held. It runs at the end of each request, and may before.
+// releaseMemory releases the request's whole reservation. It runs at the end of every request and
+// may also be called earlier.
 func (c *call) releaseHeld() {
 	if c.held > 0 {
 		c.s.senders.Remove(&c.wire)
@@ -109,7 +114,8 @@ func (c *call) receiveBody(limit int64, about claims) (string, error) {
 		return "", err
 	}
 	if size > 0 {
-		if err := c.hold(2*size + xmlio.MaxFootprint(size)); err != nil { // twice: the bytes, and the text that they become
+		// twice the size, for the byte slice and its string copy
+		if err := c.hold(2*size + xmlio.MaxFootprint(size)); err != nil {
 			return "", err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 const deleteOne = "<Delete><Object><Key>a</Key></Object></Delete>"
 
-// TestDocumentsShareMemory: without memory for its document, a request gets SlowDown before its body is read,
-// and each gives back what it took, however it ends.
+// A request that gets no memory for its document fails with SlowDown before its body is read. Every
+// request releases its memory, whatever the outcome.
 func TestDocumentsShareMemory(t *testing.T) {
 	b := newBench(t).fill("a")
 	shared := budget.New(budget.Config{Bytes: 64 << 10, Patience: 20 * time.Millisecond})
@@ -41,8 +41,7 @@ func TestDocumentsShareMemory(t *testing.T) {
 	}
 }
 
-// TestStalledDocumentMakesRoom: a client that announces a document and does not send it is ended when another one waits
-// for its memory.
+// A client that stalls while sending a document is aborted when another request needs the memory.
 func TestStalledDocumentMakesRoom(t *testing.T) {
 	b, _ := watched(t, time.Minute)
 	b.server.senders.SlowFor = 10 * time.Millisecond
@@ -66,8 +65,8 @@ func TestStalledDocumentMakesRoom(t *testing.T) {
 	}
 }
 
-// TestRightsAreCheckedBeforeTheBody: a request that may not do what it asks for is refused without the memory for its
-// document. DeleteObjects alone needs it: its answer names each key.
+// Unauthorized requests are denied before they reserve memory for a document. The exception is
+// DeleteObjects, which must read the body to report a result for each key.
 func TestRightsAreCheckedBeforeTheBody(t *testing.T) {
 	b := newBench(t, as(userWith(t, ""))).fill("some/key", "source")
 	b.server.documents = budget.New(budget.Config{Bytes: 1, Patience: time.Millisecond})

@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// No document makes the readers of bodies panic. How XML is read is fuzzed in internal/xmlio.
+// FuzzBodies checks that no document makes the body parsers panic. The XML parser itself is fuzzed
+// in internal/xmlio.
 func FuzzBodies(f *testing.F) {
 	for _, s := range []string{
 		"<Delete><Object><Key>a&amp;b</Key><VersionId>x</VersionId></Object><Quiet>true</Quiet></Delete>",
