@@ -79,7 +79,7 @@ func TestLogObjectsAreLikeUploads(t *testing.T) {
 
 	// Writes of log objects are not logged, or a bucket that logs to itself would do so forever.
 	if delivered, lost := b.server.cfg.AccessLogs.Counts(); delivered != 2 || lost != 0 {
-		t.Errorf("%d lines are delivered, %d lost", delivered, lost)
+		t.Errorf("delivered %d records and lost %d, want 2 and 0", delivered, lost)
 	}
 	put := b.engine.lastPut
 	if !strings.HasPrefix(put.Key, "p/111122223333/us-east-1/docs/20") || put.SSE.Method.Header() != "AES256" || put.Condition.IfNoneMatch != "*" || put.Attributes.Owner != "" ||
@@ -96,12 +96,12 @@ func TestLogObjectsAreLikeUploads(t *testing.T) {
 	b.engine.fail = map[string]error{"Put": kind.New(kind.PreconditionFailed, "it is there")}
 	batch := &accesslog.Batch{Bucket: "docs", Owner: rootAccount.Canonical, Config: &logging.Config{Bucket: "logs"}}
 	if err := b.server.StoreLog(t.Context(), batch); err != nil {
-		t.Errorf("an object that an attempt before has stored: %v", err)
+		t.Errorf("StoreLog of an already stored batch: %v", err)
 	}
 	b.engine.fail = nil
 	b.engine.buckets["logs"] = object.BucketInfo{Name: "logs", Owner: rootAccount.Canonical}
 	if err := b.server.StoreLog(t.Context(), batch); !kind.Is(err, kind.InvalidLogTarget) {
-		t.Errorf("without the right to write: %v", err)
+		t.Errorf("StoreLog without write permission: %v", err)
 	}
 }
 

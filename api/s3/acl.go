@@ -144,7 +144,7 @@ func (c *call) getBucketACL() error {
 	r := c.s.rulesOf(b)
 	l := r.list
 	if l == nil {
-		return kind.New(kind.Damaged, "the access control list of bucket %q cannot be read: put it anew", b.Name)
+		return kind.New(kind.Damaged, "the ACL of bucket %q is corrupt; set it again", b.Name)
 	}
 	if !r.listsCount() {
 		if l, err = c.s.readList(nil, b.Owner); err != nil {
@@ -213,7 +213,7 @@ func (c *call) getObjectACL() error {
 	}
 	l := c.objectList(b, &i)
 	if l == nil {
-		return kind.New(kind.Damaged, "the access control list of an object in bucket %q cannot be read: put it anew", b.Name)
+		return kind.New(kind.Damaged, "the ACL of an object in bucket %q is corrupt; set it again", b.Name)
 	}
 	c.echoVersion(i.VersionID)
 	c.sendDocument([]byte(xmlio.Document(l)))

@@ -67,7 +67,7 @@ func (c *call) identifyAgain() error {
 		known = false
 	}
 	if !known || found.SecretKey == "" || isSource != (c.cluster != nil) {
-		return kind.New(kind.AccessDenied, "The access key was deleted or deactivated, or got another secret, while the request was on its way.")
+		return kind.New(kind.AccessDenied, "The access key was deleted or deactivated, or its secret changed, while the request was in progress.")
 	}
 	c.identity.Who, c.cluster = found.Who, source
 	return nil

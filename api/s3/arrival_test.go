@@ -94,12 +94,12 @@ func TestRightsAreThoseOfWhenTheBodyIsHere(t *testing.T) {
 		refused, done := withBodies(b, k)
 		if name == "as before" {
 			if len(refused) > 0 {
-				t.Errorf("refused with all rights: %q", refused)
+				t.Errorf("denied despite full permissions: %q", refused)
 			}
 			continue
 		}
 		if len(done) > 0 {
-			t.Errorf("%s: done are %q", name, done)
+			t.Errorf("%s: requests that succeeded: %q", name, done)
 		}
 		docs := b.engine.buckets["docs"].Documents
 		if len(b.engine.objects) != 2 || b.engine.objects["docs/k"].Tags != "" || len(docs) > 0 || len(b.engine.uploads) != 1 || len(b.engine.uploads["00000000000000000000000000000001"].parts) != 1 {
@@ -155,7 +155,7 @@ func TestAnUploadThatIsHereIsNotEnded(t *testing.T) {
 			t.Fatal(got.StatusCode, got.body)
 		}
 		if n := <-e.seen; n != 0 {
-			t.Errorf("%s: %d could be ended", name, n)
+			t.Errorf("%s: %d uploads can still be aborted, want 0", name, n)
 		}
 	}
 }

@@ -33,14 +33,14 @@ func (e *drainEngine) drain(body io.Reader, size int64, c *object.Checksum) erro
 	case err != nil:
 		return err
 	case n != size:
-		return errors.New("the body has another length than it was said to have")
+		return errors.New("body length does not match the declared size")
 	case c != nil && c.Want != nil:
 		want, err := c.Want()
 		if err != nil {
 			return err
 		}
 		if want != base64.StdEncoding.EncodeToString(sum.Sum(nil)) {
-			return kind.New(kind.BadDigest, "another checksum")
+			return kind.New(kind.BadDigest, "checksum mismatch")
 		}
 	}
 	e.stored.Add(1)
@@ -185,7 +185,7 @@ func TestAttack_A3_AChunkedBodyThatLiesStoresNothing(t *testing.T) {
 func TestAttack_A18_LargeBodiesAreNotBuffered(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
-		t.Skip("short, as with the race detector, which allocates for itself")
+		t.Skip("skipped in short mode, which is used with the race detector and its extra allocations")
 	}
 	b, e := draining(t)
 	body := strings.Repeat("0123456789abcdef", 1<<19)

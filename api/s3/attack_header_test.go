@@ -52,7 +52,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	f.set("key", "up/../../other/k")
 	b.want(204, b.post(f))
 	if b.engine.objects["docs/up/../../other/k"] == nil {
-		t.Error("a key was taken for a path")
+		t.Error("key was cleaned like a path")
 	}
 	// Fields after the file are not checked against the policy, so they must be ignored.
 	body, typ := newBrowserForm().body()
@@ -69,7 +69,7 @@ func TestAttack_A7_AFormStoresWhereItsPolicySays(t *testing.T) {
 	text := strings.TrimSuffix(body, "--"+boundary+"--\r\n") + late.String()
 	b.want(204, b.send(b.request("POST", "/docs", text, "Content-Type", typ)))
 	if o := b.engine.objects["docs/up/cat.jpg"]; o == nil || o.Metadata["late"] != "" || b.engine.objects["docs/late"] != nil {
-		t.Error("a field after the file counts")
+		t.Error("a field after the file took effect")
 	}
 	for _, bucket := range []string{"/.minio.sys", "/-", "/.holdfast", "/..", "/docs%2f..%2fother", "/DOCS"} {
 		body, typ := newBrowserForm().body()

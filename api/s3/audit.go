@@ -15,7 +15,7 @@ import (
 // checkAuditAvailable rejects mutating requests while a required audit log cannot be written.
 func (c *call) auditable() error {
 	if c.s.cfg.Audit.Refuses() && c.changing() {
-		return kind.New(kind.Unavailable, "The audit log cannot be written, so nothing can be changed now. Ask the operator to make room for it.")
+		return kind.New(kind.Unavailable, "Changes are rejected because the audit log cannot be written. Ask the operator to free disk space for it.")
 	}
 	return nil
 }

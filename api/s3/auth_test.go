@@ -94,7 +94,7 @@ func TestAttack_A1_NoRouteWorksWithoutASignature(t *testing.T) {
 				t.Errorf("%s (%s %s) with %s: got %d %s", rt.op, rt.method, target, how.name, got.StatusCode, got.body)
 			}
 			if got.Header.Get("ETag")+got.Header.Get("Last-Modified")+got.Header.Get("Content-Range") != "" {
-				t.Errorf("%s with %s tells of the object: %v", rt.op, how.name, got.Header)
+				t.Errorf("%s with %s reveals object metadata: %v", rt.op, how.name, got.Header)
 			}
 			if rt.open {
 				b.resetCalls()

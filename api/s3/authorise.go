@@ -20,7 +20,7 @@ type lookedAt struct {
 }
 
 // errReplaced is returned when the object to be modified is no longer the one that was authorized.
-var errReplaced = kind.New(kind.Conflict, "the object was replaced while the request was decided")
+var errReplaced = kind.New(kind.Conflict, "the object was replaced while the request was being authorized")
 
 // maxReplacedAttempts is the maximum number of attempts for a request that fails with errReplaced.
 const changeTries = 5
@@ -301,7 +301,7 @@ func (c *call) objectList(b *object.BucketInfo, i *object.Info) *acl.List {
 	owner = cmp.Or(owner, b.Owner)
 	l, err := c.s.readList(i.ACL, owner)
 	if err != nil {
-		c.s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "the access control list of an object cannot be read, and grants nothing: put it anew",
+		c.s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "object ACL is corrupt and grants no access; set it again",
 			slog.String("bucket", c.bucket), slog.String("error", err.Error()))
 		return nil
 	}

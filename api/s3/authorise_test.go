@@ -395,14 +395,14 @@ func TestAttack_A19_BypassIsAuthorised(t *testing.T) {
 		b := newBench(t, as(userWith(t, row.document))).fill("k")
 		b.want(204, b.doAs(&otherCredentials, "DELETE", "/docs/k?versionId=null", "", bypass, row.header))
 		if got := b.engine.lastDelete.BypassGovernance; got != row.want {
-			t.Errorf("%s, header %q: the deletion passes over governance: %v", row.document, row.header, got)
+			t.Errorf("%s, header %q: BypassGovernance = %v", row.document, row.header, got)
 		}
 	}
 	b := newBench(t).fill("k")
 	b.want(204, b.do("PUT", "/docs?policy", policyFor("Deny", everybody, "s3:BypassGovernanceRetention")))
 	b.do("DELETE", "/docs/k?versionId=null", "", bypass, "true")
 	if b.engine.lastDelete.BypassGovernance {
-		t.Error("a denial in the bucket's policy was passed over by the root")
+		t.Error("root bypassed governance despite a Deny in the bucket policy")
 	}
 }
 
@@ -415,13 +415,13 @@ func TestAttack_A19_WhatCannotBeReadProtects(t *testing.T) {
 		info.Documents = map[string][]byte{name: []byte("<what is this")}
 		b.engine.buckets["docs"] = info
 		if got := b.doAs(nil, "GET", "/docs/k", ""); got.StatusCode == 200 {
-			t.Errorf("%s cannot be read, and the anonymous read: %d", name, got.StatusCode)
+			t.Errorf("anonymous GET succeeded despite corrupt %s: %d", name, got.StatusCode)
 		}
 		if name != settingLock {
 			continue
 		}
 		if got := b.do("PUT", "/docs/new", "x"); got.StatusCode < 500 {
-			t.Errorf("%s cannot be read, and a Put answers %d", name, got.StatusCode)
+			t.Errorf("PUT with corrupt %s returned %d, want 5xx", name, got.StatusCode)
 		}
 		if _, stored := b.engine.objects["docs/new"]; stored {
 			t.Error("stored without the default retention")

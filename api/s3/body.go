@@ -50,9 +50,9 @@ func (b *wire) Read(p []byte) (int, error) {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return n, kind.Wrap(kind.IncompleteBody, err, "You did not provide the number of bytes specified by the Content-Length HTTP header.")
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return n, kind.Wrap(kind.RequestTimeout, err, "the client stopped sending, or took too long for a document")
+		return n, kind.Wrap(kind.RequestTimeout, err, "timed out reading the request body")
 	}
-	return n, kind.Wrap(kind.IncompleteBody, err, "The request body could not be read to its end")
+	return n, kind.Wrap(kind.IncompleteBody, err, "The request body could not be read completely")
 }
 
 // setTimeLimit limits the total time of subsequent reads to d. A zero d removes the limit.

@@ -163,7 +163,7 @@ func (c *call) madeAgain(req *object.CreateBucketRequest) error {
 // readBucketHeaders parses the CreateBucket headers into req.
 func (c *call) readBucketHeaders(req *object.CreateBucketRequest) error {
 	if v := c.header("X-Amz-Bucket-Namespace"); v != "" && v != "global" {
-		return unbuilt("A namespace of buckets for each account (x-amz-bucket-namespace)")
+		return unbuilt("An account-level bucket namespace (x-amz-bucket-namespace)")
 	}
 	if err := c.newBucketList(req); err != nil {
 		return err

@@ -33,7 +33,7 @@ func rows(t *testing.T, from, to string) map[string]string {
 	list := map[string]string{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\| ([^|]+) \\|").FindAllStringSubmatch(part, -1) {
 		if list[m[1]] != "" {
-			t.Errorf("%s is there twice", m[1])
+			t.Errorf("%s is listed twice", m[1])
 		}
 		list[m[1]] = m[2]
 	}
@@ -49,7 +49,7 @@ func TestTheCompatibilityPageHasEveryOperationAsItIs(t *testing.T) {
 		case state == "":
 			t.Errorf("%s is missing", r.op)
 		case built && state != "yes" && state != "by design" && state != "stored", !built && state != "no":
-			t.Errorf("%s is %q there, and built: %v", r.op, state, built)
+			t.Errorf("%s is documented as %q, but implemented = %v", r.op, state, built)
 		}
 	}
 	data, err := os.ReadFile("testdata/operations.txt")
@@ -66,7 +66,7 @@ func TestTheCompatibilityPageHasEveryOperationAsItIs(t *testing.T) {
 	}
 	for op := range page {
 		if !known[op] {
-			t.Errorf("%s is no operation", op)
+			t.Errorf("%s is not an S3 operation", op)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestTheCompatibilityPageHasEveryError(t *testing.T) {
 	check := func(code string, status int) {
 		known[code] = true
 		if page[code] != strconv.Itoa(status) {
-			t.Errorf("%s is %q there, and answered with %d", code, page[code], status)
+			t.Errorf("%s is documented as %q, but has status %d", code, page[code], status)
 		}
 	}
 	for _, r := range table {

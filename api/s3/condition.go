@@ -116,7 +116,7 @@ func oneETag(values []string) (string, error) {
 	case len(list) != 1:
 		return "", unbuiltValue(ifMatch)
 	case !cleanValue(list[0]):
-		return "", badArgument("%s has characters that no ETag has.", ifMatch)
+		return "", badArgument("%s contains characters that are not valid in an ETag.", ifMatch)
 	}
 	return list[0], nil
 }
@@ -146,7 +146,7 @@ func (c *call) writeCondition() (object.Condition, error) {
 			return cond, err
 		}
 		if cond.IfMatch == "*" {
-			return cond, unbuiltCondition(ifMatch, "An asterisk would let the write replace any object. Send the ETag that HeadObject answers")
+			return cond, unbuiltCondition(ifMatch, "An asterisk would let the write replace any object. Send the ETag that HeadObject returns")
 		}
 	}
 	return cond, nil
@@ -166,13 +166,13 @@ func (c *call) deleteCondition() (object.Condition, error) {
 	}
 	if v := c.header(ifModified); v != "" {
 		if cond.IfLastModified = httpTime(v); cond.IfLastModified.IsZero() {
-			return cond, badArgument("x-amz-if-match-last-modified-time is no HTTP date.")
+			return cond, badArgument("x-amz-if-match-last-modified-time must be an HTTP date.")
 		}
 	}
 	if v := c.header(ifSize); v != "" {
 		n, err := strconv.ParseInt(v, 10, 64)
 		if err != nil || n < 0 {
-			return cond, badArgument("x-amz-if-match-size is no size in bytes.")
+			return cond, badArgument("x-amz-if-match-size must be a size in bytes.")
 		}
 		cond.IfSize = &n
 	}

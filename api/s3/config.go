@@ -107,11 +107,11 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Engine == nil || c.Credentials == nil || c.Directory == nil {
-		return errors.New("s3: Config needs Engine, Credentials and Directory")
+		return errors.New("s3: Config.Engine, Credentials and Directory are required")
 	}
 	c.DefaultOwnership = cmp.Or(c.DefaultOwnership, acl.Enforced)
 	if !c.DefaultOwnership.Known() {
-		return fmt.Errorf("s3: object ownership is one of %s, %s, %s, not %q", acl.Enforced, acl.Preferred, acl.Writer, c.DefaultOwnership)
+		return fmt.Errorf("s3: object ownership must be one of %s, %s, %s, got %q", acl.Enforced, acl.Preferred, acl.Writer, c.DefaultOwnership)
 	}
 	c.Region = cmp.Or(c.Region, defaultRegion)
 	domains, err := ParseDomains(c.Domains)

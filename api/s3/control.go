@@ -80,7 +80,7 @@ func (c *call) runControl() (err error) {
 		return err
 	}
 	if c.identity.Version == sigv4.VersionTwo { // V2 signs neither the account ID nor the tag keys
-		return badRequest("S3 Control needs Signature Version 4")
+		return badRequest("S3 Control requires Signature Version 4")
 	}
 	if c.who = access.From(c.identity); c.who.Type == policy.Anonymous {
 		return plain(kind.AccessDenied)
@@ -88,7 +88,7 @@ func (c *call) runControl() (err error) {
 	arn, tags := strings.CutPrefix(c.r.URL.Path, controlTags)
 	route := controlRoutes[c.r.Method]
 	if !tags || route == nil {
-		return kind.New(kind.Unbuilt, "Of S3 Control there are ListTagsForResource, TagResource and UntagResource for buckets; all else is not implemented")
+		return kind.New(kind.Unbuilt, "This S3 Control operation is not implemented. Only ListTagsForResource, TagResource and UntagResource are supported, for buckets")
 	}
 	c.route = route
 	if c.bucket, err = bucketOfARN(arn); err != nil {
@@ -115,7 +115,7 @@ func bucketOfARN(arn string) (string, error) {
 		return "", badRequest("The resource must be the ARN of a bucket, such as %s", bucketARN("name"))
 	}
 	if part[2] != "s3" || part[3] != "" || part[4] != "" || strings.Contains(part[5], "/") {
-		return "", unbuilt("Tagging of other resources than buckets")
+		return "", unbuilt("Tagging of resources other than buckets")
 	}
 	return part[5], nil
 }

@@ -33,7 +33,7 @@ func TestCORSRulesAreParsedOnce(t *testing.T) {
 	put("few", 1, "https://page.example.org")
 	put("many", 100, "https://page.example.org")
 	if allowed("few") == "" || allowed("many") == "" {
-		t.Fatal("the rules do not count")
+		t.Fatal("the rules were not applied")
 	}
 	few, many := testing.AllocsPerRun(50, func() { allowed("few") }), testing.AllocsPerRun(50, func() { allowed("many") })
 	if many > few+20 {

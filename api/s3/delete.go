@@ -44,7 +44,7 @@ func (c *call) deleteObject() error {
 // would silently drop a safeguard.
 func (c *call) checkMFA() error {
 	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
-		return unbuilt("Deleting with a second factor (x-amz-mfa)")
+		return unbuilt("MFA delete (x-amz-mfa)")
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestDeleteObjects(t *testing.T) {
 	golden(t, "delete.xml", []byte(b.want(200, b.deleteKeys(body)).body))
 	for key, there := range map[string]bool{"a": false, "b&c": true, "\x01": false, "line\nfeed": false} {
 		if _, ok := b.engine.objects["docs/"+key]; ok != there {
-			t.Errorf("%q is there: %v", key, ok)
+			t.Errorf("%q exists: %v", key, ok)
 		}
 	}
 	quiet := `<Delete><Quiet>true</Quiet><Object><Key>d</Key><Size>1</Size><LastModifiedTime>2026-11-22T10:30:00Z</LastModifiedTime></Object><Object><Key>e</Key><ETag>other</ETag></Object></Delete>`

@@ -33,7 +33,7 @@ func (c *call) noticeCustomer(name string) error {
 		c.customerSent = true
 	case strings.HasPrefix(name, prefixSourceShort):
 		right := strings.ToLower(prefixSourceCustomer + name[len(prefixSourceShort):])
-		return kind.New(kind.SSECMisspelledHeaders, "The header %s does not exist; the one for the key of a copy's source is %s", strings.ToLower(name), right)
+		return kind.New(kind.SSECMisspelledHeaders, "The header %s does not exist; for the key of the copy source, use %s", strings.ToLower(name), right)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (c *call) takeKey(prefix string) (*seal.CustomerKey, error) {
 		return nil, nil
 	}
 	if len(algorithm) > 1 || len(key) > 1 || len(md5) > 1 {
-		return nil, badArgument("A header of server-side encryption with a customer key was given more than once.")
+		return nil, badArgument("An SSE-C header was given more than once.")
 	}
 	return seal.ParseCustomer(first(algorithm), first(key), first(md5))
 }
@@ -158,7 +158,7 @@ func defaultEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	}
 	conf, err := encryption.Parse(string(doc))
 	if err != nil { // fail rather than store the object unencrypted
-		return nil, kind.Wrap(kind.Damaged, err, "the encryption settings of bucket %q", b.Name)
+		return nil, kind.Wrap(kind.Damaged, err, "cannot parse the encryption settings of bucket %q", b.Name)
 	}
 	return conf, nil
 }

@@ -16,7 +16,7 @@ func formerEncryption(b *object.BucketInfo) (*encryption.Config, error) {
 	}
 	former, err := encryption.Parse(string(doc))
 	if err != nil {
-		return nil, badRequest("The bucket's encryption settings cannot be read: put them again, and say in BlockedEncryptionTypes whether SSE-C is blocked.")
+		return nil, badRequest("The bucket's encryption settings cannot be read. Set them again, and specify in BlockedEncryptionTypes whether SSE-C is blocked.")
 	}
 	return former, nil
 }

@@ -30,7 +30,7 @@ const (
 	msgInternal     = "We encountered an internal error. Please try again."
 	// msgUnavailable replaces the AWS message, which asks clients to reduce their request rate. The
 	// usual cause here is an unreachable node or drive.
-	msgUnavailable = "The cluster cannot serve this request now: it is overloaded, or nodes and drives that it needs do not answer. Please try again."
+	msgUnavailable = "The cluster cannot serve this request now because it is overloaded or required nodes or drives are unreachable. Please try again."
 	msgPartSSEC    = "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters."
 )
 
@@ -46,8 +46,8 @@ var table = map[kind.Kind]row{
 	kind.Damaged:     {code: "InternalError", status: 500, message: msgInternal},
 	kind.NotFound:    {code: "InternalError", status: 500, message: msgInternal},
 	kind.Conflict:    {code: "OperationAborted", status: 409, message: "A conflicting conditional operation is currently in progress against this resource. Please try again."},
-	kind.Exists:      {code: "EntityAlreadyExists", status: 409, message: "What was to be made exists already."},
-	kind.Canceled:    {code: "ClientClosedRequest", status: statusGone, message: "The client went away."},
+	kind.Exists:      {code: "EntityAlreadyExists", status: 409, message: "The resource already exists."},
+	kind.Canceled:    {code: "ClientClosedRequest", status: statusGone, message: "The client closed the connection."},
 
 	kind.NoSuchBucket:        {code: "NoSuchBucket", status: 404, message: "The specified bucket does not exist"},
 	kind.BucketExists:        {code: "BucketAlreadyExists", status: 409, message: "The requested bucket name is not available. The bucket namespace is shared by all users of the system. Please select a different name and try again."},
@@ -105,7 +105,7 @@ var table = map[kind.Kind]row{
 	kind.SSECPartMismatch:      {code: "InvalidRequest", status: 400, message: "The provided encryption parameters did not match the ones used originally."},
 	kind.SSECInsecure:          {code: "InvalidRequest", status: 400, message: "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection."},
 	kind.SSECBlocked:           {code: "AccessDenied", status: 403, message: "This bucket blocks uploads with Server Side Encryption with Customer provided keys (SSE-C)."},
-	kind.SSECMisspelledHeaders: {code: "InvalidArgument", status: 400, message: "The headers of a copy source's key begin with x-amz-copy-source-server-side-encryption-customer-.", own: true},
+	kind.SSECMisspelledHeaders: {code: "InvalidArgument", status: 400, message: "The SSE-C headers of a copy source must start with x-amz-copy-source-server-side-encryption-customer-.", own: true},
 
 	kind.MalformedXML:         {code: "MalformedXML", status: 400, message: "The XML you provided was not well-formed or did not validate against our published schema", own: true},
 	kind.InvalidURI:           {code: "InvalidURI", status: 400, message: "Couldn't parse the specified URI."},
@@ -136,7 +136,7 @@ var table = map[kind.Kind]row{
 	kind.NoBucketEncryption:     {code: "ServerSideEncryptionConfigurationNotFoundError", status: 404, message: "The server side encryption configuration was not found"},
 	kind.NoReplication:          {code: "ReplicationConfigurationNotFoundError", status: 404, message: "The replication configuration was not found"},
 	kind.NoBucketPolicy:         {code: "NoSuchBucketPolicy", status: 404, message: "The bucket policy does not exist"},
-	kind.Importing:              {code: "ServiceUnavailable", status: 503, message: "This bucket is being imported from another store. Write to that store until \"holdfast admin import switch\" has ended."},
+	kind.Importing:              {code: "ServiceUnavailable", status: 503, message: "This bucket is being imported from another store. Write to that store until \"holdfast admin import switch\" has finished."},
 	kind.InvalidLogTarget:       {code: "InvalidTargetBucketForLogging", status: 400, message: "The target bucket for logging does not exist", own: true},
 	kind.NoWebsite:              {code: "NoSuchWebsiteConfiguration", status: 404, message: "The specified bucket does not have a website configuration"},
 	kind.QuotaExceeded:          {code: "QuotaExceeded", status: 403, message: "The bucket's quota does not allow this request."},
@@ -188,7 +188,7 @@ func (c *call) fail(err error) {
 	if c.w.broken != nil || c.ctx.Err() != nil && r.status >= http.StatusInternalServerError {
 		// The disconnect overrides the engine's error. A stalled body also cancels the context, but
 		// it has its own 4xx error, which the client can still read.
-		err = kind.Wrap(kind.Canceled, err, "the client went away")
+		err = kind.Wrap(kind.Canceled, err, "client disconnected")
 		r = answer(err)
 	}
 	c.err = err

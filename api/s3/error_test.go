@@ -65,7 +65,7 @@ func TestErrorsTellNoMoreThanTheTable(t *testing.T) {
 			t.Errorf("kind.%s says %q", name, got.message)
 		}
 		if table[k].status >= 500 && table[k].own && k != kind.Unbuilt && k != kind.SignatureNotImplemented {
-			t.Errorf("kind.%s shows an inner text with a status of %d", name, table[k].status)
+			t.Errorf("kind.%s exposes an internal message with status %d", name, table[k].status)
 		}
 	}
 	for _, row := range []struct {
@@ -112,7 +112,7 @@ func TestTheLogTellsWhatFailedAndWhy(t *testing.T) {
 	}
 	b.do("GET", "/docs?policy", "")
 	if strings.Contains(b.log.String(), "level=ERROR") {
-		t.Error("what is not implemented is logged as an error")
+		t.Error("a 501 response was logged at error level")
 	}
 	for k, says := range map[kind.Kind]string{kind.Unavailable: "/-/ready", kind.Timeout: "slow drive", kind.Full: "add a drive", kind.Importing: "import switch", kind.Damaged: "check the drives", kind.Unknown: "report this line"} {
 		b.engine.fail["Put"] = kind.New(k, "cause number %d", k)
@@ -161,7 +161,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 	for _, bad := range []Config{{}, {Engine: newFake()}, {Credentials: lookup}, {Engine: newFake(), Credentials: lookup, Domains: []string{"host:9000"}}, {Engine: newFake(), Credentials: lookup, Domains: []string{""}}} {
 		if _, err := New(bad); err == nil {
-			t.Errorf("%+v was taken", bad)
+			t.Errorf("invalid config %+v was accepted", bad)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (f *fakeEngine) PutWithTail(ctx context.Context, r object.PutRequest, tail 
 		return object.PutResult{}, err
 	}
 	if int64(len(sure)) != r.Size {
-		return object.PutResult{}, kind.New(kind.IncompleteBody, "%d bytes where %d are sure", len(sure), r.Size)
+		return object.PutResult{}, kind.New(kind.IncompleteBody, "got %d bytes before the tail, want %d", len(sure), r.Size)
 	}
 	r.Body, r.Size = io.MultiReader(bytes.NewReader(sure), bytes.NewReader(rest)), r.Size+int64(len(rest))
 	return f.Put(ctx, r)

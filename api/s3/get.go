@@ -138,7 +138,7 @@ func (c *call) overrides() ([]override, error) {
 		}
 		v := c.query.get(o.argument)
 		if !cleanValue(v) {
-			return nil, badArgument("%s has characters that no header may have.", o.argument)
+			return nil, badArgument("%s contains characters that are not valid in a header.", o.argument)
 		}
 		list = append(list, override{o.header, v})
 	}

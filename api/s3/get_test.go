@@ -198,10 +198,10 @@ func TestAnObjectsHeadersComeBack(t *testing.T) {
 		}
 	}
 	if got := b.do("GET", "/docs/ten", ""); got.Header.Get("X-Amz-Checksum-Crc32") != "" {
-		t.Error("a checksum that nobody asked for")
+		t.Error("got a checksum without x-amz-checksum-mode")
 	}
 	if got := b.do("GET", "/docs/ten", "", "x-amz-checksum-mode", "ENABLED", "Range", "bytes=0-3"); got.Header.Get("X-Amz-Checksum-Crc32") != "" {
-		t.Error("the whole's checksum beside a part of the bytes")
+		t.Error("got the whole object's checksum for a range")
 	}
 	if got := b.do("GET", "/docs/empty", ""); got.Header.Get("Content-Type") != "binary/octet-stream" || got.ContentLength != 0 {
 		t.Errorf("an object without a type: %v", got.Header)
@@ -279,7 +279,7 @@ func TestAFaultInTheMiddleBreaksTheConnection(t *testing.T) {
 	b.engine.brokenAfter = 0
 	bad := b.wantError(500, "InternalError", b.do("GET", "/docs/ten", ""))
 	if strings.Contains(bad.body, "shard") || bad.Header.Get("ETag") != "" || bad.Header.Get("X-Amz-Meta-Colour") != "" {
-		t.Errorf("the answer tells too much: %v %s", bad.Header, bad.body)
+		t.Errorf("response leaks details: %v %s", bad.Header, bad.body)
 	}
 }
 

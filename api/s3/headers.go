@@ -93,7 +93,7 @@ func (c *call) hoistQuery() error {
 		name := textproto.CanonicalMIMEHeaderKey(p.name)
 		switch {
 		case strings.HasSuffix(name, "Customer-Key"):
-			return badRequest("A customer's key must be sent in a header, never in a URL: this one should be used no more.")
+			return badRequest("An SSE-C key must be sent in a header, never in a URL. Consider this key exposed and stop using it.")
 		case !c.identity.Presigned || strings.Contains(authArguments, " "+strings.ToLower(p.name)+" "):
 			continue
 		case name == headerCopySource || name == "X-Amz-Trailer" || name == "X-Amz-Decoded-Content-Length":
@@ -104,9 +104,9 @@ func (c *call) hoistQuery() error {
 		case slices.Equal(c.r.Header[name], []string{p.value}):
 			continue
 		case len(c.r.Header[name]) > 0:
-			return badArgument("%s was given as a header and in the query, and not the same.", strings.ToLower(name))
+			return badArgument("%s has different values in the header and in the query.", strings.ToLower(name))
 		case !cleanValue(p.value):
-			return badArgument("%s has characters that no header may have.", strings.ToLower(name))
+			return badArgument("%s contains characters that are not valid in a header.", strings.ToLower(name))
 		}
 		c.r.Header[name] = []string{p.value}
 	}
@@ -132,9 +132,9 @@ func checksumOfNothing(name, value string) bool {
 var refused = []struct{ header, feature string }{
 	{"X-Amz-Website-Redirect-Location", "Website redirection (x-amz-website-redirect-location)"},
 	{"X-Amz-Write-Offset-Bytes", "Appending to objects (x-amz-write-offset-bytes)"},
-	{"X-Amz-Object-Lock-Event-Hold", "Object lock by events (x-amz-object-lock-event-hold)"},
-	{"X-Amz-Object-Lock-Event-Hold-Duration-Days", "Object lock by events (x-amz-object-lock-event-hold-duration-days)"},
-	{"X-Amz-Object-Lock-Event-Hold-Duration-Years", "Object lock by events (x-amz-object-lock-event-hold-duration-years)"},
+	{"X-Amz-Object-Lock-Event-Hold", "Event-based object lock (x-amz-object-lock-event-hold)"},
+	{"X-Amz-Object-Lock-Event-Hold-Duration-Days", "Event-based object lock (x-amz-object-lock-event-hold-duration-days)"},
+	{"X-Amz-Object-Lock-Event-Hold-Duration-Years", "Event-based object lock (x-amz-object-lock-event-hold-duration-years)"},
 }
 
 // parseAttributes returns the attributes of a new object from the request headers.
@@ -172,7 +172,7 @@ func describe(a *object.Attributes, h http.Header) (err error) {
 			continue
 		}
 		if !cleanValue(v) {
-			return badArgument("The header %s has characters that no header may have.", name)
+			return badArgument("The header %s contains invalid characters.", name)
 		}
 		if a.Headers == nil {
 			a.Headers = make(map[string]string, len(storedHeaders))
@@ -200,7 +200,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 			v = strings.Join(values, ",")
 		}
 		if !cleanValue(v) {
-			return nil, badArgument("The metadata header %s has characters that no header may have, or is not UTF-8.", strings.ToLower(name))
+			return nil, badArgument("The metadata header %s contains invalid characters or is not UTF-8.", strings.ToLower(name))
 		}
 		name = strings.ToLower(name[len(prefixMeta):])
 		size += len(name) + len(v)

@@ -14,7 +14,7 @@ func ParseDomains(list []string) ([]string, error) {
 		d := strings.ToLower(strings.TrimSpace(given))
 		d = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(d, "*"), "."), ".")
 		if d == "" || strings.HasPrefix(d, ".") || strings.ContainsAny(d, "*:/ ") {
-			return nil, fmt.Errorf("domain %q is not a host name; write the name alone, without scheme, port and path: s3.example.com", given)
+			return nil, fmt.Errorf("domain %q is not a host name; omit the scheme, port and path, as in s3.example.com", given)
 		}
 		all = append(all, d)
 	}

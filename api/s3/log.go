@@ -60,17 +60,17 @@ func answerOf(c *call) int {
 func adviceFor(err error) string {
 	switch kind.Of(err) {
 	case kind.Unavailable, kind.NotLeader:
-		return "a request was refused for now: see /-/ready for missing leaders and drives"
+		return "request failed, cluster unavailable: check /-/ready for missing leaders and drives"
 	case kind.Timeout:
-		return "a request ran out of time: look for a slow drive or an overloaded node"
+		return "request timed out: check for a slow drive or an overloaded node"
 	case kind.Importing:
-		return "a client wrote to a bucket that is being imported: let it use the old store until \"holdfast admin import switch\" has ended"
+		return "write rejected, bucket is being imported: clients must use the old store until \"holdfast admin import switch\" has finished"
 	case kind.Full:
-		return "a request was refused for lack of space: add a drive or delete objects"
+		return "request failed, out of space: add a drive or delete objects"
 	case kind.Damaged:
-		return "stored data is damaged beyond what its shards can rebuild: check the drives, then restore the object"
+		return "stored data is corrupt and cannot be reconstructed: check the drives, then restore the object"
 	}
-	return "a request failed inside the server: if the cause names a drive, check it; else please report this line"
+	return "internal server error: if the error mentions a drive, check it; otherwise please report this line"
 }
 
 // maxFailureLogsPerSecond limits the error-level log lines per failureKey. Further failures are

@@ -20,10 +20,10 @@ func TestAFloodOfFailuresIsCountedNotWritten(t *testing.T) {
 		t.Errorf("%d lines in a second, want %d", written, failureLines)
 	}
 	if write, unwritten := f.take(get, now); !write || unwritten != 0 {
-		t.Errorf("the first of another kind: %v, %d", write, unwritten)
+		t.Errorf("first failure with a different key: allowed %v, suppressed %d", write, unwritten)
 	}
 	if write, unwritten := f.take(put, now.Add(time.Second)); !write || unwritten != 1000-failureLines {
-		t.Errorf("the next second: %v, with %d unwritten", write, unwritten)
+		t.Errorf("in the next second: allowed %v, suppressed %d", write, unwritten)
 	}
 	if _, unwritten := f.take(put, now.Add(time.Second)); unwritten != 0 {
 		t.Errorf("%d were counted twice", unwritten)

@@ -19,7 +19,7 @@ func TestClientsLearnWhatTheyMay(t *testing.T) {
 			t.Errorf("%s, %s: %q, want %q", row.statements, row.target, may, row.want)
 		}
 		if got := b.doAs(&otherCredentials, "GET", row.target, ""); len(got.Header[headerMay]) > 0 {
-			t.Errorf("%s: nobody asked for %q", row.target, got.Header[headerMay])
+			t.Errorf("%s: got unrequested header %q", row.target, got.Header[headerMay])
 		}
 	}
 }

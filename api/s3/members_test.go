@@ -117,11 +117,11 @@ func TestEveryMemberOfARequestIsReadOrListed(t *testing.T) {
 		}
 	}
 	if checked < 500 {
-		t.Errorf("only %d members were looked at", checked)
+		t.Errorf("only %d members were checked", checked)
 	}
 	for key := range ignoredMembers() {
 		if !used[key] {
-			t.Errorf("%s is listed as ignored, and is read or does not exist", key)
+			t.Errorf("%s is listed as ignored, but is read or does not exist", key)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func routeExpressions(t *testing.T, x *sourceIndex) []routeExpression {
 					switch name := kv.Key.(*ast.Ident).Name; name {
 					case "op":
 						r.op = text(kv.Value)
-					case "query", "also":
+					case "query", "extraQuery":
 						r.query += " " + text(kv.Value)
 					case "run":
 						r.run = kv.Value
@@ -191,7 +191,7 @@ func routeExpressions(t *testing.T, x *sourceIndex) []routeExpression {
 		}
 	}
 	if len(all) < 60 {
-		t.Fatalf("only %d built operations were found", len(all))
+		t.Fatalf("only %d implemented operations were found", len(all))
 	}
 	return all
 }

@@ -64,5 +64,5 @@ func (c *call) answerMinIO() error {
 		audited.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
 		return nil
 	}
-	return kind.New(kind.Unbuilt, `This server is Holdfast, which does not have this API of MinIO. Use "holdfast admin"; metrics are at /-/metrics.`)
+	return kind.New(kind.Unbuilt, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
 }

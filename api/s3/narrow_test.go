@@ -17,7 +17,7 @@ func TestUsersSeeTheirFolders(t *testing.T) {
 	} {
 		b := newBench(t, as(userWith(t, `{"Version":"2012-10-17","Statement":[`+row.statements+`]}`))).fill("k")
 		if plain := b.doAs(&otherCredentials, "GET", "/", "").body; strings.Contains(plain, "<Folder>") {
-			t.Errorf("AWS has no folders there: %s", plain)
+			t.Errorf("got folders without requesting them: %s", plain)
 		}
 		got := b.doAs(&otherCredentials, "GET", "/", "", headerMay, "s3:CreateBucket").body
 		if !strings.Contains(got, "<Name>docs</Name>") || strings.Contains(got, "<Folder>") != (row.want != "") || !strings.Contains(got, row.want) {

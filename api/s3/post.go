@@ -89,7 +89,7 @@ func (c *call) noForm(boundary string) (err error) {
 		return err
 	}
 	if boundary != "" {
-		return badRequest("A form is authenticated by its fields alone: the request must have neither an Authorization header nor query arguments.")
+		return badRequest("A form upload is authenticated only by its fields. The request must not have an Authorization header or query parameters.")
 	}
 	return plain(kind.PostNoForm)
 }
@@ -167,7 +167,7 @@ func (c *call) takeFields(f *postForm) error {
 			}
 			canonical, value = "X-Amz-Tagging", set.Header()
 		case canonical == headerCopySource || canonical == "X-Amz-Tagging":
-			return badArgument("%s is no field of a form.", name)
+			return badArgument("%s is not a valid form field.", name)
 		case strings.Contains(" x-amz-signature x-amz-credential x-amz-algorithm x-amz-date x-amz-security-token x-amz-content-sha256 ", " "+name+" "):
 			continue // signature fields are not headers, and the payload hash is never verified for a form
 		case strings.HasPrefix(canonical, prefixAmz), isStored(canonical), canonical == "Content-Md5":
@@ -175,7 +175,7 @@ func (c *call) takeFields(f *postForm) error {
 			continue
 		}
 		if !cleanValue(value) {
-			return badArgument("The field %s has characters that no header may have.", printable(name))
+			return badArgument("The field %s contains characters that are not valid in a header.", printable(name))
 		}
 		h[canonical] = []string{value}
 	}

@@ -145,7 +145,7 @@ func TestPostObjectIgnoresFieldsBehindTheFile(t *testing.T) {
 			f.file, f.after = bytes.Repeat([]byte("\r\n--\r\nno boundary"), 1+size/16)[:size], after
 			b.want(204, b.post(f))
 			if o := b.engine.objects["docs/up/cat.jpg"]; !bytes.Equal(o.data, f.file) {
-				t.Fatalf("%d bytes with %d behind them: %d were stored", size, len(after), len(o.data))
+				t.Fatalf("file of %d bytes with %d trailing bytes: stored %d", size, len(after), len(o.data))
 			}
 			delete(b.engine.objects, "docs/up/cat.jpg")
 		}
@@ -315,7 +315,7 @@ func FuzzPostPolicy(f *testing.F) {
 		fields := map[string]string{"x-amz-meta-nobody-named-me": "x"}
 		covered := slices.ContainsFunc(p.conditions, func(c postCondition) bool { return c.field == "x-amz-meta-nobody-named-me" })
 		if p.check(fields, testTime) == nil && !covered {
-			t.Fatal("a field that no condition names was let through")
+			t.Fatal("a field without a condition was accepted")
 		}
 	})
 }

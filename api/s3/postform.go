@@ -286,7 +286,7 @@ func (s *sureReader) Read(p []byte) (int, error) {
 	}
 	n, err := s.r.Read(p[:min(int64(len(p)), s.left)])
 	if s.left -= int64(n); errors.Is(err, io.EOF) && s.left > 0 {
-		err = kind.New(kind.MalformedPost, "The body of your POST request has more than %d bytes behind its file.", maxPostBehind)
+		err = kind.New(kind.MalformedPost, "The body of your POST request has more than %d bytes after the file.", maxPostBehind)
 	}
 	return n, err
 }

@@ -58,7 +58,7 @@ func TestDeleteObjectsDecidesByEachETag(t *testing.T) {
 			t.Errorf("%s: want %q: %s", key, want, got)
 		}
 		if there := b.engine.objects["docs/"+key] != nil; there != (want != "") {
-			t.Errorf("%s is there: %v", key, there)
+			t.Errorf("%s exists: %v", key, there)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (c *call) takeSourceV2() {
 func (c *call) verify() (err error) {
 	if c.query.presignedV2() && !c.s.cfg.PresignSignatureV2 {
 		return badRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +
-			`Presign with version 4: in boto3 by Config(signature_version="s3v4"), in the AWS CLI by "aws configure set default.s3.signature_version s3v4".`)
+			`Presign with version 4: in boto3, use Config(signature_version="s3v4"); in the AWS CLI, run "aws configure set default.s3.signature_version s3v4".`)
 	}
 	c.identity, c.payload, err = c.s.verifier.Verify(c.r)
 	if kind.Is(err, kind.InvalidAccessKeyID) && c.s.sources != nil {

@@ -50,7 +50,7 @@ func TestForwardedProtoList(t *testing.T) {
 	} {
 		r := forwarded("X-Forwarded-Proto", strings.Split(header, "\n")...)
 		if secure, private := s.overTLS(r), s.Private(r); secure != want || private != want {
-			t.Errorf("X-Forwarded-Proto %q: overTLS = %t, Private = %t, want %t", header, secure, private, want)
+			t.Errorf("X-Forwarded-Proto %q: overTLS = %t, CanSendSecrets = %t, want %t", header, secure, private, want)
 		}
 	}
 }

@@ -278,7 +278,7 @@ func TestSizesOfABody(t *testing.T) {
 	sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
 	b.wantError(400, "EntityTooLarge", b.send(r))
 	if body.n > 0 {
-		t.Errorf("the client was made to send %d bytes of a body that is refused", body.n)
+		t.Errorf("the client sent %d bytes of a rejected body", body.n)
 	}
 
 	r = b.request("PUT", "/docs/n", "")

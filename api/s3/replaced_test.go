@@ -32,7 +32,7 @@ func TestTagsChangeOnWhatWasAllowed(t *testing.T) {
 		b.replace("k", 1, object.Attributes{Tags: row.there})
 		got := b.doAs(&otherCredentials, row.method, "/docs/k?tagging", row.tags)
 		if refused := row.there == row.after; refused != (got.StatusCode == 403) || b.engine.objects["docs/k"].Tags != row.after {
-			t.Errorf("%s where another one has %s: got %d, and it has %s", row.method, row.there, got.StatusCode, b.engine.objects["docs/k"].Tags)
+			t.Errorf("%s after replacement by an object tagged %s: got %d, tags are now %s", row.method, row.there, got.StatusCode, b.engine.objects["docs/k"].Tags)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestListsAndDeletionsMeetWhatWasAllowed(t *testing.T) {
 			t.Errorf("%s: got %d %s", name, got.StatusCode, got.body)
 		}
 		if o := b.engine.objects["docs/k"]; o == nil || len(o.ACL) > 0 {
-			t.Errorf("%s met the new object", name)
+			t.Errorf("%s modified the replacement object", name)
 		}
 	}
 }

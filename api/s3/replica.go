@@ -84,7 +84,7 @@ func (c *call) receiveReplica(r *object.Replica) error {
 	}
 	for name := range r.Metadata { // these names were not validated by net/http
 		if !headerName(name) {
-			return badArgument("The name of a metadata header has characters that no header may have.")
+			return badArgument("The name of a metadata header contains invalid characters.")
 		}
 	}
 	a := object.Attributes{Protection: r.Protection}
@@ -197,7 +197,7 @@ func changeReplication(c *call, b *object.BucketInfo, w xmlio.Writable, to *obje
 		}
 		switch {
 		case found == "" && name == "":
-			return badRequest("Destination bucket must exist. This server has no target for replication, or several: then the ARN names one, arn:aws:s3::TARGET:BUCKET. An operator can define targets with: holdfast admin target add NAME --kind s3")
+			return badRequest("Destination bucket must exist. This server has either no replication target or several. If it has several, select one in the ARN: arn:aws:s3::TARGET:BUCKET. An operator can define targets with: holdfast admin target add NAME --kind s3")
 		case found == "":
 			return badRequest("Destination bucket must exist. This server has no target %q for replication. An operator can define it with: holdfast admin target add %s --kind s3", name, shell.Word(name, "NAME"))
 		case name == "":
@@ -272,7 +272,7 @@ func (c *call) mayReplicateKey(b *object.BucketInfo, r *replication.Rule, key st
 // principal whose permissions can be looked up later.
 func (c *call) answerFor(b *object.BucketInfo, to *object.BucketChange) error {
 	if !c.who.Lasts() {
-		return kind.New(kind.AccessDenied, "Replication rules for objects under SSE-KMS cannot be set by a session or an access key that has policies or tags of its own. Use the credentials of a user.")
+		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set by a session or an access key that has its own policies or tags. Use the credentials of a user.")
 	}
 	conf, err := defaultEncryption(b)
 	if err != nil {

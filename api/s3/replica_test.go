@@ -53,11 +53,11 @@ func TestReplicationNeedsATarget(t *testing.T) {
 	}
 	b.want(200, b.do("PUT", "/docs?replication", replicationRule("Disabled", "arn:aws:s3::missing:other")))
 	if len(replicas.begun) > 0 {
-		t.Errorf("looked through %q", replicas.begun)
+		t.Errorf("Begin was called for %q, want no calls", replicas.begun)
 	}
 	b.want(200, b.do("PUT", "/docs?replication", replicationRule("Enabled", "arn:aws:s3:::other")))
 	if len(replicas.begun) != 1 {
-		t.Errorf("looked through %q", replicas.begun)
+		t.Errorf("Begin was called for %q, want one call", replicas.begun)
 	}
 	if r := b.wantError(409, "InvalidBucketState", b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>")); !strings.Contains(r.message(), "delete the replication configuration") {
 		t.Error(r.message())

@@ -18,7 +18,7 @@ func (s *Server) Rights() []rights.Row {
 			rows = append(rows, s.needs[r.op][i].row(r.op))
 		}
 	}
-	rows = append(rows, rights.Row{API: apiS3, Route: "PreflightRequest", Right: "everybody: the answer is from the CORS rules", On: scopeNames[ofBucket]})
+	rows = append(rows, rights.Row{API: apiS3, Route: "PreflightRequest", Right: "none: the response depends on the CORS rules", On: scopeNames[ofBucket]})
 	rows = append(rows, otherRights...)
 	for _, method := range slices.Sorted(maps.Keys(controlRoutes)) {
 		r := controlRoutes[method]
@@ -33,7 +33,7 @@ func (s *Server) Rights() []rights.Row {
 	return rows
 }
 
-var scopeNames = map[scope]string{ofAccount: "own account", ofBucket: "bucket", ofObject: "object", ofWrite: "object", ofSource: "source of the copy"}
+var scopeNames = map[scope]string{ofAccount: "own account", ofBucket: "bucket", ofObject: "object", ofWrite: "object", ofSource: "copy source"}
 
 func (n *need) row(op string) rights.Row {
 	row := rights.Row{API: apiS3, Route: op, Right: n.action, On: scopeNames[n.of], With: n.with}
@@ -41,7 +41,7 @@ func (n *need) row(op string) rights.Row {
 		row.Right += ", or " + n.version + " with a version ID"
 	}
 	if n.own {
-		row.On += " of the own account"
+		row.On += " in the caller's account"
 	}
 	return row
 }
@@ -49,13 +49,13 @@ func (n *need) row(op string) rights.Row {
 // conditionalPermissions lists the permissions that depend on more than the request, which
 // operationRequirements cannot express.
 var otherRights = []rights.Row{
-	{API: apiS3, Route: "deletions and weaker retention", Right: policy.BypassGovernanceRetention, On: "object", With: []string{headerLockBypass}},
-	{API: apiS3, Route: "CopyObject of tags", Right: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, On: "object", With: []string{"X-Amz-Tagging-Directive"}},
-	{API: apiS3, Route: "uploads under SSE-KMS, also by the bucket's default", Right: policy.KMSGenerateDataKey, On: "master key", With: []string{headerSSE, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"}},
-	{API: apiS3, Route: "reads under SSE-KMS, PutBucketReplication for such objects", Right: policy.KMSDecrypt, On: "master key"},
-	{API: apiS3, Route: "PutBucketReplication, PutBucketNotificationConfiguration", Right: "permission of the operator for the account: `holdfast admin target allow`", On: "target"},
-	{API: apiS3, Route: "PutBucketReplication", Right: policy.GetObjectVersion, On: "objects that are replicated"},
-	{API: apiS3, Route: "PutBucketReplication", Right: policy.ReplicateObject + ", " + policy.ReplicateDelete, On: "bucket of the other store"},
-	{API: apiS3, Route: "PutBucketLogging", Right: policy.PutObject + " for the service " + policy.LogDelivery + ", by the bucket policy or the ACL `log-delivery-write`", On: "target bucket"},
+	{API: apiS3, Route: "deletes and retention reductions", Right: policy.BypassGovernanceRetention, On: "object", With: []string{headerLockBypass}},
+	{API: apiS3, Route: "CopyObject with tags", Right: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, On: "object", With: []string{"X-Amz-Tagging-Directive"}},
+	{API: apiS3, Route: "SSE-KMS uploads, including by bucket default", Right: policy.KMSGenerateDataKey, On: "master key", With: []string{headerSSE, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"}},
+	{API: apiS3, Route: "SSE-KMS reads, PutBucketReplication for SSE-KMS objects", Right: policy.KMSDecrypt, On: "master key"},
+	{API: apiS3, Route: "PutBucketReplication, PutBucketNotificationConfiguration", Right: "operator approval for the account: `holdfast admin target allow`", On: "target"},
+	{API: apiS3, Route: "PutBucketReplication", Right: policy.GetObjectVersion, On: "replicated objects"},
+	{API: apiS3, Route: "PutBucketReplication", Right: policy.ReplicateObject + ", " + policy.ReplicateDelete, On: "destination bucket"},
+	{API: apiS3, Route: "PutBucketLogging", Right: policy.PutObject + " for the service " + policy.LogDelivery + ", granted by the bucket policy or the ACL `log-delivery-write`", On: "target bucket"},
 	{API: apiS3, Route: "PutObject of a replica", Right: "replication source", On: "its buckets", With: []string{headerReplica}},
 }

@@ -42,7 +42,7 @@ func TestRightsNameEveryHeader(t *testing.T) {
 	})
 	for h := range read {
 		if !slices.Contains(known, h) {
-			t.Errorf("%s: which right does it need? Add it to the needs of its operations, to otherRights or to harmlessHeaders", h)
+			t.Errorf("%s has no known permission; add it to operationRequirements, conditionalPermissions or harmlessHeaders", h)
 		}
 	}
 	for _, h := range harmlessHeaders {
@@ -76,7 +76,7 @@ func TestRightsNameEveryAction(t *testing.T) {
 			return
 		}
 		if asked++; !strings.Contains(table, actions[sel.Sel.Name]+" ") && !strings.Contains(table, actions[sel.Sel.Name]+",") {
-			t.Errorf("the code asks for %s, which is not in the table: add it to needs or otherRights", actions[sel.Sel.Name])
+			t.Errorf("the code checks %s, which is not in the table; add it to operationRequirements or conditionalPermissions", actions[sel.Sel.Name])
 		}
 	})
 	if asked < 50 {
@@ -89,7 +89,7 @@ func TestRightsNameEveryRoute(t *testing.T) {
 	s := newBench(t).server
 	for _, r := range routes() {
 		if r.run != nil && !r.open && len(s.needs[r.op]) == 0 {
-			t.Errorf("%s is for everybody: add it to needs", r.op)
+			t.Errorf("%s requires no permission; add it to operationRequirements", r.op)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // sampleRequest returns the target and headers of a request that matches r.
 func sample(r route) (target string, header http.Header) {

@@ -90,7 +90,7 @@ func sameDocuments(a, b *[len(ruleDocuments)][]byte) bool {
 func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 	r := &rules{ownership: s.cfg.DefaultOwnership, bindsRoot: len(b.Documents[settingPolicyBindsRoot]) > 0}
 	unreadable := func(name string, err error) {
-		s.cfg.Logger.LogAttrs(nil, slog.LevelError, "a setting of a bucket cannot be read, and denies all that it may: put it anew", //nolint:staticcheck // no request's: it concerns all
+		s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket setting is unreadable, using the most restrictive value; set it again", //nolint:staticcheck // no request's: it concerns all
 			slog.String("bucket", b.Name), slog.String("setting", name), slog.String("error", err.Error()))
 	}
 	var err error
@@ -124,20 +124,20 @@ func (s *Server) compile(b *object.BucketInfo, account string) *rules {
 	}
 	if doc := b.Documents[settingLogging]; len(doc) > 0 {
 		if r.logging, err = logging.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "the logging status of a bucket cannot be read, and its requests are not logged: put it again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket logging configuration is unreadable, requests are not logged; set it again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
 	if doc := b.Documents[settingReplication]; len(doc) > 0 {
 		if r.replicas, err = replication.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "the replication rules of a bucket cannot be read, and nothing is replicated: put them again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket replication rules are unreadable, nothing is replicated; set them again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}
 	r.author = s.authorOf(b)
 	if doc := b.Documents[settingNotification]; len(doc) > 0 {
 		if r.events, err = notification.Parse(string(doc)); err != nil {
-			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "the event notifications of a bucket cannot be read, and nobody gets its events: put them again", //nolint:staticcheck // no request's: it concerns all
+			s.cfg.Logger.LogAttrs(nil, slog.LevelError, "bucket notification configuration is unreadable, no events are sent; set it again", //nolint:staticcheck // no request's: it concerns all
 				slog.String("bucket", b.Name), slog.String("error", err.Error()))
 		}
 	}

@@ -208,7 +208,7 @@ func (s *Server) rescue(c *call, v any) (abort bool) {
 
 // logPanic logs a panic with its stack trace and returns it as an error.
 func (s *Server) panicked(c *call, v any) error {
-	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "a request panicked: this is a bug, please report it with this line",
+	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "request panicked: this is a bug, please report it with this log line",
 		slog.String("operation", c.route.op), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 	return fmt.Errorf("s3: panic: %v", v)
 }

@@ -225,7 +225,7 @@ func TestAttack_A18_WhoTricklesDoesNotKeepTheMemoryThatOthersWaitFor(t *testing.
 			b.server.EndSlowest()
 		}
 		if ended() || idle.Late.Load() {
-			t.Error("one was ended that is quick, or that waits for us")
+			t.Error("a fast or waiting upload was aborted")
 		}
 	})
 }
@@ -254,7 +254,7 @@ func TestAClientThatVanishesCancelsTheContext(t *testing.T) {
 	b, e := watched(t, time.Minute)
 	c := b.raw(b.request("HEAD", "/slow", ""), -1)
 	c.Close()
-	if err := waited(t, "the cancelling", e.ctx); !errors.Is(err, context.Canceled) {
+	if err := waited(t, "the cancellation", e.ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("the context ended with %v", err)
 	}
 	b.http.Close() // waits for the handler
@@ -262,7 +262,7 @@ func TestAClientThatVanishesCancelsTheContext(t *testing.T) {
 		t.Errorf("counted as %+v", o)
 	}
 	if strings.Contains(b.log.String(), "level=ERROR") {
-		t.Errorf("a client's leaving is logged as an error: %s", b.log.String())
+		t.Errorf("client disconnect was logged as an error: %s", b.log.String())
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *call) admitSource() error {
 }
 
 func (c *call) notForSources() error {
-	return kind.New(kind.AccessDenied, "These are the credentials of the replication source %s, which can deliver replicas by signed headers and do nothing else.", c.cluster.Name)
+	return kind.New(kind.AccessDenied, "These credentials belong to the replication source %s, which can only deliver replicas, using requests with signed headers.", c.cluster.Name)
 }
 
 // rejectUserReplica rejects a replica sent with a user's access key, as clusters of release 0.2.0
@@ -71,9 +71,9 @@ func (c *call) refuseReplica() error {
 	if allowed := c.permit(&need{action: policy.ReplicateObject, of: ofWrite}) == nil; allowed && c.s.cfg.Sources != nil {
 		c.s.cfg.Sources.NoteRefused(c.ctx, c.bucket, c.identity.AccessKey)
 	}
-	return kind.New(kind.AccessDenied, "Replicas are taken from replication sources only, and this is the access key of a user. "+
+	return kind.New(kind.AccessDenied, "Replicas are accepted only from replication sources, but this access key belongs to a user. "+
 		"Run on the receiving cluster: holdfast admin replication source add NAME --buckets %s. "+
-		"Then, with the credentials that it prints, on the sending cluster: holdfast admin replication target add TARGET --url URL --target-credentials FILE", shell.Word(c.bucket, "BUCKET"))
+		"Then run on the sending cluster, with the printed credentials: holdfast admin replication target add TARGET --url URL --target-credentials FILE", shell.Word(c.bucket, "BUCKET"))
 }
 
 // setReplicaSupportHeader responds to headerReplica. It identifies the server as Holdfast and

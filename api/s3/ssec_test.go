@@ -289,7 +289,7 @@ func TestAttack_A21_KeysAreZeroedAndNotLogged(t *testing.T) {
 		}
 	}
 	if !strings.Contains(log, "planted") {
-		t.Error("the panic was not logged, so nothing is shown about it")
+		t.Error("the panic was not logged, so the test proves nothing")
 	}
 }
 
@@ -362,7 +362,7 @@ func TestTheBucketSaysHowObjectsAreEncrypted(t *testing.T) {
 		b.engine.buckets["docs"] = info
 	}
 	if sse, _ := put(200); sse.Method != 0 {
-		t.Errorf("encrypted unasked: %+v", sse)
+		t.Errorf("unexpectedly encrypted: %+v", sse)
 	}
 	if sse, got := put(200, "x-amz-server-side-encryption", "aws:kms"); sse.Method != seal.SSEKMS || sse.KeyID != "aws/s3" ||
 		!strings.HasSuffix(got.Header.Get("x-amz-server-side-encryption-aws-kms-key-id"), ":key/aws/s3") {
@@ -373,7 +373,7 @@ func TestTheBucketSaysHowObjectsAreEncrypted(t *testing.T) {
 		t.Errorf("the bucket's default: %+v", sse)
 	}
 	if sse, _ := put(200, "x-amz-server-side-encryption", "AES256"); sse.Method != seal.SSES3 {
-		t.Errorf("what the request says: %+v", sse)
+		t.Errorf("request header did not override the default: %+v", sse)
 	}
 	if sse, _ := put(200, ssec('c')...); sse.Method != 0 || b.engine.lastPut.Customer == nil {
 		t.Errorf("SSE-C does not win: %+v", sse)

@@ -30,7 +30,7 @@ func changeVersioning(c *call, b *object.BucketInfo, w xmlio.Writable, to *objec
 	asked, state := w.(versioning.Config), metapb.Versioning_SUSPENDED
 	// a client that sends x-amz-mfa relies on MFA delete, unless it is disabling it
 	if len(c.r.Header["X-Amz-Mfa"]) > 0 && !asked.NoMFADelete {
-		return unbuilt("Versioning with a second factor (x-amz-mfa)")
+		return unbuilt("Versioning with MFA delete (x-amz-mfa)")
 	}
 	if asked.State == versioning.Enabled {
 		state = metapb.Versioning_ENABLED

@@ -57,7 +57,7 @@ func TestStalledDocumentMakesRoom(t *testing.T) {
 	}
 	b.want(204, b.do("PUT", "/docs?tagging", "<Tagging><TagSet/></Tagging>"))
 	if len(waits) == 0 {
-		t.Error("it did not wait: this shows nothing")
+		t.Error("the request did not wait for memory, so the test proves nothing")
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(stalled), nil)
 	if err != nil || resp.StatusCode != 400 {
