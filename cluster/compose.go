@@ -16,14 +16,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// claim is a node's word that it has a drive.
+// driveClaim records that a node reported a drive as attached to it.
 type claim struct {
 	node   id.Node
 	status node.Status
 	local  node.Drive
 }
 
-// publish composes a snapshot, keeps the routes in step, and wakes those who wait for a change.
+// publish builds and stores a new snapshot, updates the routes, and wakes goroutines that are
+// waiting for a change.
 func (s *state) publish() {
 	next := s.compose()
 	old := s.previous
@@ -37,7 +38,7 @@ func (s *state) publish() {
 	}
 }
 
-// compose makes a snapshot of all that is known now.
+// buildSnapshot returns a snapshot of the current state.
 func (s *state) compose() *snapshot {
 	v := &View{Settings: &metapb.Settings{}}
 	if l := s.layout; l != nil {
@@ -71,7 +72,7 @@ func (s *state) compose() *snapshot {
 	return next
 }
 
-// nodeViews joins the layout's nodes with those that gossip knows, in the order of their IDs.
+// nodeViews merges the nodes in the layout with the gossip members and returns them sorted by ID.
 func (s *state) nodeViews() []NodeView {
 	self := s.d.cfg.Self
 	all := map[id.Node]NodeView{self.ID: fromGossip(self)}
@@ -91,14 +92,14 @@ func (s *state) nodeViews() []NodeView {
 			continue
 		case !known:
 			n = fromGossip(m.Node)
-		case m.Alive: // it knows its addresses best
+		case m.Alive: // a live node's own addresses are the most current
 			n.PeerAddress, n.S3Address = m.PeerAddress, m.S3Address
 			n.Program.Version, n.Program.Levels = m.Version, m.Levels
 		}
 		n.Alive = m.Alive
 		all[m.ID] = n
 	}
-	for name, p := range s.nodes { // a direct answer counts for more than gossip, and so does its absence
+	for name, p := range s.nodes { // poll results, including failures, override gossip
 		if n, ok := all[name]; ok && (p.silent || !p.at.IsZero()) {
 			n.Alive = !p.silent
 			all[name] = n
@@ -117,7 +118,7 @@ func (s *state) nodeViews() []NodeView {
 	return views
 }
 
-// NodeOf is a node as the layout has it.
+// NewNodeView converts a node record from the layout to a NodeView.
 func NodeOf(name id.Node, n *metapb.Node) NodeView {
 	v := NodeView{ID: name, Name: n.Name, Zone: n.Zone, PeerAddress: n.PeerAddress, S3Address: n.S3Address, Storage: n.Storage, State: n.State, Removed: n.Removed,
 		Program: Program{Version: n.Version, Levels: fsm.LevelsOf(n)}}
@@ -132,7 +133,7 @@ func fromGossip(n gossip.Node) NodeView {
 		Program: Program{Version: n.Version, Levels: n.Levels}}
 }
 
-// sinceNodes fills in since when nodes are alive or not.
+// setLivenessTimes sets each view's Since field to the time its Alive field last changed.
 func (s *state) sinceNodes(views []NodeView) {
 	old := map[id.Node]NodeView{}
 	if s.previous != nil {
@@ -146,7 +147,7 @@ func (s *state) sinceNodes(views []NodeView) {
 		switch was, ok := old[n.ID]; {
 		case ok && was.Alive == n.Alive:
 			n.Since = was.Since
-		case !ok && !n.Alive: // nothing was ever heard of it
+		case !ok && !n.Alive: // never seen alive
 			n.Since = s.started
 		default:
 			n.Since = now
@@ -154,8 +155,9 @@ func (s *state) sinceNodes(views []NodeView) {
 	}
 }
 
-// claims says which node has which drive. Of two that claim the same, this one wins, then the one
-// that is alive, then the one that the layout names, then the one that said so last.
+// resolveClaims maps each drive to the node that has it. If several nodes claim a drive, it prefers
+// the local node, then a live node, then the node recorded in the layout, then the node with the
+// most recent report.
 func (s *state) claims(nodes map[id.Node]*NodeView) map[id.Drive]claim {
 	written := map[id.Drive]id.Node{}
 	if s.layout != nil {
@@ -192,7 +194,7 @@ func (s *state) claims(nodes map[id.Node]*NodeView) map[id.Drive]claim {
 	return claims
 }
 
-// driveViews are the layout's drives, in the order of their IDs.
+// driveViews returns the drives in the layout, sorted by ID.
 func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]claim) []DriveView {
 	if s.layout == nil {
 		return nil
@@ -215,7 +217,7 @@ func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]clai
 		if c, ok := claims[name]; ok {
 			v.Node, v.Status, v.Local = c.node, c.status, c.local != nil
 			v.Alive = !c.status.Out && nodes[c.node] != nil && nodes[c.node].Alive
-		} else { // its node has started without it: why it was out before says nothing of that
+		} else { // its node started without it, so the earlier failure reason is stale
 			v.Status.Out, v.Status.ReadOnly, v.Status.Reason = false, false, ""
 		}
 		if n := nodes[v.Node]; n != nil {
@@ -224,7 +226,7 @@ func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]clai
 		if v.Status.ID.IsZero() {
 			v.Status = node.Status{ID: name, Path: d.Path, TotalBytes: int64(d.CapacityBytes)}
 		}
-		if v.CapacityBytes == 0 { // written by a version that did not say it
+		if v.CapacityBytes == 0 { // older releases did not record the capacity
 			v.CapacityBytes = v.Status.TotalBytes
 		}
 		switch was := old[name]; {
@@ -241,7 +243,7 @@ func (s *state) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]clai
 	return views
 }
 
-// choices are the drives that shards may go to.
+// setCandidates fills in the snapshot's placement candidates.
 func (s *state) choices(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
 	next.candidates = next.view.Candidates()
 	at := 0
@@ -259,13 +261,14 @@ func (s *state) choices(next *snapshot, nodes map[id.Node]*NodeView, claims map[
 	}
 }
 
-// ways are the addresses of drives, and the routes to them.
+// setAddresses fills in the snapshot's peers and drive addresses, and updates the routes.
 func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
 	next.address = map[id.Drive]string{}
 	for i := range next.view.Nodes {
 		n := &next.view.Nodes[i]
 		removed := n.State == metapb.Node_GONE
-		if n.Storage && !n.Local && n.PeerAddress != "" && (!removed || next.view.StillNeeded(n)) { // it may have the last replica of a group
+		// a removed node may hold the last replica of a group
+		if n.Storage && !n.Local && n.PeerAddress != "" && (!removed || next.view.StillNeeded(n)) {
 			next.peers = append(next.peers, wire.Node{ID: n.ID, Address: n.PeerAddress, Alive: n.Alive, Removed: removed})
 		}
 	}
@@ -279,7 +282,7 @@ func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.
 			lead(d.ID, d.Node)
 		}
 	}
-	for drive, c := range claims { // those that the layout does not know, or not yet
+	for drive, c := range claims { // includes drives that are not in the layout
 		lead(drive, c.node)
 		if c.local != nil {
 			delete(next.address, drive)
@@ -288,7 +291,7 @@ func (s *state) ways(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.
 	s.route(next, nodes, claims)
 }
 
-// route keeps the routes in step with the addresses.
+// updateRoutes adds, replaces and removes routes to match the snapshot's drive addresses.
 func (s *state) route(next *snapshot, nodes map[id.Node]*NodeView, claims map[id.Drive]claim) {
 	routes := s.d.cfg.Routes
 	for drive, r := range s.routed {
@@ -323,7 +326,7 @@ func (s *state) route(next *snapshot, nodes map[id.Node]*NodeView, claims map[id
 	}
 }
 
-// differ reports whether two snapshots differ in more than the free space of drives.
+// snapshotsDiffer reports whether a and b differ in anything other than the free space of drives.
 func differ(a, b *snapshot) bool {
 	x, y := a.view, b.view
 	if x.Version != y.Version || x.Cluster != y.Cluster || x.Scheme != y.Scheme || len(a.address) != len(b.address) ||

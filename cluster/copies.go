@@ -21,59 +21,67 @@ import (
 )
 
 const (
-	// startsCollection has a document for each drive: the token of its last start.
+	// startsCollection holds one document per drive, containing the token of the drive's last
+	// start.
 	startsCollection = "drive-starts"
-	// startFile is the file in a data directory that has the same token.
+	// startFile is the file in each data directory that stores the drive's copy of the token.
 	startFile       = "start.json"
 	startFormat     = 1
 	maxStartFile    = 4 << 10
 	startTokenBytes = 16
-	// startsAtOnce is how many drives one command notes.
+	// maxTokensPerCommand is the maximum number of tokens recorded by one command.
 	startsAtOnce = 50
 )
 
-// Copies notices data directories that were restored from copies of different ages. At each start a token is drawn for each drive. The drive has it at
-// once. The system group gets it later, when the drive has certainly kept it: some disks lose what they said was synced if the power is cut. If the two
-// do not fit at a later start, one of them was replaced by another copy.
+// RestoreGuard detects data directories that were restored from different backups. On each start it
+// writes a new random token to every drive. It records the token in the system group only after a
+// delay, because some disks lose synced writes in a power failure. If the two tokens differ on a
+// later start, either the drive or the metadata was restored from another backup.
 type Copies struct {
 	Metadata Metadata
 	FS       vfs.FS
 	Rand     io.Reader
 	Logger   *slog.Logger
-	// Patience is how long a refusal waits for ForgiveStarts: metadata that was revived may take nodes in before that.
+	// GracePeriod is how long a mismatch is treated as temporary. Revived metadata may accept nodes
+	// before ResetStartTokens has been called.
 	Patience time.Duration
 
-	since time.Time         // of the first refusal
-	drawn map[string]string // tokens of this start by path, however often it is tried
+	since time.Time         // when a mismatch was first detected
+	drawn map[string]string // tokens for this start by path, reused on retries
 	drive map[string]id.Drive
 }
 
-// forgiven is the document before which the metadata may have forgotten starts. No drive has that name.
+// tokenResetDocument names the document written by ResetStartTokens. Tokens with an older revision
+// are not checked. The name cannot collide with a drive ID.
 const forgiven = "forgiven"
 
-// ForgiveStarts lets all drives start once that are newer than the metadata: it went on without most of its replicas.
+// ResetStartTokens allows every drive to start once even if it is newer than the metadata. It is
+// needed after a forced quorum recovery, which may lose recent tokens.
 func ForgiveStarts(ctx context.Context, m Metadata) error {
 	_, err := documents.Change(ctx, m, &metapb.DocumentChange{Collection: startsCollection, Name: forgiven, Value: []byte("by revive")})
 	return err
 }
 
-// started is what startFile has.
+// startTokens is the content of startFile.
 type started struct {
 	Format int    `json:"format"`
-	Last   string `json:"last,omitempty"` // the newest token that the system group is known to have
-	// Next are those drawn since, the oldest first. The system group may have one of them.
+	Last   string `json:"last,omitempty"` // newest token confirmed in the system group
+	// Next lists the tokens generated after Last, oldest first. The system group may have any one
+	// of them.
 	Next []string `json:"next"`
 }
 
-// maxNext bounds the tokens of starts that the system group did not hear of.
+// maxPendingTokens is the maximum number of unconfirmed tokens kept in startFile.
 const maxNext = 100
 
-// fits reports whether the system group may know the drive by a token. A drive without the file is of an older version, or lost it.
+// matches reports whether the token recorded in the system group is valid for this drive. Any token
+// matches if there are no stored tokens, because the file was lost or the drive was written by an
+// older release.
 func (s *started) fits(known string) bool {
 	return s.Last == "" && len(s.Next) == 0 || known == s.Last || slices.Contains(s.Next, known)
 }
 
-// heard is what the file has once the system group was seen to have a token, which fits.
+// confirm returns the file content to store after a matching token was found in the system group.
 func (s *started) heard(known string) started {
 	next := s.Next
 	if i := slices.Index(next, known); i >= 0 {
@@ -82,7 +90,8 @@ func (s *started) heard(known string) started {
 	return started{Last: known, Next: slices.Clone(next[max(0, len(next)-maxNext):])}
 }
 
-// ErrMixedCopies refuses a start.
+// MixedBackupsError reports that some data directories and the metadata come from different
+// backups. It prevents the node from starting.
 type ErrMixedCopies struct{ Paths []string }
 
 func (e *ErrMixedCopies) Error() string {
@@ -91,8 +100,9 @@ func (e *ErrMixedCopies) Error() string {
 		strings.Join(e.Paths, ", "))
 }
 
-// Compare holds the drives of this node against the system group, and draws their tokens. It may be called again after an error. A refusal is an
-// *ErrMixedCopies, and changes nothing; until the patience is over it is Unavailable.
+// Verify checks the tokens on this node's drives against the system group and generates new ones.
+// It may be retried after an error. On a mismatch it changes nothing and returns a
+// *MixedBackupsError, which has kind Unavailable until GracePeriod has passed.
 func (c *Copies) Compare(ctx context.Context, drives []node.Status) error {
 	known, err := c.known(ctx)
 	if err != nil {
@@ -135,7 +145,7 @@ func (c *Copies) known(ctx context.Context) (map[string]*metapb.Document, error)
 	return known, err
 }
 
-// draw adds a token to what a drive has.
+// generateToken appends a new token to the drive's start file, once per process start.
 func (c *Copies) draw(path string, s started) error {
 	if c.drawn[path] != "" {
 		return nil
@@ -147,7 +157,7 @@ func (c *Copies) draw(path string, s started) error {
 	token := hex.EncodeToString(random)
 	s.Next = append(s.Next, token)
 	if !c.write(path, s) {
-		return nil // its last token stays
+		return nil // the previous token remains valid
 	}
 	if c.drawn == nil {
 		c.drawn = map[string]string{}
@@ -156,7 +166,7 @@ func (c *Copies) draw(path string, s started) error {
 	return nil
 }
 
-// Note tells the system group of the tokens that Compare has drawn.
+// RecordTokens stores the tokens generated by Verify in the system group.
 func (c *Copies) Note(ctx context.Context) error {
 	known, err := c.known(ctx)
 	if err != nil {
@@ -180,7 +190,8 @@ func (c *Copies) Note(ctx context.Context) error {
 	return nil
 }
 
-// read is what a drive knows of its last start. A file that is missing or damaged says nothing.
+// readStartFile returns the tokens stored in dir. It returns no tokens if the file is missing or
+// corrupt.
 func (c *Copies) read(dir string) *started {
 	s := &started{}
 	text, err := vfs.ReadFile(c.FS, filepath.Join(dir, startFile), maxStartFile)
@@ -193,7 +204,8 @@ func (c *Copies) read(dir string) *started {
 	return s
 }
 
-// write reports whether it could. A drive that cannot be written to has trouble of its own.
+// writeStartFile stores the tokens in dir and reports whether it succeeded. Errors are only logged,
+// because drive failures are handled elsewhere.
 func (c *Copies) write(dir string, s started) bool {
 	s.Format = startFormat
 	text, err := json.Marshal(s)

@@ -19,7 +19,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// site is a system group with two drives, of which copies can be made.
+// restoreFixture is a system group and two drives that a test can back up and restore.
 type site struct {
 	t      *testing.T
 	groups *group
@@ -56,7 +56,7 @@ func (s *site) ok(err error) {
 	}
 }
 
-// tokens are what the system group knows of all drives.
+// tokens returns the tokens recorded in the system group, by drive ID.
 func (s *site) tokens() map[string]string {
 	s.t.Helper()
 	all, _, err := documents.List(s.t.Context(), s.groups, startsCollection, 0)
@@ -68,7 +68,7 @@ func (s *site) tokens() map[string]string {
 	return out
 }
 
-// restore puts the metadata back to earlier tokens.
+// restore overwrites the tokens in the system group, as restoring old metadata would.
 func (s *site) restore(tokens map[string]string) {
 	s.t.Helper()
 	for name, value := range tokens {
@@ -85,7 +85,8 @@ func (s *site) refused(err error, paths ...string) {
 	}
 }
 
-// TestMixedCopiesAreRefused: an older copy of a drive, and older metadata, are noticed. A whole backup starts.
+// TestMixedBackupsAreRejected checks that restoring only a drive or only the metadata is detected,
+// and that restoring a complete backup works.
 func TestMixedCopiesAreRefused(t *testing.T) {
 	s := newSite(t)
 	s.ok(s.start())
@@ -109,19 +110,20 @@ func TestMixedCopiesAreRefused(t *testing.T) {
 	}
 	s.ok(s.start(s.drives[1]))
 	s.restore(known)
-	s.refused(s.start(), s.drives[1].Path) // the other one is as old as the metadata
+	s.refused(s.start(), s.drives[1].Path) // drive 0 is from the same backup as the metadata
 	back(s.drives[1])
 	s.ok(s.start())
 	s.ok(s.start())
 	s.restore(known)
 	s.refused(s.start(), s.drives[0].Path, s.drives[1].Path)
-	s.ok(ForgiveStarts(t.Context(), s.groups)) // the metadata is known to have forgotten some
+	s.ok(ForgiveStarts(t.Context(), s.groups)) // as after a forced quorum recovery
 	s.ok(s.start())
 	s.restore(known)
 	s.refused(s.start(), s.drives[0].Path, s.drives[1].Path)
 }
 
-// TestInterruptedStartsAreNoMixedCopies: wherever a start ends, the next one is not refused.
+// TestStartSucceedsAfterInterruptedStart checks that a crash at any point of a start does not cause
+// a mismatch on the next one.
 func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
 	s := newSite(t)
 	for round := range 4 {
@@ -131,7 +133,7 @@ func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
 		}
 		s.groups.down = false
 		applied := round%2 == 0
-		s.groups.before = func(cmd *metapb.Command) { // the command is carried out, or not, and the process ends
+		s.groups.before = func(cmd *metapb.Command) { // crash before or after the command is applied
 			if applied {
 				_, err := s.groups.Apply(t.Context(), meta.SystemGroup, cmd)
 				s.ok(err)
@@ -148,7 +150,8 @@ func TestInterruptedStartsAreNoMixedCopies(t *testing.T) {
 	}
 }
 
-// TestDrivesWithoutStartFileStart: those of an older version, and those that lost the file.
+// TestStartSucceedsWithoutStartFile covers drives from older releases and drives whose start file
+// is missing or corrupt.
 func TestDrivesWithoutStartFileStart(t *testing.T) {
 	s := newSite(t)
 	s.ok(s.start())
@@ -158,8 +161,9 @@ func TestDrivesWithoutStartFileStart(t *testing.T) {
 	s.ok(s.start())
 }
 
-// TestAStartThatTheSystemGroupHearsOfLateIsNoMixedCopy: a process was killed while it told the system group, which takes the news in after the next
-// one has looked. And a disk may lose what it said was synced in the seconds before.
+// TestStartSucceedsAfterDelayedTokenCommit covers a token from a killed process that is committed
+// after the next process has read the tokens. It also covers a disk that loses a recently synced
+// write.
 func TestAStartThatTheSystemGroupHearsOfLateIsNoMixedCopy(t *testing.T) {
 	s := newSite(t)
 	s.ok(s.start())
@@ -173,7 +177,7 @@ func TestAStartThatTheSystemGroupHearsOfLateIsNoMixedCopy(t *testing.T) {
 	s.ok(s.start())
 	before, err := os.ReadFile(filepath.Join(s.drives[0].Path, startFile))
 	s.ok(err)
-	s.ok(s.copies().Compare(t.Context(), s.drives)) // the power goes soon after
+	s.ok(s.copies().Compare(t.Context(), s.drives)) // simulate a power failure right after this
 	s.ok(os.WriteFile(filepath.Join(s.drives[0].Path, startFile), before, 0o600))
 	s.ok(s.start())
 }

@@ -19,62 +19,69 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// RemoteDrive is a drive of another node. Its Status is what it was last told.
+// RemoteDrive is a drive on another node. Its Status method returns the value last passed to
+// SetStatus.
 type RemoteDrive interface {
 	node.Drive
 	SetStatus(node.Status)
 }
 
-// Gossip says which nodes are there; *gossip.Gossip does.
+// Gossip reports which nodes are alive. It is implemented by *gossip.Gossip.
 type Gossip interface {
-	// Members are the known nodes, dead ones included, one entry per node.
+	// Members returns one entry for each known node, including dead nodes.
 	Members() []gossip.Member
-	// Changed is closed when Members changes, and when another node says that the layout has.
+	// Changed returns a channel that is closed when Members changes or another node announces a
+	// layout change.
 	Changed() <-chan struct{}
-	// Nudge tells the others that the layout has changed.
+	// NotifyLayoutChanged announces a layout change to the other nodes.
 	Nudge()
 }
 
-// DirectoryConfig is what a Directory is made of.
+// DirectoryConfig configures a Directory.
 type DirectoryConfig struct {
-	// Self is this node, as it tells the others.
+	// Self describes this node as it is advertised to other nodes.
 	Self gossip.Node
-	// Routes are kept up to date: local drives directly, others by Remote.
+	// Routes is the routing table that the Directory maintains. Local drives are added directly,
+	// and other drives are created with Remote.
 	Routes *client.Drives
-	// Gossip is nil where there is one process; then Ask and Remote are not used.
+	// Gossip is nil in single-process mode, where Poll and Remote are not used.
 	Gossip Gossip
-	// Ask is what the node at an address says of itself and its drives.
+	// Poll fetches the status of the node at address and of its drives.
 	Ask func(ctx context.Context, address string) (client.Report, error)
-	// Remote is a drive of the node at an address.
+	// Remote returns a client for a drive on the node at address.
 	Remote func(address string, drive id.Drive) RemoteDrive
-	// Now is the clock; default time.Now.
+	// Now returns the current time. It defaults to time.Now.
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
 const (
-	// watchInterval is the time between looks at the layout: how late a change is seen by a node that no nudge
-	// reached. Each look costs a round of heartbeats.
+	// watchInterval is the time between reads of the layout, and so the longest delay for a node
+	// that missed a change notification. Each read costs one round of Raft heartbeats.
 	watchInterval = 5 * time.Second
-	// pollInterval is the time between questions to a node; longer in clusters of
-	// more than a hundred nodes, see maxPollsPerSecond.
+	// pollInterval is the time between polls of a node. It is longer in clusters of more than 100
+	// nodes; see maxPollsPerSecond.
 	pollInterval = 2 * time.Second
-	// pollTimeout is how long a node may take for an answer, half of that if gossip calls it dead. So a node that hangs is not alive
-	// after half a second from the word of the gossip, and after 2.5 s of its own, when it failed to answer twice.
+	// pollTimeout is the timeout for one poll. It is halved if gossip has declared the node dead. A
+	// hung node is therefore marked dead 0.5 s after gossip reports it, or otherwise after two
+	// failed polls, which take 2.5 s.
 	pollTimeout = time.Second
-	// pollAgain is the pause before a node that failed to answer is asked a second time.
+	// pollRetryDelay is the delay before a failed poll is retried.
 	pollAgain = 500 * time.Millisecond
-	// lostInterval is the time between questions to a node that answers neither them nor the gossip.
+	// deadPollInterval is the time between polls of a node that responds to neither polls nor
+	// gossip.
 	lostInterval = 10 * time.Second
-	// maxPolls is how many nodes are asked at the same time.
+	// maxConcurrentPolls is the maximum number of nodes polled concurrently.
 	maxPolls = 32
-	// maxPollsPerSecond bounds what a large cluster spends on polling.
+	// maxPollsPerSecond limits the cost of polling in a large cluster.
 	maxPollsPerSecond = 50
-	// maxDrivesOfNode bounds what is taken from one answer.
+	// maxDrivesPerNode is the maximum number of drives accepted from one poll response.
 	maxDrivesOfNode = 1024
-	// watchTimeout bounds one look at the layout: behind an election there is the next look.
+	// watchTimeout is the timeout for one read of the layout. A read that fails during an election
+	// is retried at the next interval.
 	watchTimeout = 5 * time.Second
-	// watchPause is the least time between two looks, however often others nudge.
+	// minWatchInterval is the minimum time between reads of the layout, regardless of how many
+	// change notifications arrive.
 	watchPause = 50 * time.Millisecond
 )
 
@@ -96,41 +103,43 @@ func (c *DirectoryConfig) validate() error {
 
 var _ wire.Peers = (*Directory)(nil)
 
-// Directory keeps the View of the cluster, and the ways to its drives. Safe for concurrent use.
+// Directory maintains the View of the cluster and the routes to its drives. It is safe for
+// concurrent use.
 type Directory struct {
 	cfg    DirectoryConfig
 	latest atomic.Pointer[snapshot]
-	nudged chan struct{} // of room one: the layout is to be looked at
-	wake   chan struct{} // of room one: compose anew
+	nudged chan struct{} // capacity 1; requests a read of the layout
+	wake   chan struct{} // capacity 1; requests a new snapshot
 
 	mu    sync.Mutex
 	local []node.Drive
 }
 
-// snapshot is a View and what is derived from it.
+// snapshot holds a View and the data derived from it.
 type snapshot struct {
 	view       *View
-	candidates []placement.Candidate // where shards may go, in the order of the View's drives
+	candidates []placement.Candidate // in the same order as the View's drives
 	local      []localCandidate
 	full       bool
-	address    map[id.Drive]string  // of drives of other nodes
-	elsewhere  map[id.Drive]id.Node // drives that other nodes have, by their own word
+	address    map[id.Drive]string  // node address for each remote drive
+	elsewhere  map[id.Drive]id.Node // drives reported by other live nodes
 	peers      []wire.Node
-	clocks     []reading     // of the other nodes that answer
-	changed    chan struct{} // closed when a snapshot follows that differs in more than free space
+	clocks     []reading     // clocks of the other reachable nodes
+	changed    chan struct{} // closed when a later snapshot differs in more than free space
 }
 
-// reading is what a node's clock showed at a moment of this process.
+// clockSample pairs a reading of another node's clock with the local time at which it was received.
 type reading struct{ shown, at time.Time }
 
-// localCandidate is a drive of this process among the candidates.
+// localCandidate is a placement candidate that belongs to this process.
 type localCandidate struct {
 	drive node.Drive
 	index int
-	told  bool // healthy as far as its own status went
+	told  bool // according to the drive's status when the snapshot was built
 }
 
-// NewDirectory makes a Directory over the drives of this process. Until Run it knows them alone.
+// NewDirectory returns a Directory for the given local drives. It knows no other drives until Run
+// is called.
 func NewDirectory(cfg DirectoryConfig, local ...node.Drive) (*Directory, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -144,7 +153,7 @@ func NewDirectory(cfg DirectoryConfig, local ...node.Drive) (*Directory, error) 
 	return d, nil
 }
 
-// AddLocal takes in a drive that was opened later, in place of the one that had its ID before.
+// AddLocal adds a local drive that was opened after startup, replacing any drive with the same ID.
 func (d *Directory) AddLocal(drive node.Drive) {
 	name := drive.Status().ID
 	d.mu.Lock()
@@ -161,22 +170,24 @@ func (d *Directory) locals() []node.Drive {
 	return d.local
 }
 
-// View is the cluster as it is known now. It is not changed.
+// View returns the current view of the cluster. The caller must not modify it.
 func (d *Directory) View() *View { return d.latest.Load().view }
 
-// Changed is closed when the View changes in more than the free space of drives.
+// Changed returns a channel that is closed when the View changes in anything other than the free
+// space of drives.
 func (d *Directory) Changed() <-chan struct{} { return d.latest.Load().changed }
 
-// NodeOf is the address of another node that has a drive.
+// NodeOf returns the address of the remote node that has the drive.
 func (d *Directory) NodeOf(drive id.Drive) (address string, ok bool) {
 	address, ok = d.latest.Load().address[drive]
 	return address, ok
 }
 
-// Nodes are the other nodes that have drives.
+// Nodes returns the other storage nodes.
 func (d *Directory) Nodes() []wire.Node { return d.latest.Load().peers }
 
-// Clocks are what the clocks of the other storage nodes that answer show now, whatever is done to the one here.
+// Clocks returns the estimated current time on each of the other reachable storage nodes. The
+// estimates are not affected by changes to the local wall clock.
 func (d *Directory) Clocks() []time.Time {
 	var all []time.Time
 	for _, r := range d.latest.Load().clocks {
@@ -185,13 +196,13 @@ func (d *Directory) Clocks() []time.Time {
 	return all
 }
 
-// elsewhere is the other node that is alive and says that it has a drive.
+// remoteOwner returns the live remote node that reports the drive, if there is one.
 func (d *Directory) elsewhere(drive id.Drive) (id.Node, bool) {
 	n, ok := d.latest.Load().elsewhere[drive]
 	return n, ok
 }
 
-// Nudge has the layout looked at at once, here and on the other nodes: it was changed.
+// NotifyLayoutChanged makes this node and all other nodes reload the layout immediately.
 func (d *Directory) Nudge() {
 	beat.Poke(d.nudged)
 	if d.cfg.Gossip != nil {
@@ -199,7 +210,8 @@ func (d *Directory) Nudge() {
 	}
 }
 
-// WaitLayout returns when the View has a layout of at least this version, and the cluster's record.
+// WaitLayout blocks until the View contains the cluster record and a layout of at least the given
+// version.
 func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 	for {
 		s := d.latest.Load()
@@ -214,7 +226,7 @@ func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 	}
 }
 
-// Run keeps the View until ctx ends.
+// Run keeps the View up to date until ctx is done.
 func (d *Directory) Run(ctx context.Context, metadata Metadata) {
 	s := &state{d: d, started: d.cfg.Now(), routed: map[id.Drive]route{}, previous: d.latest.Load(), nodes: map[id.Node]*polled{},
 		last: map[id.Drive]node.Status{}, answers: make(chan answer), layouts: make(chan *metapb.ClusterLayout), slots: make(chan struct{}, maxPolls)}

@@ -14,37 +14,37 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// state is what one goroutine keeps from which views are composed.
+// directoryState holds the inputs from which views are built. It is owned by a single goroutine.
 type state struct {
 	d        *Directory
 	started  time.Time
-	layout   *metapb.ClusterLayout // nil before the first answer
+	layout   *metapb.ClusterLayout // nil until the first successful read
 	members  []gossip.Member
 	nodes    map[id.Node]*polled
-	last     map[id.Drive]node.Status // the newest status of every drive that ever said one
+	last     map[id.Drive]node.Status // latest status of every drive ever reported
 	routed   map[id.Drive]route
 	previous *snapshot
 
 	answers chan answer
 	layouts chan *metapb.ClusterLayout
-	slots   chan struct{} // bounds the questions under way
+	slots   chan struct{} // limits concurrent polls
 	asking  sync.WaitGroup
 }
 
-// polled is what is known of a storage node by asking it.
+// polledNode holds the polling state of a storage node.
 type polled struct {
 	address  string
-	gossiped bool // gossip calls it alive
-	busy     bool // a question is under way
-	doubted  bool // … and so is a hasty one: gossip has just called it dead
-	silent   bool // it failed to answer
-	gone     bool // it is not to be asked any more
+	gossiped bool // gossip considers the node alive
+	busy     bool // a regular poll is in flight
+	doubted  bool // an urgent poll is in flight because gossip declared the node dead
+	silent   bool // the last poll failed
+	gone     bool // the node is no longer a poll target
 	client.Report
-	at   time.Time // of the last answer
-	next time.Time // not before it is asked again
+	at   time.Time // time of the last successful poll
+	next time.Time // earliest time of the next poll
 }
 
-// answer is that of a node, or that there was none.
+// pollResult is a node's response to a poll, or the error if the poll failed.
 type answer struct {
 	node    id.Node
 	address string
@@ -53,7 +53,7 @@ type answer struct {
 	err error
 }
 
-// route is a way to a drive of another node.
+// route is a client for a remote drive, together with the address it connects to.
 type route struct {
 	address string
 	drive   RemoteDrive
@@ -69,7 +69,7 @@ func (s *state) run(ctx context.Context, metadata Metadata) {
 	defer tick.Stop()
 	for {
 		if g := s.d.cfg.Gossip; g != nil && gossiped == nil {
-			gossiped = g.Changed() // before Members: what changes in between is seen next
+			gossiped = g.Changed() // call before Members so that no change is missed
 			s.members = g.Members()
 			s.poll(ctx)
 			s.publish()
@@ -95,13 +95,14 @@ func (s *state) run(ctx context.Context, metadata Metadata) {
 	}
 }
 
-// interval is the time between questions to a node: longer where there are many.
+// interval returns the time between polls of a node, which grows with the number of nodes.
 func (s *state) interval() time.Duration {
 	return max(pollInterval, time.Duration(len(s.nodes))*time.Second/maxPollsPerSecond)
 }
 
-// poll asks every storage node that is not being asked, at once where gossip has just called one
-// dead: that alone is not believed, for it may be the gossip that does not come through.
+// pollNodes polls every storage node that is due and has no poll in flight. A node that gossip has
+// just declared dead is polled immediately. Gossip alone is not trusted, because only its packets
+// may be getting lost.
 func (s *state) poll(ctx context.Context) {
 	now := s.d.cfg.Now()
 	targets := s.targets()
@@ -138,22 +139,22 @@ func (s *state) poll(ctx context.Context) {
 			continue
 		}
 		if p.gone, p.silent = true, true; !p.busy && !p.doubted {
-			delete(s.nodes, n) // its drives' last statuses are in s.last
+			delete(s.nodes, n) // s.last keeps the last status of its drives
 		}
 	}
 }
 
-// target is a node to ask.
+// pollTarget is a node to be polled.
 type target struct {
 	address  string
 	gossiped bool
 }
 
-// targets are the storage nodes that gossip knows and those of the layout, but those that have just
-// left: they may still answer, and should not be counted on.
+// pollTargets returns the storage nodes known from gossip or the layout. It excludes nodes that
+// recently announced their shutdown, which may still respond but must not be used.
 func (s *state) targets() map[id.Node]target {
 	all := map[id.Node]target{}
-	if s.d.cfg.Ask == nil { // one process, whose layout may know nodes of earlier times
+	if s.d.cfg.Ask == nil { // single-process mode; the layout may still list former nodes
 		return all
 	}
 	if s.layout != nil {
@@ -176,8 +177,8 @@ func (s *state) targets() map[id.Node]target {
 	return all
 }
 
-// dropFormer takes out nodes at whose address another one is now: a node that was wiped comes back as a
-// new one, and what it answers is not the old one's.
+// dropReplacedNodes removes targets whose address now belongs to another node. A wiped node
+// restarts with a new ID, and its responses must not be attributed to the old one.
 func (s *state) dropFormer(all map[id.Node]target) {
 	now, here := map[string]bool{}, s.d.cfg.Self.PeerAddress
 	for _, t := range all {
@@ -190,7 +191,7 @@ func (s *state) dropFormer(all map[id.Node]target) {
 	}
 }
 
-// ask asks a node on a goroutine of its own, up to so many times.
+// startPoll polls a node in a new goroutine, making at most maxAttempts attempts.
 func (s *state) ask(ctx context.Context, a answer, tries int, timeout time.Duration) {
 	s.asking.Go(func() {
 		select {
@@ -219,7 +220,7 @@ func (s *state) ask(ctx context.Context, a answer, tries int, timeout time.Durat
 	})
 }
 
-// take takes an answer in.
+// handlePollResult updates a node's state with the result of a poll.
 func (s *state) take(a answer) {
 	p := s.nodes[a.node]
 	if p == nil {
@@ -230,12 +231,13 @@ func (s *state) take(a answer) {
 		p.doubted = false
 	} else {
 		p.busy = false
-		// It is asked at every tick, but one that nobody hears of less often.
+		// Nodes are polled on every tick, or less often if both the poll and gossip failed.
 		if p.next = now; a.err != nil && !p.gossiped {
 			p.next = now.Add(lostInterval)
 		}
 	}
-	if p.gone || p.address != a.address || a.err != nil && a.hasty && p.gossiped { // it moved or came back while it was asked
+	// stale result: the node moved or recovered during the poll
+	if p.gone || p.address != a.address || a.err != nil && a.hasty && p.gossiped {
 		return
 	}
 	if a.err != nil {
@@ -257,12 +259,12 @@ func (s *state) take(a answer) {
 	for _, st := range a.Drives {
 		s.last[st.ID] = st
 	}
-	if changed { // else the next tick will do
+	if changed { // otherwise the next tick publishes the update
 		s.publish()
 	}
 }
 
-// sameDrives reports whether two answers differ in free space at most.
+// sameDrives reports whether two drive reports are equal, ignoring free space.
 func sameDrives(a, b []node.Status) bool {
 	if len(a) != len(b) {
 		return false
@@ -275,7 +277,8 @@ func sameDrives(a, b []node.Status) bool {
 	return true
 }
 
-// watch looks at the layout each interval and when it is nudged.
+// watchLayout reads the layout every watchInterval and after each change notification, and sends it
+// to layouts.
 func (d *Directory) watch(ctx context.Context, metadata Metadata, layouts chan<- *metapb.ClusterLayout) {
 	var known uint64
 	timer := time.NewTimer(0)

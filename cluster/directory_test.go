@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// fourNodes is a village of nodes a to d with one drive each, all registered; a is where we are.
+// newFourNodeCluster registers nodes a to d with one drive each, and returns node a and its drive.
 func fourNodes(t *testing.T) (*rig, *local) {
 	t.Helper()
 	v, g := newVillage(), newGroup()
@@ -36,13 +36,14 @@ func fourNodes(t *testing.T) (*rig, *local) {
 	return r, mine
 }
 
-// pass lets virtual time go by.
+// advanceTime advances virtual time by d and waits for all goroutines to block.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// within fails unless ok comes true within d of virtual time.
+// waitFor fails the test unless ok returns true within d of virtual time. It returns the elapsed
+// time.
 func within(t *testing.T, d time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -118,7 +119,7 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 		if time.Since(since) != time.Minute {
 			t.Fatalf("dead since %s ago", time.Since(since))
 		}
-		// It returns with another address.
+		// The node comes back with a different address.
 		n := aNode("c", "z-c")
 		n.PeerAddress = "elsewhere:1"
 		r.village.settle(n, status("drive-c"))
@@ -133,7 +134,7 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 	})
 }
 
-// TestNodeThatHangsIsNotAlive: its gossip may be answered while nothing else is.
+// TestHungNodeIsMarkedDead covers a node that responds to gossip but not to polls.
 func TestNodeThatHangsIsNotAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -151,7 +152,7 @@ func TestNodeThatHangsIsNotAlive(t *testing.T) {
 	})
 }
 
-// TestGossipAloneKillsNobody: its packets may be lost while all else goes well. It is a hint.
+// TestGossipAloneDoesNotMarkNodeDead covers lost gossip packets on an otherwise healthy network.
 func TestGossipAloneKillsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -173,7 +174,7 @@ func TestGossipAloneKillsNobody(t *testing.T) {
 		within(t, 5*time.Second, "b is not alive", func() bool { return !r.node(t, "b").Alive && !r.found(t, "drive-b").Alive })
 		r.village.quietly("b:9001", func(h *home) { h.silent = false })
 		within(t, lostInterval+3*time.Second, "b is alive again", func() bool { return r.node(t, "b").Alive && r.found(t, "drive-b").Alive })
-		// One that says that it goes is believed, though it answers still.
+		// A node that announces its shutdown is marked dead even though it still responds.
 		r.village.edit(func() {
 			m := r.village.members[nodeID("c")]
 			m.Left, m.Since = true, time.Now()
@@ -190,7 +191,6 @@ func TestGossipAloneKillsNobody(t *testing.T) {
 	})
 }
 
-// TestOneLostAnswerChangesNothing: a node is not given up for a hiccup.
 func TestOneLostAnswerChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -199,7 +199,7 @@ func TestOneLostAnswerChangesNothing(t *testing.T) {
 		for range 5 {
 			r.village.quietly("b:9001", func(h *home) { h.silent = true })
 			began := r.village.asks()
-			for r.village.asks() < began+3 { // each is asked once: b hangs in that
+			for r.village.asks() < began+3 { // wait until each node has been polled once; b's poll hangs
 				pass(time.Millisecond)
 			}
 			pass(900 * time.Millisecond)
@@ -233,7 +233,7 @@ func TestDriveThatIsOutOrUnpluggedIsNotAlive(t *testing.T) {
 		if !p.Full() {
 			t.Error("a full drive is not noticed")
 		}
-		// Those of this process need no poll.
+		// Local drive failures take effect without a poll.
 		mine.set(func(s *node.Status) { s.Out = true })
 		if chosen, _ := p.Place(id.Data{1}, 1); chosen[0] != (id.Drive{}) {
 			t.Fatalf("placed on %v", chosen)
@@ -241,7 +241,8 @@ func TestDriveThatIsOutOrUnpluggedIsNotAlive(t *testing.T) {
 	})
 }
 
-// TestReasonOfAnEarlierStartIsForgotten: a drive that was out, and that its node has not opened since, has another reason now.
+// TestStaleOfflineReasonIsCleared checks that a drive's failure reason is cleared when its node
+// restarts without the drive.
 func TestReasonOfAnEarlierStartIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -271,7 +272,7 @@ func TestDrainingTakesNoShards(t *testing.T) {
 		}
 		pass(1100 * time.Millisecond)
 		p := Placer{Directory: r.Directory}
-		for _, out := range []bool{false, true, false} { // what a local drive says of itself does not undo it
+		for _, out := range []bool{false, true, false} { // a local status change must not override draining
 			pass(5 * time.Second)
 			mine.set(func(s *node.Status) { s.Out = out })
 			if chosen, _ := p.Place(id.Data{1}, 2); chosen[0] != driveID("drive-d") || chosen[1] != (id.Drive{}) {
@@ -287,7 +288,8 @@ func TestDrainingTakesNoShards(t *testing.T) {
 	})
 }
 
-// TestChangeOfLayoutIsSeenWithinTheInterval, and at once when it is nudged.
+// TestLayoutChangeIsSeenWithinInterval also checks that a change notification takes effect
+// immediately.
 func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -325,7 +327,8 @@ func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 	})
 }
 
-// TestWaysNeedNoLayout: without them the group that has the layout finds no leader.
+// TestRoutesWorkWithoutLayout checks that routes exist before the layout is read. The system group
+// needs them to elect a leader.
 func TestWaysNeedNoLayout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, g := newVillage(), newGroup()
@@ -348,13 +351,14 @@ func TestWaysNeedNoLayout(t *testing.T) {
 		}
 		v.kill(front.ID)
 		synctest.Wait()
-		if len(r.View().Nodes) != 2 { // what the layout does not name is there while it is alive
+		if len(r.View().Nodes) != 2 { // a node that is not in the layout is listed only while alive
 			t.Fatalf("%+v", r.View().Nodes)
 		}
 	})
 }
 
-// TestOneProcessAsksNobody, though its layout knows other nodes.
+// TestSingleProcessDoesNotPoll checks that single-process mode does not poll other nodes listed in
+// the layout.
 func TestOneProcessAsksNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -368,7 +372,7 @@ func TestOneProcessAsksNobody(t *testing.T) {
 	})
 }
 
-// TestMovedDriveIsFoundWhereItIs: the node that has it knows better than the layout.
+// TestMovedDriveIsRoutedToNewNode checks that a node's drive report overrides the layout.
 func TestMovedDriveIsFoundWhereItIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)
@@ -383,7 +387,7 @@ func TestMovedDriveIsFoundWhereItIs(t *testing.T) {
 	})
 }
 
-// TestFreeSpaceIsNoChange: those who wait for one are not woken each two seconds.
+// TestFreeSpaceUpdateDoesNotSignalChange checks that waiters are not woken by every poll.
 func TestFreeSpaceIsNoChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, mine := fourNodes(t)
@@ -406,7 +410,7 @@ func TestFreeSpaceIsNoChange(t *testing.T) {
 	})
 }
 
-// TestPlacingAllocatesNoMoreThanPlacement: it is on the way of every Put.
+// TestCandidatesDoesNotAllocate guards a call that every Put makes.
 func TestPlacingAllocatesNoMoreThanPlacement(t *testing.T) {
 	g := newGroup()
 	mine := []node.Drive{newLocal("drive-a"), newLocal("drive-b"), newLocal("drive-c")}
@@ -423,7 +427,6 @@ func TestPlacingAllocatesNoMoreThanPlacement(t *testing.T) {
 	}
 }
 
-// TestClocksOfOthersAreKnown, as long as they answer.
 func TestClocksOfOthersAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := fourNodes(t)

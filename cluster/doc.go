@@ -1,21 +1,24 @@
-// Package cluster knows which nodes and drives there are and where shards go. Placement itself is
-// the pure function of package placement; this package feeds it with the state of the drives.
+// Package cluster tracks the nodes and drives of a cluster and chooses drives for shards. The
+// placement algorithm is a pure function in package placement; this package supplies it with the
+// state of the drives.
 //
-// # Nouns
+// # Concepts
 //
-// The layout is the record of the system group: nodes, drives, the states that they are meant to have,
-// and settings. A View joins it with the present: gossip (package gossip) says which nodes are alive, and
-// each storage node reports its drives every few seconds. The Directory of a node keeps the View up to
-// date, and has the ways to the drives.
+// The layout is stored in the system group. It lists the nodes and drives, their intended states,
+// and the cluster settings. A View combines the layout with live information: gossip (package
+// gossip) reports which nodes are alive, and every storage node is polled for its drives every few
+// seconds. Each node has a Directory, which keeps the View up to date and maintains the routes to
+// the drives.
 //
 // # Invariants
 //
-//  1. A published View never changes, so it can be used without a lock.
-//  2. Only the layout says that a drive exists. A drive is where a node reports it, or, if none does, where
-//     the layout has it.
-//  3. A drive is alive if its node is alive and does not report the drive as out. A node is dead after two
-//     questions in a row without an answer. When gossip calls it dead, it is asked at once, and one is
-//     enough. A node that announces its stop is believed.
-//  4. The ways to the drives do not depend on the layout. The layout is in a group, and a cluster that
-//     has just started needs these ways to elect the group's leader.
+//  1. A published View is immutable, so it can be used without a lock.
+//  2. A drive exists only if it is in the layout. It is located on the node that reports it or, if
+//     no node does, on the node recorded in the layout.
+//  3. A drive is alive if its node is alive and does not report the drive as offline. A node is
+//     considered dead after two consecutive failed polls. If gossip declares it dead, it is polled
+//     immediately and one failure is enough. A node that announces its shutdown is considered dead
+//     without a poll.
+//  4. Routes to drives do not depend on the layout. The layout is stored in a Raft group, and a
+//     cluster that has just started needs the routes to elect that group's leader.
 package cluster

@@ -7,40 +7,45 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DriveState is where a drive is in its life, as a node sees it: the layout's word, and what polling found out about the drive.
-// DriveChanges has all that leads from one state to the next.
+// DriveState is the lifecycle state of a drive as seen by one node. It combines the state stored in
+// the layout with the result of polling. DriveTransitions lists the valid transitions.
 type DriveState uint8
 
 const (
-	// DriveUnknown is in no layout yet.
+	// DriveUnknown means that the drive is not in the layout yet.
 	DriveUnknown DriveState = iota
-	// DriveActive takes new shards and replicas.
+	// DriveActive means that the drive accepts new shards and replicas.
 	DriveActive
-	// DriveFull has reached its reserve: it serves reads and deletions, and takes nothing new.
+	// DriveFull means that only the drive's reserved space is left. It serves reads and deletes but
+	// accepts no new data.
 	DriveFull
-	// DriveDown does not serve: it is out (DriveView.Status says why), or its node is unreachable. Its data still counts.
+	// DriveDown means that the drive is offline (see DriveView.Status for the reason) or its node
+	// is unreachable. Its data is not considered lost.
 	DriveDown
-	// DriveDraining is to be emptied, or its node is. It serves reads, and its data moves to others.
+	// DriveDraining means that the drive or its node is being drained. It serves reads while its
+	// data moves to other drives.
 	DriveDraining
-	// DriveLost is given up, replaced or removed: what it held is rebuilt on others.
+	// DriveLost means that the drive was marked as lost, replaced or removed. Its data is rebuilt
+	// on other drives.
 	DriveLost
-	// DriveRetired holds nothing that anybody needs.
+	// DriveRetired means that the drive holds no data that is still needed.
 	DriveRetired
 )
 
-// String is the name in documents. JSON and stored records have names of their own, see stored.
+// String returns the name used in the documentation. JSON and the layout use different names; see
+// storedStates.
 func (s DriveState) String() string {
 	return [...]string{"unknown", "active", "full", "down", "draining", "lost", "retired"}[s]
 }
 
-// stored lists what the layout's record of a drive in a state may say.
+// storedStates returns the states that the layout may record for a drive in state s.
 func (s DriveState) stored() []metapb.Drive_State {
 	switch s {
 	case DriveActive, DriveFull:
 		return []metapb.Drive_State{metapb.Drive_ACTIVE}
-	case DriveDraining: // ACTIVE where its node is drained
+	case DriveDraining: // ACTIVE if the whole node is draining
 		return []metapb.Drive_State{metapb.Drive_DRAINING, metapb.Drive_ACTIVE}
-	case DriveDown: // a drive that is being emptied goes on with that when it is back
+	case DriveDown: // a draining drive resumes draining when it returns
 		return []metapb.Drive_State{metapb.Drive_ACTIVE, metapb.Drive_DRAINING}
 	case DriveLost:
 		return []metapb.Drive_State{metapb.Drive_GONE}
@@ -50,15 +55,16 @@ func (s DriveState) stored() []metapb.Drive_State {
 	return nil
 }
 
-// DriveChange leads from any of some states to the next.
+// DriveTransition is a valid change from any of the From states to the To state.
 type DriveChange struct {
 	From []DriveState
 	To   DriveState
-	// When it happens.
+	// When describes the cause of the transition.
 	When string
 }
 
-// DriveChanges are all changes of a drive's state. docs/cluster.md has the same table.
+// DriveTransitions returns all valid drive state transitions. A test keeps the table in
+// docs/cluster.md identical.
 func DriveChanges() []DriveChange {
 	return []DriveChange{
 		{[]DriveState{DriveUnknown}, DriveActive, "its node registers it"},
@@ -78,8 +84,8 @@ func DriveChanges() []DriveChange {
 	}
 }
 
-// CheckDriveChange refuses to write a state into the layout that none of DriveChanges leads to. It is no change to write the same
-// state again.
+// CheckDriveTransition returns an error unless DriveTransitions allows the stored state to change
+// from one value to the other. Writing the same state again is always allowed.
 func CheckDriveChange(from, to metapb.Drive_State) error {
 	for _, c := range DriveChanges() {
 		leads := func(s DriveState) bool { return slices.Contains(s.stored(), from) }
@@ -90,7 +96,8 @@ func CheckDriveChange(from, to metapb.Drive_State) error {
 	return kind.New(kind.InvalidArgument, "cluster: nothing leads a drive from %s to %s", from, to)
 }
 
-// StateOf is the state of a drive. nodeLeaves says that its node is to be emptied.
+// EffectiveDriveState returns the lifecycle state of d. nodeDraining indicates that the drive's
+// node is being drained.
 func StateOf(d *DriveView, nodeLeaves bool) DriveState {
 	switch {
 	case d.State == metapb.Drive_GONE:

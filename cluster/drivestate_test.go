@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestDriveStateFromView: one word for what layout and polling say together.
+// TestDriveStateFromView checks how the stored state and the poll result are combined.
 func TestDriveStateFromView(t *testing.T) {
 	active, draining, gone, retired := metapb.Drive_ACTIVE, metapb.Drive_DRAINING, metapb.Drive_GONE, metapb.Drive_RETIRED
 	for _, c := range []struct {
@@ -38,7 +38,8 @@ func TestDriveStateFromView(t *testing.T) {
 	}
 }
 
-// TestDriveChangesReachEveryState from a new drive, and lead from each to retired.
+// TestDriveTransitionsReachEveryState checks that every state is reachable from DriveUnknown and
+// can reach DriveRetired.
 func TestDriveChangesReachEveryState(t *testing.T) {
 	reach := func(from DriveState) map[DriveState]bool {
 		seen := map[DriveState]bool{from: true}
@@ -59,7 +60,8 @@ func TestDriveChangesReachEveryState(t *testing.T) {
 	}
 }
 
-// TestDriveChangesAreDocumented: docs/cluster.md has each, and no other.
+// TestDriveTransitionsAreDocumented checks that the table in docs/cluster.md matches
+// DriveTransitions.
 func TestDriveChangesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/cluster.md")
 	if err != nil {

@@ -21,14 +21,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// group is a system group of one replica that is always there, unless it is told not to answer.
+// fakeGroup is a single-replica system group. Its queries fail while down is set.
 type group struct {
 	mu     sync.Mutex
 	store  *fsm.MapStore
 	index  uint64
 	down   bool
 	asked  int
-	before func(*metapb.Command) // a change that gets in between
+	before func(*metapb.Command) // runs once before the next command, to inject a concurrent change
 }
 
 func newGroup() *group { return &group{store: fsm.NewMapStore()} }
@@ -66,7 +66,7 @@ func (g *group) Ask(_ context.Context, n uint32, q *metapb.Query) (*metapb.Answe
 	return a, err
 }
 
-// asks is how often it was asked.
+// queryCount returns the number of queries received.
 func (g *group) asks() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -101,7 +101,7 @@ func (g *group) put(t *testing.T, c *metapb.PutDrive) {
 	}
 }
 
-// village is a gossip and the nodes that it talks of.
+// fakeGossip simulates gossip and the nodes that it reports.
 type village struct {
 	mu      sync.Mutex
 	members map[id.Node]gossip.Member
@@ -111,11 +111,11 @@ type village struct {
 	polls   int
 }
 
-// home is a node that can be asked.
+// fakePeer is a simulated node that responds to polls.
 type home struct {
 	drives []node.Status
-	silent bool          // it hangs
-	ahead  time.Duration // its clock
+	silent bool          // polls block until they time out
+	ahead  time.Duration // how far its clock is ahead
 }
 
 func newVillage() *village {
@@ -130,7 +130,7 @@ func (v *village) edit(f func()) {
 	v.changed = make(chan struct{})
 }
 
-// settle puts a node there, with its drives.
+// addNode adds a live node with the given drives.
 func (v *village) settle(n gossip.Node, drives ...node.Status) {
 	v.edit(func() {
 		v.members[n.ID] = gossip.Member{Node: n, Alive: true}
@@ -147,7 +147,7 @@ func (v *village) kill(n id.Node) {
 	})
 }
 
-// asks is how often nodes were asked.
+// pollCount returns the total number of polls.
 func (v *village) asks() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -160,7 +160,7 @@ func (v *village) told() int {
 	return v.nudges
 }
 
-// quietly changes what a node says without telling the gossip.
+// updatePeer changes a node's poll response without signaling a gossip change.
 func (v *village) quietly(address string, f func(h *home)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -201,7 +201,7 @@ func (v *village) ask(ctx context.Context, address string) (client.Report, error
 	return client.Report{}, ctx.Err()
 }
 
-// far is a drive of another node.
+// fakeRemoteDrive is a RemoteDrive that only stores its status.
 type far struct {
 	node.Drive
 	address string
@@ -221,7 +221,7 @@ func (f *far) Status() node.Status {
 	return f.status
 }
 
-// local is a drive of this process whose status a test sets.
+// fakeLocalDrive is a local drive whose status the test controls.
 type local struct {
 	node.Drive
 	mu     sync.Mutex
@@ -257,7 +257,7 @@ func status(name string) node.Status {
 	return node.Status{ID: driveID(name), Path: "/" + name, TotalBytes: 100, FreeBytes: 50}
 }
 
-// rig is a node with its directory, in a village.
+// testNode is a node with a running Directory and fake dependencies.
 type rig struct {
 	*Directory
 	village *village
@@ -293,13 +293,13 @@ func newRig(t *testing.T, self gossip.Node, v *village, g *group, locals ...node
 	return r
 }
 
-// membership is that of the rig's node.
+// membership returns a Membership that uses the node's Directory and system group.
 func (r *rig) membership(self gossip.Node, locals ...node.Drive) Membership {
 	return Membership{Metadata: r.group, Drives: client.NewDrives(locals...), Cluster: self.Cluster, Node: self, Directory: r.Directory,
 		Scheme: erasure.Scheme{K: 2, M: 2}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)}
 }
 
-// found is the View's record of a drive.
+// driveView returns the named drive from the current View.
 func (r *rig) found(t *testing.T, name string) DriveView {
 	t.Helper()
 	for _, d := range r.View().Drives {

@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestANodeAtTheAddressOfAnotherDoesNotAnswerForIt: a node that was wiped is a new one at the old address. What
-// is said there is not the old one's word, for it would have the new one's drives.
+// TestPollTargetsExcludeReplacedNodes covers a wiped node that restarts with a new ID at its old
+// address. Polling the old ID would attribute the new node's drives to it.
 func TestANodeAtTheAddressOfAnotherDoesNotAnswerForIt(t *testing.T) {
 	record := func(n gossip.Node) *metapb.Node {
 		return &metapb.Node{Id: n.ID[:], PeerAddress: n.PeerAddress, Storage: true}
@@ -24,7 +24,7 @@ func TestANodeAtTheAddressOfAnotherDoesNotAnswerForIt(t *testing.T) {
 	s := &state{
 		d:      &Directory{cfg: DirectoryConfig{Self: self, Ask: ask, Now: time.Now}},
 		layout: &metapb.ClusterLayout{Nodes: []*metapb.Node{record(self), record(wiped), record(other), record(old), record(away)}},
-		// Gossip takes a second or two to notice that the one before this node is dead.
+		// Gossip takes a second or two to detect that this node's predecessor is dead.
 		members: []gossip.Member{{Node: other, Alive: true}, {Node: wiped, Alive: true}},
 	}
 	all := s.targets()

@@ -18,46 +18,49 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Metadata is what membership needs of the system group.
+// Metadata is the interface through which this package accesses the system group.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
-// Membership keeps the system group's list of nodes and drives in step with those that are there.
+// Membership keeps the nodes and drives recorded in the system group in sync with those that are
+// actually present.
 type Membership struct {
 	Metadata Metadata
-	// Drives are those of this process.
+	// Drives provides the local drives.
 	Drives  Drives
 	Cluster id.Cluster
-	// Node is this node; zero where there is one process, which registers drives only.
+	// Node is the local node. It is zero in single-process mode, where only drives are registered.
 	Node gossip.Node
-	// Directory knows where other nodes see drives; nil where there is one process.
+	// Directory is used to detect drives that other nodes report. It is nil in single-process mode.
 	Directory *Directory
-	// Scheme of a new cluster; an existing one keeps its own.
+	// Scheme is the erasure scheme for a new cluster. An existing cluster keeps its scheme.
 	Scheme erasure.Scheme
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// State is what the system group says.
+// JoinResult describes the cluster and this node's drives after Join.
 type State struct {
 	Scheme erasure.Scheme
-	// Version of the layout that has this node and its drives; 0 if that was written by a version that did not count.
+	// Version is the layout version that includes this node and its drives. It is 0 if the layout
+	// was written by a release without layout versions.
 	Version uint64
-	Lost    []id.Drive // gone for good; records may still name them
-	Absent  []id.Drive // expected here, but not there and not replaced
-	// Removed are drives here that an operator took out of the cluster: they are left alone.
+	Lost    []id.Drive // permanently lost; metadata may still reference them
+	Absent  []id.Drive // expected on this node, but neither present nor replaced
+	// Removed lists the local drives that an operator removed from the cluster. They are not used.
 	Removed []id.Drive
 }
 
-// joinTries bounds how often Join begins anew because another changed the same records.
+// maxJoinAttempts is the maximum number of attempts that Join makes when it conflicts with
+// concurrent updates.
 const joinTries = 5
 
-// Join registers the cluster at its first start, this node, and its drives that are new or have
-// moved here. A drive whose place (path) on this node another drive has taken is gone for good; one
-// that is just not there may come back. It may be said again at any time.
+// Join registers this node and any of its drives that are new or were moved here. On the first
+// start it also creates the cluster record. A drive whose path is now used by another drive is
+// marked as lost, whereas a drive that is merely absent may return. Join is idempotent.
 func (m Membership) Join(ctx context.Context) (State, error) {
 	scheme, err := m.cluster(ctx)
 	if err != nil {
@@ -103,7 +106,7 @@ func (m Membership) join(ctx context.Context, scheme erasure.Scheme) (State, err
 	return st, m.missing(ctx, &st, known, present, taken)
 }
 
-// putNode registers this node if the layout does not say the same of it.
+// registerNode writes this node's record to the layout unless it is already up to date.
 func (m Membership) putNode(ctx context.Context, st *State, nodes []*metapb.Node) error {
 	if m.Node.ID == (id.Node{}) {
 		return nil
@@ -133,7 +136,8 @@ func (m Membership) putNode(ctx context.Context, st *State, nodes []*metapb.Node
 	return m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutNode{PutNode: want}})
 }
 
-// forgetFronts ends earlier lives of this front: it has no drive to keep its ID on, and nobody else is at its address.
+// removeStaleFrontNodes deletes the records left by earlier runs of this front node. A front node
+// has no drive on which to persist its ID, so the records are matched by address.
 func (m Membership) forgetFronts(ctx context.Context, st *State, nodes []*metapb.Node) error {
 	for _, old := range nodes {
 		if m.Node.Storage || old.Storage || old.Removed || old.PeerAddress != m.Node.PeerAddress || string(old.Id) == string(m.Node.ID[:]) {
@@ -146,12 +150,13 @@ func (m Membership) forgetFronts(ctx context.Context, st *State, nodes []*metapb
 	return nil
 }
 
-// ForgetFront is the command that takes the record of a front away.
+// RemoveFrontNodeCommand returns a command that deletes the record of a front node.
 func ForgetFront(node []byte) *metapb.Command {
 	return &metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: node}, Forget: true}}}
 }
 
-// Leave takes a front off the list that is about to stop: nobody waits for it then. A node with drives is waited for.
+// Leave removes a stopping front node from the layout so that other nodes do not wait for it. It
+// does nothing on a storage node.
 func (m Membership) Leave(ctx context.Context) error {
 	if m.Node.Storage || m.Node.ID == (id.Node{}) {
 		return nil
@@ -159,7 +164,8 @@ func (m Membership) Leave(ctx context.Context) error {
 	return m.apply(ctx, &State{}, ForgetFront(m.Node.ID[:]))
 }
 
-// putDrive registers a drive that is here if the layout does not say the same of it.
+// registerDrive writes a local drive's record to the layout unless it is already up to date. It
+// reports whether an operator has removed the drive.
 func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old *metapb.Drive) (removed bool, err error) {
 	want := &metapb.PutDrive{IfAbsent: true, Drive: &metapb.Drive{Id: s.ID[:], Path: s.Path, Zone: m.Node.Zone, CapacityBytes: uint64(max(s.TotalBytes, 0))}}
 	if m.Node.ID != (id.Node{}) {
@@ -183,7 +189,7 @@ func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old 
 		case len(old.Node) > 0 && string(old.Node) != string(want.Drive.Node):
 			m.Logger.Info("a drive was moved here from another node", "drive", s.ID, "path", s.Path, "from", fmt.Sprintf("%x", old.Node))
 		}
-		if s.TotalBytes == 0 || s.Out { // it does not know
+		if s.TotalBytes == 0 || s.Out { // capacity is unknown
 			want.Drive.CapacityBytes = old.CapacityBytes
 		}
 		if proto.Equal(want.Drive, old) {
@@ -193,7 +199,8 @@ func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old 
 	return removed, m.apply(ctx, st, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: want}})
 }
 
-// missing sorts out the drives that the layout names and that are not here.
+// classifyMissingDrives adds drives that are in the layout but not present locally to st.Absent or
+// st.Lost, and marks replaced drives as lost.
 func (m Membership) missing(ctx context.Context, st *State, known map[id.Drive]*metapb.Drive, present map[id.Drive]bool, taken map[string]bool) error {
 	for drive, old := range known {
 		if present[drive] || old.State == metapb.Drive_RETIRED {
@@ -201,7 +208,7 @@ func (m Membership) missing(ctx context.Context, st *State, known map[id.Drive]*
 		}
 		if old.State != metapb.Drive_GONE {
 			if m.Node.ID != (id.Node{}) && string(old.Node) != string(m.Node.ID[:]) {
-				continue // another node's
+				continue // belongs to another node
 			}
 			if !taken[filepath.Clean(old.Path)] {
 				m.Logger.Warn("a drive is missing; mount its disk and check --data, then restart. To rebuild the data on a new disk, mount an empty one at the same path", "drive", drive, "path", old.Path)
@@ -226,7 +233,7 @@ func (m Membership) setState(ctx context.Context, st *State, drive id.Drive, sta
 		Drive: &metapb.Drive{Id: drive[:], State: state}, StateOnly: true, IfState: []metapb.Drive_State{from}}}})
 }
 
-// apply carries a command out and notes the layout that has it.
+// apply executes cmd in the system group and records the resulting layout version in st.
 func (m Membership) apply(ctx context.Context, st *State, cmd *metapb.Command) error {
 	cmd.NowMs = m.Now().UnixMilli()
 	done, err := m.Metadata.Apply(ctx, meta.SystemGroup, cmd)
@@ -237,8 +244,9 @@ func (m Membership) apply(ctx context.Context, st *State, cmd *metapb.Command) e
 	return err
 }
 
-// Keep registers drives of this node again that others gave up while they could not reach it,
-// until ctx ends: a process that hung, or a network that was cut, comes back without a start.
+// KeepRegistered runs until ctx is done and re-registers local drives that were marked as lost
+// while this node was unreachable. This lets a node recover from a hang or a network partition
+// without a restart.
 func (m Membership) Keep(ctx context.Context) {
 	for {
 		changed := m.Directory.Changed()
@@ -256,7 +264,7 @@ func (m Membership) Keep(ctx context.Context) {
 	}
 }
 
-// keepInterval is the time after which Keep tries again what failed.
+// registerRetryInterval is the delay before KeepRegistered retries a failed registration.
 const keepInterval = 5 * time.Second
 
 func (m Membership) givenUp() bool {
@@ -270,10 +278,11 @@ func (m Membership) givenUp() bool {
 	return false
 }
 
-// cluster reads the cluster's record, or writes it at the first start.
+// ensureClusterRecord returns the erasure scheme from the cluster record, creating the record on
+// the first start.
 func (m Membership) cluster(ctx context.Context) (erasure.Scheme, error) {
 	a, err := m.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
-	if err != nil && !kind.Is(err, kind.NotFound) { // there is none before the first start
+	if err != nil && !kind.Is(err, kind.NotFound) { // the record does not exist before the first start
 		return erasure.Scheme{}, err
 	}
 	if c := a.GetCluster(); c != nil {
@@ -283,7 +292,7 @@ func (m Membership) cluster(ctx context.Context) (erasure.Scheme, error) {
 		s := erasure.Scheme{K: int(c.K), M: int(c.M)}
 		return s, s.Validate()
 	}
-	if m.Scheme == (erasure.Scheme{}) { // only those who form the cluster know what it is to be
+	if m.Scheme == (erasure.Scheme{}) { // only the founding nodes know the scheme
 		return erasure.Scheme{}, kind.New(kind.Unavailable, "the nodes that form the cluster have not written its record yet")
 	}
 	return m.Scheme, m.apply(ctx, &State{}, &metapb.Command{Op: &metapb.Command_InitCluster{

@@ -18,7 +18,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// member is the membership of a node without a directory.
+// newMembership returns a Membership without a Directory.
 func member(g *group, self gossip.Node, drives ...node.Drive) Membership {
 	return Membership{Metadata: g, Drives: client.NewDrives(drives...), Cluster: clusterID("C"), Node: self,
 		Scheme: erasure.Scheme{K: 2, M: 2}, Now: func() time.Time { return time.UnixMilli(1000) }, Logger: slog.New(slog.DiscardHandler)}
@@ -33,7 +33,7 @@ func join(t *testing.T, m Membership) State {
 	return st
 }
 
-// at puts a drive at a path.
+// withPath sets the drive's path and returns the drive.
 func at(l *local, path string) *local {
 	l.set(func(s *node.Status) { s.Path = path })
 	return l
@@ -56,7 +56,7 @@ func TestJoinRegistersNodeAndDrivesOnce(t *testing.T) {
 	if g.index != index {
 		t.Errorf("a second start wrote %d commands", g.index-index)
 	}
-	// Who waits for this version and then stores has drives to store on.
+	// Callers wait for this version before writing, so it must include the drives.
 	if st.Version != index || again.Version != index {
 		t.Errorf("the layout that has the drives is said to be %d, and at the second start %d; want %d", st.Version, again.Version, index)
 	}
@@ -67,7 +67,8 @@ func TestJoinRegistersNodeAndDrivesOnce(t *testing.T) {
 	}
 }
 
-// TestReplacedDriveIsGoneOnItsNodeOnly: the same path on another node is another place.
+// TestDriveReplacementIsPerNode checks that replacing a drive does not affect a drive with the same
+// path on another node.
 func TestReplacedDriveIsGoneOnItsNodeOnly(t *testing.T) {
 	g := newGroup()
 	join(t, member(g, aNode("a", ""), at(newLocal("a1"), "/d1"), at(newLocal("a2"), "/d2")))
@@ -86,7 +87,7 @@ func TestReplacedDriveIsGoneOnItsNodeOnly(t *testing.T) {
 	}
 }
 
-// TestAFrontThatStartsAgainEndsItsEarlierLife: it has no drive that keeps its ID.
+// TestFrontNodeRestartRemovesOldRecord covers a front node, which gets a new ID on every start.
 func TestAFrontThatStartsAgainEndsItsEarlierLife(t *testing.T) {
 	g := newGroup()
 	for _, name := range []string{"first", "second", "elsewhere"} {
@@ -101,7 +102,8 @@ func TestAFrontThatStartsAgainEndsItsEarlierLife(t *testing.T) {
 	}
 }
 
-// TestAFrontThatStopsIsNotWaitedFor: as long as it is listed, each change of a bucket waits until it has forgotten that.
+// TestLeaveRemovesOnlyFrontNodes checks that a stopped front node is removed from the layout.
+// Otherwise every bucket change would wait for its cache to expire.
 func TestAFrontThatStopsIsNotWaitedFor(t *testing.T) {
 	g := newGroup()
 	front := aNode("front", "")
@@ -118,7 +120,7 @@ func TestAFrontThatStopsIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// listed are the names of the nodes of the layout.
+// nodeNames returns the sorted names of the nodes in the layout.
 func listed(t *testing.T, g *group) (names []string) {
 	t.Helper()
 	a, err := g.Ask(t.Context(), 0, &metapb.Query{Op: &metapb.Query_ListNodes{ListNodes: &metapb.ListNodes{}}})
@@ -132,7 +134,8 @@ func listed(t *testing.T, g *group) (names []string) {
 	return names
 }
 
-// TestOneProcessNeedsNoNode: what a single process of an earlier version wrote is still understood.
+// TestJoinWithoutNodeID checks compatibility with records that older releases wrote in
+// single-process mode.
 func TestOneProcessNeedsNoNode(t *testing.T) {
 	g := newGroup()
 	old := driveID("old")
@@ -158,7 +161,7 @@ func TestMovedDriveKeepsItsState(t *testing.T) {
 	}
 }
 
-// TestJoinDoesNotUndoWhatGetsInBetween: an operator drains a drive while its node starts.
+// TestJoinPreservesConcurrentUpdate drains a drive while its node is starting.
 func TestJoinDoesNotUndoWhatGetsInBetween(t *testing.T) {
 	g := newGroup()
 	d := driveID("one")
@@ -173,7 +176,8 @@ func TestJoinDoesNotUndoWhatGetsInBetween(t *testing.T) {
 	}
 }
 
-// TestRemovedStaysRemoved: a start is no operator's word.
+// TestJoinDoesNotReactivateRemovedDrive checks that a restart does not undo an operator's removal
+// of a drive or node.
 func TestRemovedStaysRemoved(t *testing.T) {
 	g := newGroup()
 	d, n := driveID("one"), nodeID("a")
@@ -193,7 +197,7 @@ func TestRemovedStaysRemoved(t *testing.T) {
 	}
 }
 
-// TestGivenUpDriveRegistersAgainByItself: its node hung, and was not started anew.
+// TestLostDriveReregistersAutomatically covers a node that recovers from a hang without restarting.
 func TestGivenUpDriveRegistersAgainByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, mine := fourNodes(t)
@@ -213,7 +217,7 @@ func TestGivenUpDriveRegistersAgainByItself(t *testing.T) {
 			g.put(t, &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true})
 			pass(10 * time.Second)
 			want := metapb.Drive_ACTIVE
-			if out { // a drive that failed is given up with reason
+			if out { // a drive that really failed stays lost
 				want = metapb.Drive_GONE
 			}
 			if rec := g.drive(t, d); rec.State != want {
@@ -223,7 +227,8 @@ func TestGivenUpDriveRegistersAgainByItself(t *testing.T) {
 	})
 }
 
-// TestCopiedDriveIsRefused: two that think they are the same would each vote.
+// TestCopiedDriveIsRejected checks that two nodes cannot use the same drive ID, because both copies
+// would vote in Raft.
 func TestCopiedDriveIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, mine := fourNodes(t)
@@ -233,7 +238,7 @@ func TestCopiedDriveIsRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), nodeID("b").String()) {
 			t.Fatal(err)
 		}
-		r.village.kill(nodeID("b")) // then it was moved
+		r.village.kill(nodeID("b")) // with b dead, the drive counts as moved
 		pass(time.Second)
 		if _, err := r.membership(aNode("a", "z-a"), mine, copied).Join(t.Context()); err != nil {
 			t.Fatal(err)

@@ -10,21 +10,21 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Drives are the drives that this process reaches.
+// Drives lists the drives that this process can reach.
 type Drives interface {
 	All() []node.Drive
 }
 
-// Placer places shards on the drives that take writes.
+// Placer chooses writable drives for shards.
 type Placer struct {
-	// Drives are those of the one process there is, where there is no Directory.
+	// Drives provides the drives in single-process mode, where Directory is nil.
 	Drives Drives
-	// Directory knows the drives of a cluster.
+	// Directory provides the drives of a cluster.
 	Directory *Directory
 }
 
-// Place chooses n drives for a data ID in shard order, and spares. Where fewer than n take
-// writes the rest are zero.
+// Place returns n drives for the data ID, in shard order, and a list of spare drives. If fewer than
+// n drives are writable, the remaining entries are zero.
 func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	if p.Directory != nil {
 		return placement.Choose(p.Directory.candidates(), data, n, p.Directory.View().Scheme.M)
@@ -36,12 +36,12 @@ func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 		candidates = append(candidates, placement.Candidate{
 			ID: s.ID, Weight: float64(s.TotalBytes), Healthy: !s.Out && !s.ReadOnly})
 	}
-	return placement.Choose(candidates, data, n, 0) // of one node
+	return placement.Choose(candidates, data, n, 0) // all drives are on one node
 }
 
-// Full reports whether a drive has come down to its reserve. Shards then go to others, but metadata
-// replicas stay where they are: what is inlined in metadata would eat up the reserve, and Badger,
-// which writes through a mapping, does not survive a file system that is really full.
+// Full reports whether any drive has only its reserved space left. Shards can go to other drives,
+// but metadata replicas cannot, so inline data would use up the reserve. Badger writes through a
+// memory mapping and crashes if the file system fills up completely.
 func (p Placer) Full() bool {
 	if p.Directory != nil {
 		s := p.Directory.latest.Load()
@@ -50,7 +50,8 @@ func (p Placer) Full() bool {
 	return slices.ContainsFunc(p.Drives.All(), func(d node.Drive) bool { return d.Status().ReadOnly })
 }
 
-// Left reports whether a drive was emptied and retired, or given up, as far as is known here.
+// IsRetiredOrLost reports whether the drive is retired or marked as lost in this node's current
+// view.
 func (p Placer) Left(d id.Drive) bool {
 	if p.Directory == nil {
 		return false
@@ -60,8 +61,8 @@ func (p Placer) Left(d id.Drive) bool {
 	})
 }
 
-// candidates are the View's, but for drives of this process, which are asked: one that has just
-// failed or filled up takes no shard, as in a single process.
+// candidates returns the placement candidates of the current View. It rechecks the status of local
+// drives, so that a drive that has just failed or filled up receives no shards.
 func (d *Directory) candidates() []placement.Candidate {
 	s := d.latest.Load()
 	all, copied := s.candidates, false

@@ -12,69 +12,74 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// View is the cluster at one moment: what the layout in the system group says (the truth), and what
-// gossip and polling found out about who is alive (a hint). It is never changed once it is published.
+// View is an immutable snapshot of the cluster. It combines the layout from the system group, which
+// is authoritative, with liveness information from gossip and polling, which is advisory.
 type View struct {
-	// Version is the layout's: the index of the last command that changed it.
+	// Version is the layout version, which is the log index of the last command that changed the
+	// layout.
 	Version uint64
-	// Level is the protocol level at which the cluster works; 0 while that is not known, and then nothing may be used
-	// that an older node would misread.
+	// Level is the cluster's active protocol level. It is 0 while unknown, in which case no feature
+	// may be used that an older node would misinterpret.
 	Level    release.Level
 	Cluster  id.Cluster
 	Scheme   erasure.Scheme
 	Nodes    []NodeView
-	Drives   []DriveView // in the order of their IDs
+	Drives   []DriveView // sorted by ID
 	Settings *metapb.Settings
 }
 
-// NodeView is one node of a View.
+// NodeView describes one node in a View.
 type NodeView struct {
 	ID          id.Node
 	Name, Zone  string
-	PeerAddress string // host:port of gRPC; "" if it has none
+	PeerAddress string // host:port of the gRPC server, or "" if there is none
 	S3Address   string
 	Storage     bool
 	State       metapb.Node_State
-	Removed     bool // by an operator: it does not come back by itself
+	Removed     bool // removed by an operator; does not rejoin automatically
 	Local       bool
 	Alive       bool
-	Since       time.Time // when Alive last changed, as seen from here
-	// Program is what it runs, or ran when it was last there; zero: 0.1.0, which does not say.
+	Since       time.Time // when this node last saw Alive change
+	// Program is the software that the node runs or last ran. It is zero for release 0.1.0, which
+	// does not report a version.
 	Program Program
 }
 
-// Program is a node's version.
+// Program describes the software version of a node.
 type Program struct {
 	Version  string
 	Levels   release.Range
-	Replaced time.Time // when the version changed last; zero: never
+	Replaced time.Time // when the version last changed, or zero if it never has
 }
 
-// DriveView is one drive of a View.
+// DriveView describes one drive in a View.
 type DriveView struct {
 	ID    id.Drive
 	Node  id.Node
 	Zone  string
 	State metapb.Drive_State
-	// Removed by an operator: it does not come back by itself.
+	// Removed is set if an operator removed the drive. Such a drive is not reactivated
+	// automatically.
 	Removed bool
 	Changed time.Time // when State last changed
 	Local   bool
-	// CapacityBytes is its share in placement: what the layout says, the same on every node.
+	// CapacityBytes is the drive's placement weight. It comes from the layout, so all nodes agree
+	// on it.
 	CapacityBytes int64
-	// Alive: its node answers and says that the drive is not out.
+	// Alive is set if the drive's node is reachable and does not report the drive as offline.
 	Alive  bool
-	Since  time.Time   // when Alive last changed, as seen from here
-	Status node.Status // the newest known; of a drive that is not alive, the last one
+	Since  time.Time   // when this node last saw Alive change
+	Status node.Status // most recently reported status, even if the drive is not alive
 }
 
-// StillNeeded reports whether a node runs with drives that are not retired. Even if it was removed, nothing may lock it out.
+// StillNeeded reports whether n is alive and has drives that are not retired. Such a node must not
+// be locked out of the cluster, even if it was removed.
 func (v *View) StillNeeded(n *NodeView) bool {
 	return n.Alive && slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Node == n.ID && d.State != metapb.Drive_RETIRED })
 }
 
-// Candidates are the drives that exist, in the order of their IDs. Healthy are those that shards of
-// new data may go to now.
+// Candidates returns the drives that are neither lost nor retired, sorted by ID. A candidate is
+// Healthy if it can accept new shards now.
 func (v *View) Candidates() []placement.Candidate {
 	active := make(map[id.Node]bool, len(v.Nodes))
 	for i := range v.Nodes {

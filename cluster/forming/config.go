@@ -13,88 +13,101 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// Self is this node.
+// Self describes the local node.
 type Self struct {
 	ID         id.Node
 	Name, Zone string
-	// PeerAddress, GossipAddress and S3Address are host:port, as others reach them.
+	// PeerAddress, GossipAddress and S3Address are the host:port addresses advertised to other
+	// nodes.
 	PeerAddress, GossipAddress, S3Address string
-	// Paths of its drives; a node without any is a front, which joins and never forms.
+	// Paths lists the node's data directories. It is empty for a front node, which can join a
+	// cluster but not form one.
 	Paths []string
 }
 
-// Caller reaches other nodes; NewCaller makes one over rpc.
+// Caller sends formation requests to other nodes. NewCaller returns an RPC implementation.
 type Caller interface {
 	Hello(ctx context.Context, address string, h *formpb.Hello) (*formpb.Hello, error)
 	Accept(ctx context.Context, address string, p *formpb.Plan) (*formpb.Outcome, error)
 	Decide(ctx context.Context, address string, d *formpb.Decision) (*formpb.Outcome, error)
 }
 
-// Store keeps what must not be forgotten. Save is durable before it returns.
+// Store persists the formation state. Save must not return until the state is durable.
 type Store interface {
-	Load() (*formpb.Saved, error) // nil if there is nothing
+	Load() (*formpb.Saved, error) // returns nil if nothing was saved
 	Save(*formpb.Saved) error
 }
 
-// Design is what a cluster is made of, by the drives of its nodes.
+// ClusterParams holds the parameters of a new cluster that depend on the number of drives.
 type Design struct {
 	Scheme           erasure.Scheme
-	Groups, Replicas int // of object keys, and of each group
+	Groups, Replicas int // number of groups for object keys, and replicas per group
 }
 
-// Config says what a node brings to a cluster, and with whom it makes one.
+// Config configures a Former.
 type Config struct {
 	Self Self
-	// Expect is the number of storage nodes that form the cluster; 0: wait for one to join.
+	// Expect is the number of storage nodes required to form the cluster. If it is 0, the node only
+	// joins an existing cluster.
 	Expect int
-	// Had is the file by which this node had a cluster, although its drives are empty. Expect is 0 then.
+	// PreviousClusterFile is set if the drives are empty but a file shows that this node belonged
+	// to a cluster. It is the path of that file, and Expect is then 0.
 	Had string
-	// Scheme that was asked for; zero: by the number of drives. All nodes must ask for the same.
+	// Scheme is the requested erasure scheme, or zero to choose one from the number of drives. It
+	// must be the same on all nodes.
 	Scheme erasure.Scheme
-	// Join are host:port of others' gRPC. This node's own may be among them.
+	// Join lists the gRPC addresses (host:port) of other nodes. It may include this node's own
+	// address.
 	Join []string
-	// Resolve finds the addresses (host:port) behind one of Join: a name may stand for many nodes. nil: each for one.
+	// Resolve expands an entry of Join into host:port addresses, because one name may resolve to
+	// many nodes. If it is nil, each entry is treated as one node.
 	Resolve func(ctx context.Context, address string) []string
-	// Cluster that this node belongs to already: then it only answers.
+	// Cluster is the cluster that this node already belongs to, if any. A member only responds to
+	// other nodes.
 	Cluster id.Cluster
 	Caller  Caller
 	Store   Store
-	// Design decides for the coordinator. scheme is Config.Scheme.
+	// ChooseParams is called on the coordinator to choose the cluster's parameters. The scheme
+	// argument is Config.Scheme.
 	Design func(drivesPerNode []int, scheme erasure.Scheme) (Design, error)
-	// Draw makes the sealed root key of a new cluster, for its plan. nil: the plan has none.
+	// GenerateKeyring creates the sealed root key for a new cluster's plan. If it is nil, the plan
+	// has no root key.
 	Draw func(cluster id.Cluster) ([]byte, error)
-	// Keyring is the cluster's sealed root key as this node knows it, for nodes that join; nil while it knows none. May be nil.
+	// Keyring returns the cluster's sealed root key for joining nodes, or nil if it is not known
+	// yet. The field is optional.
 	Keyring func() []byte
-	// Rand draws identifiers; default crypto/rand.
+	// Rand is the source of random IDs. It defaults to crypto/rand.
 	Rand   io.Reader
 	Logger *slog.Logger
 }
 
-// The times of the protocol, and its bounds.
+// Protocol timeouts and limits.
 const (
-	// roundPause is the time between rounds of greetings.
+	// roundInterval is the time between rounds of Hello requests.
 	roundPause = time.Second
-	// fresh is how long a node counts as in sight after it was heard.
+	// peerTTL is how long a node counts as reachable after its last message.
 	fresh = 5 * time.Second
-	// callTimeout bounds one call to one node.
+	// callTimeout is the timeout for a single RPC.
 	callTimeout = 2 * time.Second
-	// acceptPatience is how long a plan waits for nodes that do not answer. They were in sight when it
-	// was made.
+	// acceptTimeout is how long the coordinator waits for unresponsive nodes before it aborts a
+	// plan.
 	acceptPatience = 20 * time.Second
-	// commitPatience is how long a coordinator tries to tell the others before it goes on; they ask.
+	// commitTimeout is how long the coordinator retries commit notifications. Nodes that miss the
+	// notification learn the outcome by polling.
 	commitPatience = 5 * time.Second
-	// backoff is the longest pause after a plan that was given up; drawn at random, so that two
-	// coordinators do not meet again and again.
+	// maxBackoff is the maximum delay after an aborted plan. The delay is random so that two
+	// coordinators do not collide repeatedly.
 	backoff = 3 * time.Second
-	// sayEvery is the time between log lines about what is waited for.
+	// logInterval is the minimum time between log messages that explain what the node is waiting
+	// for.
 	sayEvery = 10 * time.Second
-	// sayAgain is that time while nothing changes.
+	// repeatLogInterval is the time before an unchanged message is logged again.
 	sayAgain = time.Minute
-	// maxCalls is how many nodes are called at the same time.
+	// maxConcurrentCalls is the maximum number of concurrent RPCs.
 	maxCalls = 16
-	// maxAddresses bounds the addresses that others may make this node call.
+	// maxAddresses limits the number of addresses that peers can make this node contact.
 	maxAddresses = 1024
-	// maxExpect and maxPaths bound a plan.
+	// maxExpect and maxPaths limit the number of nodes in a plan and of drives per node.
 	maxExpect = 1024
 	maxPaths  = 256
 )

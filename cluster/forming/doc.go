@@ -1,30 +1,32 @@
-// Package forming makes one cluster of the first storage nodes, once. It is a two-phase commit:
+// Package forming creates a new cluster from its first storage nodes, using a two-phase commit:
 //
-//	hello    every node greets all addresses of --join, and those that it hears of from others
-//	propose  when --expect nodes are in sight, the one with the lowest ID draws up a Plan: cluster ID,
-//	         nodes, drive IDs, scheme; writes it down; and asks the others to accept it
-//	accept   a node accepts one plan at a time, and writes that down before it says so
-//	commit   when all have accepted, the coordinator writes that down: now the plan holds. It tells the
-//	         others; a node that was down asks any of them
-//	abort    a refusal, or a node that stays silent, ends a plan before that; it is tried anew
+//	hello    Every node contacts all --join addresses and any addresses it learns from peers.
+//	propose  Once --expect nodes are reachable, the node with the lowest ID becomes coordinator.
+//	         It creates a Plan (cluster ID, nodes, drive IDs, scheme), persists it and sends it out.
+//	accept   A node accepts only one plan at a time, and persists it before responding.
+//	commit   When all nodes have accepted, the coordinator persists the commit and notifies them.
+//	         A node that was down can learn the outcome from any other node.
+//	abort    If a node rejects the plan or does not respond, the plan is aborted and retried.
 //
-// A node that hears of a cluster that exists, and has accepted nothing, joins it instead.
+// A node that discovers an existing cluster before it has accepted a plan joins that cluster
+// instead.
 //
 // # Invariants
 //
-//  1. A plan is committed when its coordinator has stored that. It does so only after every node of the plan
-//     has stored its acceptance.
-//  2. A node keeps to the plan that it accepted until the coordinator says that the plan was aborted, or any
-//     node says that it was committed. Answers to questions from before the acceptance do not count: they
-//     may be out of date.
-//  3. No plan is made while --expect or more addresses of --join are silent: these nodes may be a cluster.
-//  4. So fewer than 2 × --expect nodes form one cluster at most, whichever of them stop, and when. An
-//     interrupted forming continues at the next start.
+//  1. A plan is committed once its coordinator has persisted the commit, which happens only after
+//     every node in the plan has persisted its acceptance.
+//  2. A node is bound by the plan it accepted until the coordinator reports that it was aborted, or
+//     any node reports that it was committed. Responses to requests sent before the acceptance are
+//     ignored, because they may be stale.
+//  3. No plan is proposed while --expect or more --join addresses are unreachable, because those
+//     nodes may already be a cluster.
+//  4. Fewer than 2 × --expect nodes therefore form at most one cluster, regardless of crashes. An
+//     interrupted formation resumes on the next start.
 //
 // # Files
 //
-// In every data directory, both JSON:
+// Every data directory contains two JSON files:
 //
-//	node.json     format 1, the node's ID. The one that more than half name is the node's.
-//	forming.json  a Saved (formpb), with the format 1. Of several the one with the highest sequence counts.
+//	node.json     format 1, the node's ID. The node uses the ID found in a majority of the copies.
+//	forming.json  a Saved (formpb) with format 1. The copy with the highest sequence wins.
 package forming

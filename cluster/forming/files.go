@@ -16,16 +16,16 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// The files in a data directory, and the version of their format.
+// File names in a data directory, and their format version.
 const (
 	nodeFileName  = "node.json"
 	formingName   = "forming.json"
 	formatVersion = 1
-	// maxFile bounds either in bytes: a plan of a thousand nodes fits.
+	// maxFileSize is the maximum size of either file, which is enough for a plan with 1,000 nodes.
 	maxFile = 16 << 20
 )
 
-// errUnread: a file cannot be read, so that what it says is not known.
+// errUnreadable indicates that a file could not be read, as opposed to having invalid content.
 var errUnread = errors.New("forming: read")
 
 type nodeFile struct {
@@ -33,9 +33,9 @@ type nodeFile struct {
 	Node   string `json:"node"`
 }
 
-// NodeID is the ID of the node that has these data directories: the one that more than half of those
-// name that name any; a new one if there is none. All directories name it afterwards: one that
-// was moved here from another node is this one's from now on.
+// LoadOrCreateNodeID returns the ID stored in a majority of the data directories that have one, or
+// a new ID if there is no majority. It writes the ID to all directories, so a directory moved here
+// from another node is adopted.
 func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 	named := make([]id.Node, len(dirs))
 	votes := map[id.Node]int{}
@@ -58,12 +58,12 @@ func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 		voters += n
 	}
 	for n, count := range votes {
-		if 2*count > voters { // of as many for another it may be that one's ID still
+		if 2*count > voters { // on a tie, either ID may still be in use by another node
 			best = n
 		}
 	}
 	if best == (id.Node{}) {
-		if err := errors.Join(unread...); err != nil { // what cannot be read might have named one
+		if err := errors.Join(unread...); err != nil { // an unreadable directory might contain the ID
 			return id.Node{}, err
 		}
 		var err error
@@ -108,7 +108,8 @@ func readNode(fsys vfs.FS, dir string) (id.Node, error) {
 	return n, nil
 }
 
-// Files is a Store in data directories. Every Save goes to all of them: any that is left tells it.
+// FileStore is a Store that keeps a copy of the state in every data directory, so that any
+// surviving directory is enough.
 type Files struct {
 	FS   vfs.FS
 	Dirs []string
@@ -116,8 +117,9 @@ type Files struct {
 
 var _ Store = Files{}
 
-// Load reads the newest copy, and brings the others in step: a Save may have been cut short. A
-// directory that cannot be read is a failed drive, and no reason to stop while there are others.
+// Load returns the newest copy and updates older ones, which an interrupted Save may have left. It
+// treats an unreadable directory as a failed drive and skips it, unless all directories are
+// unreadable.
 func (f Files) Load() (*formpb.Saved, error) {
 	copies := make([]*formpb.Saved, len(f.Dirs))
 	var newest *formpb.Saved
@@ -139,7 +141,7 @@ func (f Files) Load() (*formpb.Saved, error) {
 	}
 	for i, c := range copies {
 		if c.GetSequence() < newest.GetSequence() {
-			_ = f.save(newest, f.Dirs[i:i+1]) // one copy tells it as well
+			_ = f.save(newest, f.Dirs[i:i+1]) // best effort; one copy is enough
 		}
 	}
 	return newest, nil
@@ -160,7 +162,7 @@ func (f Files) read(dir string) (*formpb.Saved, error) {
 	return s, nil
 }
 
-// Save writes all copies.
+// Save writes the state to every directory.
 func (f Files) Save(s *formpb.Saved) error { return f.save(s, f.Dirs) }
 
 func (f Files) save(s *formpb.Saved, dirs []string) error {

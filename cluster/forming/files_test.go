@@ -32,13 +32,13 @@ func TestNodeIDStays(t *testing.T) {
 	if a == (id.Node{}) || nodeIDOf(t, mem, 2, "/d3", "/d2", "/d1") != a {
 		t.Fatal("it changed at the second start")
 	}
-	// The power fails right after it was given out.
+	// Simulate a power failure right after the ID was returned.
 	for seed := range uint64(20) {
 		if after := mem.Crash(rand.New(rand.NewPCG(seed, 0))); nodeIDOf(t, after, 3, "/d1", "/d2", "/d3") != a {
 			t.Fatal("it did not survive a power cut")
 		}
 	}
-	if nodeIDOf(t, mem, 4, "/d1", "/new", "/new2") != a { // others were replaced
+	if nodeIDOf(t, mem, 4, "/d1", "/new", "/new2") != a { // the other two directories were replaced
 		t.Fatal("it left with two of three directories")
 	}
 	if b := nodeIDOf(t, mem, 5, "/wiped"); b == a {
@@ -46,7 +46,8 @@ func TestNodeIDStays(t *testing.T) {
 	}
 }
 
-// TestMostDirectoriesName the node: one that was moved here from another belongs here from now on.
+// TestNodeIDFollowsMajority checks that a directory moved from another node takes on the ID of its
+// new node.
 func TestMostDirectoriesNameTheNode(t *testing.T) {
 	mem := vfs.NewMem()
 	a, b := nodeIDOf(t, mem, 1, "/a1", "/a2"), nodeIDOf(t, mem, 2, "/b1", "/b2", "/b3")
@@ -61,7 +62,8 @@ func TestMostDirectoriesNameTheNode(t *testing.T) {
 	}
 }
 
-// TestUnreadableDirectoryNamesNobody new: it may be that all others are new and this one has the name.
+// TestUnreadableDirectory checks that no new ID is generated while an unreadable directory might
+// contain the old one.
 func TestUnreadableDirectory(t *testing.T) {
 	mem := vfs.NewMem()
 	a := nodeIDOf(t, mem, 1, "/d1", "/d2")
@@ -96,7 +98,7 @@ func TestUnreadableDirectory(t *testing.T) {
 	}
 }
 
-// brokenFS fails what it is asked of one directory.
+// brokenFS fails to open any file in dir.
 type brokenFS struct {
 	vfs.FS
 	dir string
@@ -109,8 +111,8 @@ func (b brokenFS) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, e
 	return b.FS.OpenFile(path, flag, perm)
 }
 
-// TestSaveSurvivesAPowerCut at every call of the file system: what Load then says is the old state or
-// the new one, the new one once Save has returned, and it stays so.
+// TestSaveSurvivesPowerLoss cuts the power at every file system call. Load must return the old or
+// the new state, and the new one if Save succeeded. The result must survive a second power loss.
 func TestSaveSurvivesAPowerCut(t *testing.T) {
 	for calls := 0; ; calls++ {
 		for seed := range uint64(8) {
@@ -132,7 +134,7 @@ func TestSaveSurvivesAPowerCut(t *testing.T) {
 			if !proto.Equal(got, second) && (done || !proto.Equal(got, first)) {
 				t.Fatalf("after %d calls, done %v: %v", calls, done, got)
 			}
-			for i := range dirs { // whichever is left
+			for i := range dirs { // any single directory must be enough
 				again := Files{after.Crash(rand.New(rand.NewPCG(seed, 1))), dirs[i : i+1]}
 				if s, err := again.Load(); err != nil || !proto.Equal(s, got) {
 					t.Fatalf("after %d calls, directory %d says %v, not %v: %v", calls, i, s, got, err)
@@ -145,7 +147,7 @@ func TestSaveSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
-// limitedFS fails every change after the first ones.
+// limitedFS fails all modifications after a fixed number of them.
 type limitedFS struct {
 	vfs.FS
 	left int

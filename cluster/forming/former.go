@@ -15,44 +15,45 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// Former is one node's part in the forming, and afterwards what tells newcomers of the cluster. Safe
-// for concurrent use.
+// Participant runs the formation protocol on one node. Once the cluster exists, it reports the
+// cluster ID to joining nodes. It is safe for concurrent use.
 type Former struct {
 	cfg  Config
-	wake chan struct{} // of room one: something was decided
+	wake chan struct{} // capacity 1; signals a phase change
 
 	mu        sync.Mutex
-	saved     *formpb.Saved // as on stable storage
+	saved     *formpb.Saved // mirrors the state on stable storage
 	member    id.Cluster
 	sights    map[id.Node]*sight
 	addresses map[string]*try
-	named     []string                         // of addresses: those of --join, and what they stand for
-	looked    time.Time                        // when that was found out
-	verdicts  map[id.Node]formpb.Hello_Verdict // of the accepted plan, by answers after its acceptance
-	accepted  time.Time                        // when it was
-	notBefore time.Time                        // the next plan of this node
-	settling  string                           // who was in sight at the last round
+	named     []string                         // the --join addresses and the addresses they resolve to
+	looked    time.Time                        // when joinAddresses was last resolved
+	verdicts  map[id.Node]formpb.Hello_Verdict // responses about the accepted plan, received after accepting it
+	accepted  time.Time                        // when the plan was accepted
+	notBefore time.Time                        // earliest time at which this node may propose a plan
+	settling  string                           // IDs of the eligible nodes in the previous round
 	said      time.Time
 	saidText  string
 }
 
-// sight is what a node said last.
+// peerState holds the latest Hello from a node and the time it arrived.
 type sight struct {
 	hello *formpb.Hello
 	at    time.Time
 }
 
-// try is how the last call to an address went.
+// addressState holds the result of the last call to an address.
 type try struct {
 	err  error
-	self bool // it is this node
+	self bool // the address belongs to this node
 	node id.Node
-	// gossip is its address there, next when it is asked for that again.
+	// gossip is the node's gossip address, and next is when to refresh it.
 	gossip string
 	next   time.Time
 }
 
-// New makes a Former that goes on where the last start stopped. It answers; Run does the rest.
+// New returns a Participant that resumes from the saved state. It can respond to requests
+// immediately, but initiates nothing until Run is called.
 func New(cfg Config) (*Former, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -73,7 +74,7 @@ func New(cfg Config) (*Former, error) {
 	return f, f.resume()
 }
 
-// resume takes up what was written down.
+// resume restores the in-memory state from the saved plan.
 func (f *Former) resume() error {
 	p := f.saved.Plan
 	if p == nil {
@@ -84,7 +85,7 @@ func (f *Former) resume() error {
 		return fmt.Errorf("forming: the plan that was written down: %w", err)
 	}
 	if f.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == f.member {
-		f.member = id.Cluster{} // its drives are formatted, but Settle was not called
+		f.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
 	}
 	f.accepted = time.Now()
 	for _, n := range p.Nodes {
@@ -93,7 +94,7 @@ func (f *Former) resume() error {
 	return nil
 }
 
-// learn takes in an address to call. The lock is held, or nobody else is there yet.
+// addAddress adds an address to contact. f.mu must be held, except during construction.
 func (f *Former) learn(address string) {
 	if address == "" || address == f.cfg.Self.PeerAddress || len(f.addresses) >= maxAddresses || len(address) > 261 {
 		return
@@ -103,7 +104,8 @@ func (f *Former) learn(address string) {
 	}
 }
 
-// look finds out anew what the names of --join stand for, if that was not done just now: gossip asks for seeds all the time.
+// resolveJoinAddresses resolves the --join names again. It does nothing if they were resolved
+// recently, because gossip requests seeds frequently.
 func (f *Former) look(ctx context.Context) {
 	f.mu.Lock()
 	recent := time.Since(f.looked) < askSoon
@@ -125,8 +127,8 @@ func (f *Former) look(ctx context.Context) {
 	f.name(all)
 }
 
-// name takes in the addresses of --join, and forgets those that were and are not any more. The lock is held, or
-// nobody else is there yet.
+// setJoinAddresses replaces the set of --join addresses. f.mu must be held, except during
+// construction.
 func (f *Former) name(all []string) {
 	for _, a := range f.named {
 		if !slices.Contains(all, a) {
@@ -139,7 +141,7 @@ func (f *Former) name(all []string) {
 	f.named = all
 }
 
-// silent are the addresses of --join that do not answer. The lock is held.
+// unreachableAddresses returns the --join addresses whose last call failed. f.mu must be held.
 func (f *Former) silent() (all []string) {
 	for _, a := range f.named {
 		if t := f.addresses[a]; t != nil && t.err != nil {
@@ -149,18 +151,18 @@ func (f *Former) silent() (all []string) {
 	return all
 }
 
-// phase is where this node is. The lock is held.
+// phase returns this node's protocol phase. f.mu must be held.
 func (f *Former) phase() formpb.Phase {
 	if !f.member.IsZero() {
 		return formpb.Phase_MEMBER
 	}
-	if f.saved.Phase == formpb.Phase_MEMBER { // of a cluster whose drives are not here any more
+	if f.saved.Phase == formpb.Phase_MEMBER { // saved by a cluster whose drives are no longer here
 		return formpb.Phase_IDLE
 	}
 	return f.saved.Phase
 }
 
-// hello is what this node says now. The lock is held.
+// buildHello returns a Hello that describes this node's current state. f.mu must be held.
 func (f *Former) hello() *formpb.Hello {
 	s := f.cfg.Self
 	h := &formpb.Hello{
@@ -180,7 +182,8 @@ func (f *Former) hello() *formpb.Hello {
 	return h
 }
 
-// judge says what this node knows of a plan that another has accepted. The lock is held.
+// planVerdict returns what this node knows about a plan that a peer has accepted. f.mu must be
+// held.
 func (f *Former) judge(planID, cluster []byte) formpb.Hello_Verdict {
 	phase := f.phase()
 	switch {
@@ -196,7 +199,7 @@ func (f *Former) judge(planID, cluster []byte) formpb.Hello_Verdict {
 	return formpb.Hello_PENDING
 }
 
-// hear takes in what another node says of itself. The lock is held.
+// recordHello validates and stores a peer's Hello, and returns the peer's ID. f.mu must be held.
 func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 	n, err := id.FromBytes[id.Node](h.GetSelf().GetId())
 	if err != nil || len(h.Self.Paths) > maxPaths || len(h.Known) > maxAddresses {
@@ -210,7 +213,7 @@ func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 	}
 	f.sights[n] = &sight{hello: h, at: time.Now()}
 	f.learn(h.Self.PeerAddress)
-	if f.phase() != formpb.Phase_MEMBER { // a member calls nobody
+	if f.phase() != formpb.Phase_MEMBER { // a member does not contact further nodes
 		for _, a := range h.Known {
 			f.learn(a)
 		}
@@ -218,7 +221,7 @@ func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 	return n, nil
 }
 
-// write puts a phase down for good. The lock is held.
+// savePhase durably stores the phase and the plan. f.mu must be held.
 func (f *Former) write(phase formpb.Phase, plan *formpb.Plan) error {
 	next := &formpb.Saved{Sequence: f.saved.Sequence + 1, Phase: phase, Plan: plan}
 	if err := f.cfg.Store.Save(proto.CloneOf(next)); err != nil {
@@ -233,8 +236,9 @@ func (f *Former) write(phase formpb.Phase, plan *formpb.Plan) error {
 	return nil
 }
 
-// Settle notes that this node belongs to the cluster: its drives are formatted, and the groups on
-// them have begun. From then on it tells newcomers so, and the next start forms nothing.
+// MarkJoined records that this node belongs to the cluster. Call it once the drives are formatted
+// and their groups have started. The node then reports the cluster to joining nodes, and skips
+// formation on later starts.
 func (f *Former) Settle(cluster id.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

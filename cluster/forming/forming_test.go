@@ -18,13 +18,14 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// checkOne fails unless the hosts came to one cluster, by one plan of those in it.
+// checkSingleCluster fails the test unless all hosts ended up in one cluster, created from a single
+// plan with the given number of nodes.
 func checkOne(t *testing.T, planned int, hosts ...*host) *Plan {
 	t.Helper()
 	var plan *Plan
 	members := 0
 	for _, h := range hosts {
-		for _, r := range h.results { // of every start
+		for _, r := range h.results { // one result per start
 			if r.Cluster != hosts[0].result.Cluster {
 				t.Fatalf("%s is in cluster %s, %s in %s", h.address, r.Cluster, hosts[0].address, hosts[0].result.Cluster)
 			}
@@ -48,7 +49,7 @@ func checkOne(t *testing.T, planned int, hosts ...*host) *Plan {
 	return plan
 }
 
-// four makes hosts 1 to 4, which all know host 1 alone.
+// addFourHosts adds hosts 1 to 4, each of which has only host 1 as its join address.
 func four(p *place) []*host {
 	var all []*host
 	for n := 1; n <= 4; n++ {
@@ -96,8 +97,9 @@ func TestFourNodesFormOneCluster(t *testing.T) {
 	})
 }
 
-// TestCrashAtEveryWrite crashes each node at each of its writes, before and after the write is
-// durable, and starts it again soon or late: there is one cluster, by one plan.
+// TestCrashAtEveryWrite crashes each node just before and just after each of its writes, and
+// restarts it after a short or a long delay. The nodes must always form a single cluster from a
+// single plan.
 func TestCrashAtEveryWrite(t *testing.T) {
 	for who := range 4 {
 		for write := 1; write <= 3; write++ {
@@ -131,7 +133,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 	}
 	p.within(10*time.Minute, "they form a cluster", p.all(hosts...))
 	checkOne(t, 4, hosts...)
-	// What was decided is said again until it is settled, and never after.
+	// Run returns the plan on every restart until MarkJoined succeeds, and never afterwards.
 	for _, h := range hosts {
 		h.down()
 		h.boot()
@@ -141,7 +143,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 	for _, h := range hosts {
 		if err := h.former.Settle(plan.Cluster); errors.Is(err, errCrashed) {
 			<-h.done
-			h.change = func(c *Config) { c.Cluster = plan.Cluster } // as its formatted drives say
+			h.change = func(c *Config) { c.Cluster = plan.Cluster } // as read from its formatted drives
 			h.boot()
 			p.within(time.Minute, "it knows it", h.formed)
 			if again := h.result.Plan != nil; again == after || again && !reflect.DeepEqual(h.result.Plan, plan) {
@@ -162,8 +164,8 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 	p.stopAll()
 }
 
-// TestRandomCrashesAndCuts: nodes crash and links fail at random for a while; when that ends there is
-// one cluster.
+// TestRandomCrashesAndPartitions checks that the nodes form a single cluster after a period of
+// random crashes and link failures.
 func TestRandomCrashesAndCuts(t *testing.T) {
 	slowtest.Integration(t)
 	rounds := 150
@@ -176,7 +178,7 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 			p := newPlace(t)
 			p.seed = seed * 100
 			var hosts []*host
-			count := 4 + r.IntN(3) // a fifth and a sixth come too late for the plan
+			count := 4 + r.IntN(3) // a fifth or sixth node is left out of the plan
 			for n := 1; n <= count; n++ {
 				hosts = append(hosts, p.machine(n, nil, 1+r.IntN(count), 1+r.IntN(count), 1))
 			}
@@ -219,7 +221,8 @@ func TestRandomCrashesAndCuts(t *testing.T) {
 	}
 }
 
-// TestTwoCoordinators have different sights: each sees four, and two of them are the same.
+// TestTwoCoordinators partitions six nodes so that two coordinators each see four nodes, two of
+// them in common.
 func TestTwoCoordinators(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -227,7 +230,7 @@ func TestTwoCoordinators(t *testing.T) {
 		for n := 1; n <= 6; n++ {
 			hosts = append(hosts, p.machine(n, nil, 1, 2, 3, 4, 5, 6))
 		}
-		cut := func(on bool) { // 1 and 2 do not see 5 and 6
+		cut := func(on bool) { // nodes 1 and 2 cannot reach 5 and 6
 			for _, a := range []int{1, 2} {
 				for _, b := range []int{5, 6} {
 					p.cut[[2]string{at(a), at(b)}], p.cut[[2]string{at(b), at(a)}] = on, on
@@ -235,7 +238,7 @@ func TestTwoCoordinators(t *testing.T) {
 			}
 		}
 		cut(true)
-		// 3 and 4 answer so late that both plans are on their way at once.
+		// Nodes 3 and 4 respond slowly, so that both plans are in flight at the same time.
 		p.slow[at(3)], p.slow[at(4)] = 1500*time.Millisecond, 1500*time.Millisecond
 		p.bootAll()
 		time.Sleep(20 * time.Second)
@@ -249,7 +252,8 @@ func TestTwoCoordinators(t *testing.T) {
 	})
 }
 
-// TestLateNodeJoins: the fifth of four takes no part in the plan, and neither does a front.
+// TestLateNodeJoins checks that a front node and a late storage node join the cluster without being
+// in the plan.
 func TestLateNodeJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -276,7 +280,7 @@ func TestLateNodeJoins(t *testing.T) {
 		if seeds := fmt.Sprint(later.former.Seeds(t.Context())); seeds != "[host6:9002]" {
 			t.Errorf("seeds: %s", seeds)
 		}
-		// A node that starts again knows its cluster, and asks for the others' gossip only.
+		// A restarted member already knows its cluster and only requests gossip addresses.
 		member := p.machine(8, func(c *Config) { c.Cluster = hosts[0].result.Cluster }, 1, 9)
 		member.boot()
 		p.within(5*time.Second, "it knows its cluster", member.formed)
@@ -288,7 +292,8 @@ func TestLateNodeJoins(t *testing.T) {
 	})
 }
 
-// TestNoClusterIsFormedBesideASilentOne: who is told to begin alone, and to ask another, waits for that one's answer.
+// TestFormationWaitsForUnreachableJoinAddress checks that a node with --expect 1 does not form its
+// own cluster while its --join address is unreachable.
 func TestNoClusterIsFormedBesideASilentOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -312,7 +317,8 @@ func TestNoClusterIsFormedBesideASilentOne(t *testing.T) {
 	})
 }
 
-// TestOneNameStandsForAllNodes: the node's own address among them, as a headless service in Kubernetes gives them.
+// TestJoinNameResolvesToAllNodes uses a name that resolves to all nodes including the local one,
+// like a Kubernetes headless service.
 func TestOneNameStandsForAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -366,7 +372,7 @@ func TestMismatchNamesTheNode(t *testing.T) {
 		if p.all(hosts[0])() || p.all(hosts[2])() {
 			t.Error("nodes that do not agree formed a cluster")
 		}
-		// The operator starts them again as the others were.
+		// The operator restarts them with matching settings.
 		for _, h := range hosts[2:] {
 			h.down()
 			h.change = func(c *Config) { c.Join = []string{at(1)} }
@@ -393,7 +399,6 @@ func TestNodesOfTwoClustersAreNotJoined(t *testing.T) {
 	})
 }
 
-// TestWaitingNamesMissingNodes: an operator wants to know which machine to look at.
 func TestWaitingNamesMissingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -411,7 +416,8 @@ func TestWaitingNamesMissingNodes(t *testing.T) {
 	})
 }
 
-// TestNodeThatDoesNotAnswerIsNamed, with the reason: another secret, for one.
+// TestUnreachableNodeIsLogged checks that the log contains the node's address and the cause of the
+// failure.
 func TestNodeThatDoesNotAnswerIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -425,8 +431,8 @@ func TestNodeThatDoesNotAnswerIsNamed(t *testing.T) {
 	})
 }
 
-// TestOldAnswerDoesNotEndAPlan: an answer that the coordinator gave before it made the plan arrives
-// after the acceptance. Who took it for "I know no such plan" would leave a plan that holds.
+// TestStaleResponseDoesNotAbortPlan delivers a response that predates the plan after the plan was
+// accepted. Treating it as "unknown plan" would abandon a plan that may be committed.
 func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)
@@ -456,7 +462,7 @@ func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 		if f.phase() != formpb.Phase_ACCEPTED {
 			t.Fatal("an old answer ended the plan")
 		}
-		// The same words after a question about the plan do end it.
+		// The same response to a request about the plan does abort it.
 		f.cfg.Caller = late{wire{h}, func() *formpb.Hello { return old }}
 		f.greet(t.Context())
 		if err := f.step(t.Context()); err != nil {
@@ -477,7 +483,6 @@ func (l late) Hello(_ context.Context, _ string, _ *formpb.Hello) (*formpb.Hello
 	return l.answer(), nil
 }
 
-// TestPlanIsChecked: whatever a node sends, what is written down makes sense.
 func TestPlanIsChecked(t *testing.T) {
 	info := func(n byte) *formpb.Info {
 		return &formpb.Info{Id: (&id.Node{n})[:], PeerAddress: at(int(n)), Paths: []string{"/a", "/b"}}
@@ -513,7 +518,6 @@ func TestPlanIsChecked(t *testing.T) {
 	}
 }
 
-// TestDesignThatFailsEndsTheStart: an operator has to know.
 func TestDesignThatFailsEndsTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)

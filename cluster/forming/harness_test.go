@@ -20,17 +20,17 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// place is where nodes of a test live: the network between them and their disks.
+// testEnv simulates the hosts of a test and the network between them.
 type place struct {
 	t     *testing.T
 	seed  uint64
 	mu    sync.Mutex
 	hosts map[string]*host
 	cut   map[[2]string]bool
-	slow  map[string]time.Duration // answers of these hosts are late
+	slow  map[string]time.Duration // response delay by host
 }
 
-// host is a machine: its disk outlives its process.
+// host is a simulated machine whose disk survives restarts.
 type host struct {
 	place   *place
 	n       int
@@ -38,12 +38,12 @@ type host struct {
 	disk    *disk
 	change  func(*Config)
 
-	former  *Former // nil while it is down
+	former  *Former // nil while the host is down
 	stop    context.CancelFunc
 	done    chan struct{}
 	result  Result
 	err     error
-	results []Result // of every start
+	results []Result // one result per start
 	logs    bytes.Buffer
 	logMu   sync.Mutex
 }
@@ -60,12 +60,12 @@ func (h *host) text() string {
 	return h.logs.String()
 }
 
-// disk is a Store that can crash the host at a write: before it is durable, or right after.
+// disk is a Store that can crash its host just before or just after a write becomes durable.
 type disk struct {
 	mu      sync.Mutex
 	saved   *formpb.Saved
 	writes  int
-	crashAt int // number of the write; 0: never
+	crashAt int // which write crashes, or 0 for none
 	after   bool
 	crash   func()
 }
@@ -113,7 +113,8 @@ func design(drives []int, scheme erasure.Scheme) (Design, error) {
 	return Design{Scheme: scheme, Groups: 16, Replicas: 3}, nil
 }
 
-// machine makes host n, which expects four nodes and has two drives; join are the others that it names.
+// addHost adds host n with two drives and Expect set to 4. join lists the hosts to use as its join
+// addresses.
 func (p *place) machine(n int, change func(*Config), join ...int) *host {
 	h := &host{place: p, n: n, address: at(n), disk: &disk{}}
 	h.disk.crash = h.crash
@@ -165,7 +166,7 @@ func (h *host) boot() {
 	}()
 }
 
-// crash ends the host's process at once: nothing more leaves it.
+// crash stops the host's process immediately, so that it sends no further messages.
 func (h *host) crash() {
 	h.place.mu.Lock()
 	defer h.place.mu.Unlock()
@@ -173,7 +174,7 @@ func (h *host) crash() {
 	h.stop()
 }
 
-// down ends the process and waits until it is gone.
+// shutdown stops the host's process and waits for it to exit.
 func (h *host) down() {
 	h.crash()
 	<-h.done
@@ -202,7 +203,7 @@ func (p *place) stopAll() {
 	synctest.Wait()
 }
 
-// within waits in virtual time.
+// waitFor fails the test unless ok returns true within limit of virtual time.
 func (p *place) within(limit time.Duration, what string, ok func() bool) {
 	p.t.Helper()
 	for began := time.Now(); !ok(); {
@@ -228,7 +229,7 @@ func (p *place) all(hosts ...*host) func() bool {
 	}
 }
 
-// wire is what a host calls others by.
+// fakeCaller implements Caller on the simulated network.
 type wire struct{ from *host }
 
 func (w wire) reach(ctx context.Context, address string) (*Former, error) {
@@ -254,7 +255,8 @@ func (w wire) reach(ctx context.Context, address string) (*Former, error) {
 	return h.former, nil
 }
 
-// back is the way of an answer.
+// deliverResponse returns the response, or an error if the responder has crashed or the return path
+// is cut.
 func back[A any](w wire, address string, f *Former, a A, err error) (A, error) {
 	p := w.from.place
 	p.mu.Lock()

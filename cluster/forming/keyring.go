@@ -12,12 +12,13 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// refusedRounds is how often all that answer must refuse this node's secret before it gives up: others may be about to
-// hear that the secret is being changed.
+// maxRejectedRounds is the number of consecutive rounds in which all reachable nodes must reject
+// this node's secret before AwaitKeyring fails. The nodes may not have learned of a secret rotation
+// yet.
 const refusedRounds = 10
 
-// AwaitKeyring asks the nodes of the cluster for its sealed root key until one has what take accepts. It gives up when
-// those that are there have another cluster secret.
+// AwaitKeyring requests the sealed root key from the cluster's nodes until accept succeeds for one
+// of the responses. It fails if the reachable nodes keep rejecting this node's cluster secret.
 func (f *Former) AwaitKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) error {
 	refused, said := 0, time.Time{}
 	for {
@@ -42,13 +43,15 @@ func (f *Former) AwaitKeyring(ctx context.Context, cluster id.Cluster, take func
 	}
 }
 
-// AskForKeyring asks the nodes of the cluster once, and gives take what each of them has.
+// FetchKeyring requests the sealed root key once from every known node, and passes each response to
+// accept.
 func (f *Former) AskForKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) error {
 	_, err := f.askForKeyring(ctx, cluster, take)
 	return err
 }
 
-// askForKeyring asks all addresses once. The error is that of a node which may know soon, else a refusal, else why none is reached.
+// fetchKeyring queries every known address once. Of the errors, it prefers one from a node that may
+// have the key soon, then a rejected secret, then a connection failure.
 func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take func([]byte) error) (found bool, err error) {
 	f.look(ctx)
 	f.mu.Lock()
@@ -73,7 +76,7 @@ func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take fun
 			away = failed
 		case !bytes.Equal(a.Cluster, cluster[:]) || len(a.Keyring) == 0:
 			soon = fmt.Errorf("%s does not know it yet", address)
-		default: // from all of them: some may know more than others
+		default: // pass on every response, because some may be newer than others
 			if failed = take(a.Keyring); failed == nil {
 				found = true
 			} else {

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// answers are what the nodes at some addresses say to a greeting.
+// helloStubs is a Caller that maps each address to its Hello response.
 type answers map[string]func() (*formpb.Hello, error)
 
 func (a answers) Hello(_ context.Context, address string, _ *formpb.Hello) (*formpb.Hello, error) {
@@ -26,7 +26,8 @@ func (answers) Decide(context.Context, string, *formpb.Decision) (*formpb.Outcom
 	return nil, errors.New("not asked")
 }
 
-// TestKeyringIsAwaitedUntilANodeHasIt, but not from nodes of another secret.
+// TestAwaitKeyring checks that AwaitKeyring retries until a node has the keyring, and fails if all
+// reachable nodes have a different secret.
 func TestKeyringIsAwaitedUntilANodeHasIt(t *testing.T) {
 	cluster := id.Cluster{9}
 	refuses := func() (*formpb.Hello, error) { return nil, fmt.Errorf("handshake: %w", rpc.ErrSecret) }

@@ -11,32 +11,32 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// Plan is the cluster that is to be.
+// Plan describes the cluster to be created.
 type Plan struct {
 	Cluster     id.Cluster
 	Coordinator id.Node
-	Nodes       []PlannedNode // in the order of their IDs
+	Nodes       []PlannedNode // sorted by ID
 	Scheme      erasure.Scheme
-	Groups      int // of object keys
-	Replicas    int // of a group
+	Groups      int // number of groups for object keys
+	Replicas    int // replicas per group
 	Created     time.Time
-	Keyring     []byte // the sealed root key; nil in plans of release 0.1.0
+	Keyring     []byte // the sealed root key; nil in plans from release 0.1.0
 	expect      int
 }
 
-// PlannedNode is a node of a Plan, with the IDs that its drives get.
+// PlannedNode is a node in a Plan, with the IDs assigned to its drives.
 type PlannedNode struct {
 	Self
 	Drives []PlannedDrive
 }
 
-// PlannedDrive is a drive of a Plan.
+// PlannedDrive is a drive in a Plan.
 type PlannedDrive struct {
 	ID   id.Drive
 	Path string
 }
 
-// Drives are those of one node; nil if it is not in the plan.
+// Drives returns the drives of a node, or nil if the node is not in the plan.
 func (p *Plan) Drives(node id.Node) []PlannedDrive {
 	for _, n := range p.Nodes {
 		if n.ID == node {
@@ -46,7 +46,7 @@ func (p *Plan) Drives(node id.Node) []PlannedDrive {
 	return nil
 }
 
-// draw makes a plan of nodes, which are in the order of their IDs.
+// newPlan creates a plan for the given nodes, which must be sorted by ID.
 func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*formpb.Plan, error) {
 	var counts []int
 	for _, n := range nodes {
@@ -85,7 +85,7 @@ func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*form
 	return p, err
 }
 
-// planOf checks a plan, whoever sent it.
+// parsePlan validates a plan from any source and converts it to a Plan.
 func planOf(p *formpb.Plan) (*Plan, error) {
 	bad := func(what string) (*Plan, error) { return nil, fmt.Errorf("forming: a plan with %s", what) }
 	plan := &Plan{Scheme: erasure.Scheme{K: int(p.GetK()), M: int(p.GetM())}, Groups: int(p.GetGroups()), Replicas: int(p.GetReplicas()),

@@ -8,8 +8,8 @@ import (
 	"holdfast/erasure"
 )
 
-// Releases have different default schemes. Only the coordinator's default may count, also for a
-// plan that it stored before it was upgraded.
+// Releases have different default schemes. The plan must use the coordinator's default, even if the
+// coordinator was upgraded after storing the plan.
 func TestPlanKeepsSchemeOfEarlierRelease(t *testing.T) {
 	earlier := Design{Scheme: erasure.Scheme{K: 6, M: 2}, Groups: 16, Replicas: 5}
 	synctest.Test(t, func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestPlanKeepsSchemeOfEarlierRelease(t *testing.T) {
 		for n := 2; n <= 4; n++ {
 			hosts = append(hosts, p.machine(n, nil, 1))
 		}
-		for range 2 { // Settle is not called, so the second start resumes the stored plan.
+		for range 2 { // MarkJoined is not called, so the second start resumes the stored plan.
 			p.bootAll()
 			p.within(time.Minute, "the cluster forms", p.all(hosts...))
 			if plan := checkOne(t, 4, hosts...); plan.Scheme != earlier.Scheme || plan.Replicas != earlier.Replicas {

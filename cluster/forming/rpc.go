@@ -12,12 +12,12 @@ import (
 
 const service = "holdfast.Forming"
 
-// Dialer has connections to nodes; *rpc.Pool is one.
+// Dialer provides connections to nodes. It is implemented by *rpc.Pool.
 type Dialer interface {
 	Conn(address string) grpc.ClientConnInterface
 }
 
-// NewCaller makes a Caller over connections.
+// NewCaller returns a Caller that uses connections from d.
 func NewCaller(d Dialer) Caller { return caller{d} }
 
 type caller struct{ dialer Dialer }
@@ -34,8 +34,8 @@ func (c caller) Decide(ctx context.Context, address string, d *formpb.Decision) 
 	return rpc.Call[formpb.Outcome](ctx, c.dialer.Conn(address), "/"+service+"/Decide", d)
 }
 
-// Register has a server answer what concerns the forming. A node that belongs to a cluster registers
-// as well: newcomers ask it which one.
+// Register adds the formation service to s. Nodes that already belong to a cluster also register
+// it, so that joining nodes can learn the cluster ID.
 func (f *Former) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
 		rpc.Unary("Hello", (*Former).serveHello), rpc.Unary("Accept", (*Former).serveAccept), rpc.Unary("Decide", (*Former).serveDecide),

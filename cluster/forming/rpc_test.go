@@ -15,8 +15,8 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestFormingOverTheNetwork: with real gRPC and certificates. A node with another secret takes
-// no part, and one that belongs to a cluster tells of it.
+// TestFormationOverGRPC uses real gRPC and certificates. It checks that a node with a different
+// secret is excluded, and that a member reports its cluster to a joining node.
 func TestFormingOverTheNetwork(t *testing.T) {
 	t.Parallel()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), func(t testing.TB) {

@@ -15,16 +15,18 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// Result is what Run comes to.
+// Result is the outcome of Run.
 type Result struct {
 	Cluster id.Cluster
-	// Plan is that of the cluster that this node has formed with others; nil if it joins one that
-	// exists. After a crash a plan comes back until Settle was called, though its groups may have begun.
+	// Plan is set if this node helped to form the cluster, and nil if it joined an existing one.
+	// Until MarkJoined is called, Run returns the plan again after a crash, even if its groups have
+	// already started.
 	Plan *Plan
 }
 
-// Run returns when this node belongs to a cluster: one that it forms with others, or one that exists.
-// It fails if that cannot be: two clusters among the addresses, no stable storage, no scheme for the drives.
+// Run blocks until this node has formed a new cluster or found an existing one. It fails if the
+// addresses belong to two different clusters, if the state cannot be persisted, or if no erasure
+// scheme fits the drives.
 func (f *Former) Run(ctx context.Context) (Result, error) {
 	for {
 		if r, done, err := f.decided(ctx); done || err != nil {
@@ -50,7 +52,7 @@ func (f *Former) Run(ctx context.Context) (Result, error) {
 	}
 }
 
-// decided reports whether the forming is over for this node.
+// checkResult returns the result and true if formation is complete for this node.
 func (f *Former) decided(ctx context.Context) (Result, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,7 +74,7 @@ func (f *Former) decided(ctx context.Context) (Result, bool, error) {
 	return Result{}, false, nil
 }
 
-// greet says hello to all addresses and takes in the answers.
+// sendHellos sends a Hello to every known address and records the responses.
 func (f *Former) greet(ctx context.Context) {
 	f.look(ctx)
 	f.mu.Lock()
@@ -90,7 +92,7 @@ func (f *Former) greet(ctx context.Context) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		t := f.addresses[address]
-		if t == nil { // the name stands for others now
+		if t == nil { // the address was dropped when its name was resolved again
 			return
 		}
 		if t.err = err; err != nil {
@@ -104,7 +106,8 @@ func (f *Former) greet(ctx context.Context) {
 	})
 }
 
-// each calls all addresses, some at the same time, each within callTimeout.
+// forEachAddress invokes call for every address, with limited concurrency and a timeout of
+// callTimeout per call.
 func each(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
 	var wg sync.WaitGroup
 	room := make(chan struct{}, maxCalls)
@@ -120,7 +123,7 @@ func each(ctx context.Context, addresses []string, call func(ctx context.Context
 	wg.Wait()
 }
 
-// step does what follows from what this node knows now.
+// step performs the next protocol action for the current phase.
 func (f *Former) step(ctx context.Context) error {
 	f.mu.Lock()
 	switch f.phase() {
@@ -140,7 +143,8 @@ func (f *Former) step(ctx context.Context) error {
 	return nil
 }
 
-// idle joins a cluster that exists, or makes a plan if it is this node's turn. The lock is held.
+// joinOrPropose joins an existing cluster if one was found. Otherwise it proposes a plan if this
+// node should be the coordinator. f.mu must be held.
 func (f *Former) idle() error {
 	if joined, err := f.existing(); joined || err != nil {
 		return err
@@ -163,7 +167,8 @@ func (f *Former) idle() error {
 	return f.write(formpb.Phase_ACCEPTED, p)
 }
 
-// existing joins the cluster that others belong to.
+// joinExistingCluster adopts the cluster that reachable peers belong to, and reports whether there
+// is one.
 func (f *Former) existing() (bool, error) {
 	now := time.Now()
 	var found id.Cluster
@@ -190,7 +195,8 @@ func (f *Former) existing() (bool, error) {
 	return true, nil
 }
 
-// eligible are the nodes in sight that could form a cluster with this one, itself too, by ID.
+// eligibleNodes returns this node and the reachable nodes that could form a cluster with it, sorted
+// by ID.
 func (f *Former) eligible(now time.Time) []*formpb.Info {
 	self := f.hello()
 	in := []*formpb.Info{self.Self}
@@ -204,7 +210,8 @@ func (f *Former) eligible(now time.Time) []*formpb.Info {
 	return in
 }
 
-// mismatch is why a node that forms cannot form with this one.
+// configMismatch describes how a peer's settings conflict with this node's, or returns "" if they
+// agree.
 func (f *Former) mismatch(h *formpb.Hello) string {
 	switch {
 	case int(h.Expect) != f.cfg.Expect:
@@ -215,7 +222,8 @@ func (f *Former) mismatch(h *formpb.Hello) string {
 	return ""
 }
 
-// follow finds out what became of the plan that this node has accepted. The lock is held.
+// resolveAcceptedPlan commits or abandons the accepted plan according to the peers' verdicts. f.mu
+// must be held.
 func (f *Former) follow(p *formpb.Plan) error {
 	for _, v := range f.verdicts {
 		if v == formpb.Hello_HOLDS {
@@ -229,7 +237,8 @@ func (f *Former) follow(p *formpb.Plan) error {
 	return nil
 }
 
-// coordinate asks all for their acceptance, and decides.
+// coordinate sends the plan to the other nodes, and commits or aborts it according to their
+// responses.
 func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
 	var mu sync.Mutex
 	waiting, refused := 0, ""
@@ -265,12 +274,13 @@ func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
 		return err
 	}
 	each(ctx, f.others(p), func(ctx context.Context, address string) {
-		_, _ = f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id}) // else they ask
+		// best effort; nodes also poll for the outcome
+		_, _ = f.cfg.Caller.Decide(ctx, address, &formpb.Decision{PlanId: p.Id})
 	})
 	return nil
 }
 
-// pause is a random time up to backoff.
+// randomBackoff returns a random duration below maxBackoff.
 func (f *Former) pause() time.Duration {
 	var b [8]byte
 	if _, err := io.ReadFull(f.cfg.Rand, b[:]); err != nil {
@@ -279,7 +289,7 @@ func (f *Former) pause() time.Duration {
 	return time.Duration(binary.BigEndian.Uint64(b[:]) % uint64(backoff))
 }
 
-// others are the addresses of a plan's other nodes.
+// peerAddresses returns the addresses of the other nodes in the plan.
 func (f *Former) others(p *formpb.Plan) (addresses []string) {
 	for _, n := range p.Nodes {
 		if !bytes.Equal(n.Info.Id, f.cfg.Self.ID[:]) {
@@ -289,7 +299,8 @@ func (f *Former) others(p *formpb.Plan) (addresses []string) {
 	return addresses
 }
 
-// spread tells the others that the plan holds, for a while. Who misses it asks.
+// broadcastCommit notifies the other nodes of the commit, retrying for up to commitTimeout. It does
+// nothing unless this node is the coordinator.
 func (f *Former) spread(ctx context.Context, p *formpb.Plan) {
 	if !bytes.Equal(p.Coordinator, f.cfg.Self.ID[:]) {
 		return

@@ -10,7 +10,8 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// TestOtherSecretIsOneProblem, however many nodes it concerns, and says what to copy from where.
+// TestSecretMismatchIsReportedOnce checks that one message covers all affected nodes and explains
+// which files to copy.
 func TestOtherSecretIsOneProblem(t *testing.T) {
 	refused := func(address string) *try {
 		return &try{err: fmt.Errorf("rpc: Hello at %s: rpc: not sent, rpc: peer %[1]s: %w", address, rpc.ErrSecret)}

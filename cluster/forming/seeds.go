@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// askAgain is the time between questions to an address for its gossip; askSoon if it did not answer.
+	// seedRefreshInterval is the time between requests for a node's gossip address.
+	// seedRetryInterval applies instead after a failed request.
 	askAgain = 15 * time.Second
 	askSoon  = 3 * time.Second
 )
 
-// Seeds are the addresses of the gossip of other nodes of the cluster: of those that answer at the
-// addresses of --join, and of those that formed the cluster with this node. It may be called as often
-// as one likes.
+// Seeds returns the gossip addresses of the cluster members that respond at the --join addresses,
+// and of the nodes that formed the cluster with this one. Its requests are rate-limited, so it may
+// be called frequently.
 func (f *Former) Seeds(ctx context.Context) []string {
 	f.look(ctx)
 	now := time.Now()
@@ -33,7 +34,7 @@ func (f *Former) Seeds(ctx context.Context) []string {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		t := f.addresses[address]
-		if t == nil { // the name stands for others now
+		if t == nil { // the address was dropped when its name was resolved again
 			return
 		}
 		if t.err, t.next = err, time.Now().Add(askSoon); err != nil {

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// onHello answers a greeting.
+// onHello handles a Hello request.
 func (f *Former) onHello(peer id.Node, h *formpb.Hello) (*formpb.Hello, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -34,7 +34,7 @@ func no(format string, args ...any) (*formpb.Outcome, error) {
 	return &formpb.Outcome{Reason: fmt.Sprintf(format, args...)}, nil
 }
 
-// onAccept promises to follow a plan, or says why not.
+// onAccept durably accepts a plan, or returns the reason for rejecting it.
 func (f *Former) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error) {
 	plan, err := planOf(p)
 	if err != nil {
@@ -64,7 +64,7 @@ func (f *Former) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error)
 	return &formpb.Outcome{Done: true}, nil
 }
 
-// objection is why this node cannot follow a plan.
+// rejectionReason returns the reason why this node cannot accept p, or "" if it can.
 func (f *Former) objection(p *Plan) string {
 	if p.expect != f.cfg.Expect {
 		return fmt.Sprintf("it expects %d nodes and not %d", f.cfg.Expect, p.expect)
@@ -88,7 +88,7 @@ func (f *Former) objection(p *Plan) string {
 	return "it is not part of the plan"
 }
 
-// onDecide takes in that a plan holds or was given up.
+// onDecide handles the notification that a plan was committed or aborted.
 func (f *Former) onDecide(peer id.Node, d *formpb.Decision) (*formpb.Outcome, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

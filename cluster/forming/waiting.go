@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/formpb"
 )
 
-// say logs what is waited for, now and then.
+// logWaitReason logs what formation is waiting for, at most once per logInterval.
 func (f *Former) say() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -31,12 +31,13 @@ func (f *Former) say() {
 	f.cfg.Logger.Warn(text)
 }
 
-// decidedNow reports whether this node has its cluster. The lock is held.
+// hasCluster reports whether this node has formed or joined a cluster. f.mu must be held.
 func (f *Former) decidedNow() bool {
 	return f.phase() == formpb.Phase_MEMBER || f.phase() == formpb.Phase_COMMITTED
 }
 
-// Waiting names the nodes that the forming waits for, and says what an operator can do. It is "" once this node has its cluster.
+// WaitReason describes which nodes formation is waiting for and what an operator can do. It returns
+// "" once this node has a cluster.
 func (f *Former) Waiting() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -46,7 +47,8 @@ func (f *Former) Waiting() string {
 	return f.waiting(time.Now())
 }
 
-// Silent are the nodes of --join that did not answer when they were called last, as short as they can be told apart.
+// UnreachableNodes returns the shortest unambiguous names of the --join addresses whose last call
+// failed.
 func (f *Former) Silent() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -83,7 +85,8 @@ func (f *Former) waiting(now time.Time) string {
 	return text
 }
 
-// Some names those of which n are missing: "2 of node3, node4, node5", or all of them; what says what they are where fewer are known.
+// FormatMissing describes n missing items, given the names of the candidates, for example "2 of
+// node3, node4, node5". If there are no names, it uses noun instead, as in "2 more nodes".
 func Some(n int, names []string, what string) string {
 	list := strings.Join(names, ", ")
 	switch more := n - len(names); {
@@ -99,7 +102,7 @@ func Some(n int, names []string, what string) string {
 	return fmt.Sprintf("%d of %s", n, list)
 }
 
-// shortNames leaves the ports out of addresses where the hosts differ.
+// shortNames strips the ports from addresses if the hosts alone are unique.
 func shortNames(addresses []string) (hosts []string) {
 	for _, a := range addresses {
 		host, _, err := net.SplitHostPort(a)
@@ -111,11 +114,12 @@ func shortNames(addresses []string) (hosts []string) {
 	return hosts
 }
 
-// problems are what keeps nodes apart besides that some are not started yet. The lock is held.
+// problems describes the obstacles to formation, other than nodes that have not started yet. f.mu
+// must be held.
 func (f *Former) problems(now time.Time) (all []string) {
 	causes := map[string][]string{} // addresses by reason
 	var strangers []string
-	peers := 0 // that have the same secret
+	peers := 0 // peers with the same secret
 	for a, t := range f.addresses {
 		switch {
 		case t.self:
@@ -150,8 +154,9 @@ func (f *Former) problems(now time.Time) (all []string) {
 	return all
 }
 
-// otherSecret says what to do about nodes with another cluster secret than this one. The minority is to change: peers others have the
-// same as this node.
+// secretMismatchAdvice explains how to fix nodes whose cluster secret differs from this node's. It
+// recommends changing the minority. matching is the number of other nodes that share this node's
+// secret.
 func otherSecret(strangers []string, peers int) string {
 	names := strings.Join(strangers, ", ")
 	switch {
@@ -163,13 +168,14 @@ func otherSecret(strangers []string, peers int) string {
 	return fmt.Sprintf("this node has another cluster secret than %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
 }
 
-// unusual is why a node did not answer; "" if nothing listens there, as before its start.
+// failureReason returns a short description of a failed call. It returns "" for a refused
+// connection, which is normal before a node has started.
 func unusual(err error, address string) string {
 	text := err.Error()
 	if strings.HasSuffix(text, "connection refused") {
 		return ""
 	}
-	if _, reason, found := strings.Cut(text, " at "+address+": "); found { // behind the name of the call
+	if _, reason, found := strings.Cut(text, " at "+address+": "); found { // strip the name of the RPC
 		text = strings.TrimPrefix(strings.TrimPrefix(reason, "rpc: "), "not sent, ")
 		text = strings.TrimPrefix(text, "rpc: peer "+address+": ")
 	}

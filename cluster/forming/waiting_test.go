@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestEmptiedDrivesAreNamed: who forms a cluster again has a file of the old one left, and --expect would not help.
+// TestWaitReasonMentionsPreviousClusterFile covers emptied drives with a file left over from the
+// old cluster. Suggesting --expect would not help in that case.
 func TestEmptiedDrivesAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlace(t)

@@ -12,19 +12,21 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Config says who gossips with whom.
+// Config configures a Gossip.
 type Config struct {
-	// Self is what this node tells the others.
+	// Self is the metadata that this node advertises.
 	Self Node
-	// Secrets are the cluster's: one, or two while it is changed. The keys of the gossip derive from them; see SetSecrets.
+	// Secrets holds the cluster secret, or two secrets during a rotation. The encryption keys are
+	// derived from them; see SetSecrets.
 	Secrets []secret.Cluster
-	// Listen is host:port, TCP and UDP. Advertise is the host:port that others reach it by; default
-	// Listen's, with a private address of this machine where Listen names none.
+	// Listen is the host:port to bind for TCP and UDP. Advertise is the host:port that other nodes
+	// connect to. It defaults to Listen, with a private address of this machine if Listen has no
+	// host.
 	Listen, Advertise string
-	// Seeds are host:port of others' gossip. It is asked again and again, and names are resolved anew
-	// each time; it may block for a few seconds.
+	// Seeds returns the gossip addresses (host:port) of other nodes. It is called repeatedly and
+	// may block for a few seconds. Host names are resolved after every call.
 	Seeds func(ctx context.Context) []string
-	// Transport is memberlist's own over Listen, outside tests.
+	// Transport replaces memberlist's network transport in tests.
 	Transport memberlist.Transport
 	Logger    *slog.Logger
 }
@@ -47,55 +49,61 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// How fast a node that died is noticed. Every node asks one other each probeInterval, in random order,
-// so a node is asked about once in that time by somebody. If there is no answer within probeTimeout
-// others are asked to try, and TCP is tried, until the interval is over; then the node is suspected,
-// and has suspicionMult intervals (times log10 of the nodes, if more than ten) to object. With six nodes
-// that is 1.2 to 2.4 s, 1.6 s on average, from the death to the word of it. Shorter ones flap on a
-// machine of two busy cores, where a process may wait a few hundred milliseconds for its turn.
+// Failure detection settings. Every probeInterval, each node probes one other node in random order,
+// so each node is probed about once per interval. If there is no response within probeTimeout,
+// indirect and TCP probes are tried for the rest of the interval. The node is then suspected, and
+// has suspicionMult intervals to refute the suspicion (scaled by log10 of the node count above ten
+// nodes).
+//
+// With six nodes, detection takes 1.2 to 2.4 s, and 1.6 s on average. Shorter settings cause
+// flapping on a busy two-core machine, where a process may wait several hundred milliseconds to be
+// scheduled.
 const (
 	probeInterval = 400 * time.Millisecond
 	probeTimeout  = 250 * time.Millisecond
 	suspicionMult = 2
-	// indirectChecks others are asked to try, so that one bad link kills nobody.
+	// indirectChecks is the number of nodes that probe indirectly, so that one bad link does not
+	// mark a node dead.
 	indirectChecks = 3
-	// maxAwareness bounds how much a node that seems to be slow itself slows its probes down: to two
-	// intervals, else the detection time would be gone.
+	// maxAwareness limits how much an overloaded node stretches its probe interval. A higher factor
+	// would make detection too slow.
 	maxAwareness = 2
-	// gossipInterval is the time between packets of news; gossipNodes get one each time.
+	// gossipInterval is the time between rounds of updates. Each round goes to gossipNodes nodes.
 	gossipInterval = 100 * time.Millisecond
 	gossipNodes    = 3
-	// toTheDead is how long after its death a node still gets news, so that it hears of its death and
-	// objects: one that was paused is back without a join.
+	// gossipToDeadTime is how long a dead node keeps receiving updates. This lets a node that was
+	// only paused refute its death without rejoining.
 	toTheDead = 30 * time.Second
-	// retransmitMult times log10 of the nodes is how often news is sent on. memberlist's 4 misses a node
-	// of five every few starts, when many come at once.
+	// retransmitMult, multiplied by log10 of the node count, is the number of times an update is
+	// retransmitted. With memberlist's default of 4, updates sometimes miss a node when five nodes
+	// start together.
 	retransmitMult = 8
-	// pushPull is the time between comparisons of everything with one other node: how long what news
-	// has missed stays unknown. Longer in clusters of more than 32 nodes.
+	// pushPullInterval is the time between full state syncs with one other node, which repair
+	// missed updates. It is longer in clusters of more than 32 nodes.
 	pushPull = 5 * time.Second
-	// streamTimeout bounds connecting, reading and writing a stream.
+	// streamTimeout is the timeout for connecting to, reading from and writing to a stream.
 	streamTimeout = 3 * time.Second
 )
 
-// How those that are not there are looked for.
+// Settings for reconnecting to missing nodes.
 const (
-	// joinPause and lastJoinPause bound the wait between attempts at one address: it doubles.
+	// minJoinBackoff and maxJoinBackoff are the limits of the exponential backoff between attempts
+	// to join one address.
 	joinPause     = time.Second
 	lastJoinPause = 15 * time.Second
-	// maxJoins is how many addresses are tried at the same time, and in one round.
+	// maxJoins is the maximum number of addresses tried in one round. They are tried concurrently.
 	maxJoins = 16
-	// resolveTimeout bounds the resolution of one name.
+	// resolveTimeout is the timeout for one DNS lookup.
 	resolveTimeout = 2 * time.Second
-	// maxSeeds and maxKnown bound what is tried and remembered: nodes that have been dead longest are
-	// forgotten first.
+	// maxSeeds and maxKnown limit the number of seeds and tracked members. The members that have
+	// been dead the longest are evicted first.
 	maxSeeds = 256
 	maxKnown = 4096
-	// quiet is the time between two log lines about the same peer and reason.
+	// logInterval is the minimum time between log messages with the same peer and cause.
 	quiet = time.Minute
 )
 
-// options are memberlist's.
+// memberlistConfig returns the configuration for memberlist.
 func (c *Config) options(name string, keys *memberlist.Keyring) *memberlist.Config {
 	o := memberlist.DefaultLANConfig()
 	o.Name, o.Keyring = name, keys

@@ -10,20 +10,21 @@ import (
 	"holdfast/internal/id"
 )
 
-// events is what memberlist tells. It holds its lock meanwhile: nothing here may block or ask it.
+// events implements memberlist.EventDelegate. memberlist holds its lock during these calls, so they
+// must not block or call back into it.
 type events Gossip
 
 func (e *events) NotifyJoin(n *memberlist.Node)   { (*Gossip)(e).see(n, true) }
 func (e *events) NotifyUpdate(n *memberlist.Node) { (*Gossip)(e).see(n, true) }
 func (e *events) NotifyLeave(n *memberlist.Node)  { (*Gossip)(e).see(n, false) }
 
-// see takes in the state of a member.
+// updateMember records a member's state and signals the change.
 func (g *Gossip) see(m *memberlist.Node, alive bool) {
 	n, err := decode(m.Meta)
 	if err != nil || n.Cluster != g.cfg.Self.Cluster {
-		return // NotifyAlive has said so
+		return // already logged by NotifyAlive
 	}
-	left := n.leaving // memberlist does not tell who left from who died
+	left := n.leaving // memberlist does not distinguish leaving from dying
 	alive, n.leaving = alive && !left, false
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,8 +55,8 @@ func (g *Gossip) say(m *memberlist.Node, n Node, alive, left bool) {
 	}
 }
 
-// forget drops dead starts of nodes that live, and those that have been dead longest when there are
-// too many.
+// pruneDeadMembers drops the dead incarnations of nodes that are alive. If more than maxKnown
+// entries remain, it also drops the one that has been dead the longest.
 func (g *Gossip) forget() {
 	living := map[id.Node]bool{}
 	for _, s := range g.starts {
@@ -79,29 +80,29 @@ func (g *Gossip) forget() {
 	}
 }
 
-// delegate is what memberlist asks.
+// delegate implements memberlist's Delegate, AliveDelegate and MergeDelegate interfaces.
 type delegate Gossip
 
-// NodeMeta is what this node says of itself.
+// NodeMeta returns this node's encoded metadata.
 func (d *delegate) NodeMeta(int) []byte {
 	g := (*Gossip)(d)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := g.self
 	n.leaving = g.leaving
-	b, err := n.encode() // Start and Update have tried it
+	b, err := n.encode() // already validated by Start and Update
 	if err != nil {
 		return nil
 	}
 	return b
 }
 
-// NotifyAlive refuses members of other clusters, whoever speaks of them.
+// NotifyAlive rejects members of other clusters, regardless of which peer reported them.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	return (*Gossip)(d).admit(n)
 }
 
-// NotifyMerge refuses to join what belongs to another cluster, or to be joined by it.
+// NotifyMerge rejects a join, in either direction, with members of another cluster.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
 		if err := (*Gossip)(d).admit(n); err != nil {
@@ -125,15 +126,15 @@ func (g *Gossip) admit(m *memberlist.Node) error {
 func (d *delegate) LocalState(bool) []byte        { return nil }
 func (d *delegate) MergeRemoteState([]byte, bool) {}
 
-// The messages of this package, beside memberlist's: one byte says which.
+// Application messages sent over memberlist. The first byte is the message type.
 const (
-	// messageNudge: the layout has changed. Name of the start that says so | number u64, to tell
-	// one from another.
+	// messageLayoutChanged announces a layout change. The payload is the sender's member name
+	// followed by a uint64 sequence number for deduplication.
 	messageNudge = 1
 	maxNudge     = 128
 )
 
-// nudge is such a message on its way.
+// layoutBroadcast is a queued messageLayoutChanged message.
 type nudge struct {
 	from string
 	text []byte
@@ -146,7 +147,7 @@ func (n nudge) Invalidates(other memberlist.Broadcast) bool {
 func (n nudge) Message() []byte { return n.text }
 func (n nudge) Finished()       {}
 
-// Nudge tells all nodes that the layout has changed. It may be lost: nobody may rely on it.
+// NotifyLayoutChanged announces a layout change to all nodes. Delivery is best effort.
 func (g *Gossip) Nudge() {
 	g.mu.Lock()
 	g.nudged++
@@ -154,7 +155,8 @@ func (g *Gossip) Nudge() {
 	text = binary.BigEndian.AppendUint64(text, g.nudged)
 	g.pass(text)
 	g.mu.Unlock()
-	// In a small cluster gossip misses a node now and then, and a packet to each costs nothing.
+	// Gossip occasionally misses a node in a small cluster, where sending a packet to every node is
+	// cheap.
 	members := g.list.Members()
 	for _, n := range members[:min(len(members), maxDirect)] {
 		if n.Name != g.name {
@@ -163,10 +165,11 @@ func (g *Gossip) Nudge() {
 	}
 }
 
-// maxDirect is how many nodes are told of a change directly.
+// maxDirectSends is the maximum number of nodes that are notified of a layout change directly.
 const maxDirect = 64
 
-// pass sends a nudge on, unless that was done before, and reports whether it is new. The lock is held.
+// relayOnce queues msg for broadcast unless it was seen recently, and reports whether it was new.
+// g.mu must be held.
 func (g *Gossip) pass(text []byte) bool {
 	for _, h := range g.heard {
 		if h == string(text) {
@@ -179,11 +182,11 @@ func (g *Gossip) pass(text []byte) bool {
 	return true
 }
 
-// NotifyMsg takes in a message of this package.
+// NotifyMsg handles an application message.
 func (d *delegate) NotifyMsg(b []byte) {
 	g := (*Gossip)(d)
 	if len(b) < 1+8 || len(b) > maxNudge || b[0] != messageNudge {
-		return // of a newer version
+		return // unknown message, probably from a newer release
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,13 +9,14 @@ import (
 // maxLoggedChanges is how many state changes of a node in quick succession are logged one by one.
 const maxLoggedChanges = 4
 
-// streak counts the state changes of a node that were less than quiet apart.
+// streak counts consecutive state changes of a node that were less than logInterval apart.
 type streak struct {
 	changes int
 	last    time.Time
 }
 
-// flapping records a state change, and reports whether to omit it from the log. g.mu must be held.
+// recordStateChange counts a state change, and reports whether the node is flapping, in which case
+// the change should not be logged. g.mu must be held.
 func (g *Gossip) flapping(node id.Node, now time.Time) bool {
 	changes := g.streaks[node].changes + 1
 	g.streaks[node] = streak{changes, now}

@@ -19,17 +19,17 @@ import (
 	"holdfast/internal/id"
 )
 
-// Gossip is this node's part in it. Safe for concurrent use.
+// Gossip is the local node's gossip endpoint. It is safe for concurrent use.
 type Gossip struct {
 	cfg     Config
-	name    string // of this start
+	name    string // member name of this incarnation
 	list    *memberlist.Memberlist
 	keys    *memberlist.Keyring
 	nudges  memberlist.TransmitLimitedQueue
 	limited limiter
 	stop    context.CancelFunc
 	done    chan struct{}
-	living  atomic.Int64 // nodes that are there: memberlist asks while it holds locks
+	living  atomic.Int64 // atomic because memberlist reads it while holding its locks
 
 	mu      sync.Mutex
 	self    Node
@@ -40,16 +40,16 @@ type Gossip struct {
 	heardAt int
 	nudged  uint64
 	streaks map[id.Node]streak
-	retired map[string]time.Time // keys that are still understood, until then
+	retired map[string]time.Time // expiry times of old keys that are still accepted
 }
 
-// start is one start of a node's process.
+// incarnation is one run of a node's process.
 type start struct{ Member }
 
-// heardNudges is how many of the latest nudges are remembered, so that each is passed on once.
+// maxRecentMessages is the number of layout notifications cached so that each is relayed only once.
 const heardNudges = 64
 
-// Start begins to gossip. Seeds are tried in the background.
+// Start starts gossiping. It joins the seeds in the background.
 func Start(cfg Config) (*Gossip, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -90,7 +90,8 @@ func Start(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-// addresses takes host:port texts apart; memberlist wants addresses, not names.
+// configureAddresses sets the bind and advertise addresses in o. It resolves host names, because
+// memberlist requires IP addresses.
 func addresses(o *memberlist.Config, listen, advertise string) error {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -118,7 +119,7 @@ func addresses(o *memberlist.Config, listen, advertise string) error {
 	return err
 }
 
-// address resolves a host of this machine.
+// resolveHost returns an IP address for a host name of this machine.
 func address(host string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
@@ -126,15 +127,15 @@ func address(host string) (string, error) {
 	if err != nil || len(ips) == 0 {
 		return "", fmt.Errorf("gossip: resolve %s: %w", host, err)
 	}
-	// The other nodes' way may be of the older kind only.
+	// Prefer IPv4, because other nodes may not have IPv6 connectivity.
 	slices.SortStableFunc(ips, func(a, b net.IP) int { return cmp.Compare(len(a.To4()), len(b.To4())) * -1 })
 	return ips[0].String(), nil
 }
 
-// Address is host:port where this node's gossip is reached.
+// Address returns this node's advertised gossip address as host:port.
 func (g *Gossip) Address() string { return g.list.LocalNode().Address() }
 
-// Members are the other nodes, dead ones included, one entry per node.
+// Members returns one entry for each other node, including dead nodes.
 func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -154,20 +155,21 @@ func (g *Gossip) Members() []Member {
 	return all
 }
 
-// Changed is closed when Members changes, and when a node says that the layout has changed.
+// Changed returns a channel that is closed when Members changes or a node announces a layout
+// change.
 func (g *Gossip) Changed() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.changed
 }
 
-// tell wakes those who wait for a change. The lock is held.
+// signalChange wakes all goroutines that are waiting on Changed. g.mu must be held.
 func (g *Gossip) tell() {
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
 
-// Update changes what this node tells of itself; its IDs stay.
+// Update replaces the metadata that this node advertises. The node ID and cluster ID cannot change.
 func (g *Gossip) Update(self Node) error {
 	if self.ID != g.cfg.Self.ID || self.Cluster != g.cfg.Self.Cluster {
 		return errors.New("gossip: a node does not change its ID or cluster")
@@ -184,11 +186,13 @@ func (g *Gossip) Update(self Node) error {
 	return nil
 }
 
-// leavePatience is how long Leave repeats each of its two messages: five packets to one other node, more to several.
+// leaveTimeout is how long Leave retransmits each of its two messages. It is enough for five
+// packets to a single peer.
 const leavePatience = 500 * time.Millisecond
 
-// Leave tells the others that this node goes, so that they need not find out. Its own description says so first: the
-// others' memberlist does not tell them whether a node left or died.
+// Leave announces that this node is shutting down, so that peers do not have to detect its failure.
+// It first sets a flag in the node's metadata, because memberlist does not report whether a node
+// left or died.
 func (g *Gossip) Leave() error {
 	g.stop()
 	<-g.done
@@ -202,13 +206,14 @@ func (g *Gossip) Leave() error {
 	if err := g.list.UpdateNode(leavePatience); err != nil {
 		g.cfg.Logger.Debug("the news that this node is leaving was cut short", "error", err)
 	}
-	if err := g.list.Leave(leavePatience); err != nil { // not as often as memberlist likes
+	if err := g.list.Leave(leavePatience); err != nil { // fewer retransmissions than memberlist wants
 		g.cfg.Logger.Debug("the news that this node leaves was cut short", "error", err)
 	}
 	return nil
 }
 
-// Close ends it. Without Leave the others take this node for dead after a while.
+// Close stops gossiping. Unless Leave was called first, the other nodes will eventually mark this
+// node as dead.
 func (g *Gossip) Close() error {
 	g.stop()
 	<-g.done

@@ -19,7 +19,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// logs are what a node says.
+// logBuffer collects a node's log output. It is safe for concurrent use.
 type logs struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -52,7 +52,7 @@ func secretOf(t *testing.T, name string) secret.Cluster {
 	return s
 }
 
-// world is a network and the nodes on it: node n is at 10.0.0.n.
+// testCluster is a set of nodes on a simulated network. Node n has the address 10.0.0.n.
 type world struct {
 	t    *testing.T
 	net  *network
@@ -70,7 +70,7 @@ func nodeOf(n int) Node {
 	return Node{Cluster: id.Cluster{1}, ID: id.Node{byte(n)}, Name: fmt.Sprint("n", n), PeerAddress: host(n) + ":9001", Storage: true}
 }
 
-// start starts node n with node 1 as its seed, or with others.
+// start starts node n. Its seed is node 1 unless change overrides that.
 func (w *world) start(n int, change func(c *Config)) *Gossip {
 	w.t.Helper()
 	if w.logs[n] == nil {
@@ -96,11 +96,11 @@ func (w *world) close() {
 			w.t.Error(err)
 		}
 	}
-	time.Sleep(time.Minute) // memberlist's goroutines end by their timers
+	time.Sleep(time.Minute) // let memberlist's goroutines exit on their timers
 	synctest.Wait()
 }
 
-// seen says which nodes one sees alive.
+// aliveNodes returns the space-separated numbers of the nodes that observer considers alive.
 func (w *world) seen(by int) string {
 	var alive [256]bool
 	for _, m := range w.all[by].Members() {
@@ -115,7 +115,7 @@ func (w *world) seen(by int) string {
 	return strings.Join(out, " ")
 }
 
-// within waits until ok, in virtual time, and says how long that took.
+// waitFor waits in virtual time until ok returns true, and returns the elapsed time.
 func (w *world) within(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	began := time.Now()
@@ -132,7 +132,7 @@ func (w *world) within(limit time.Duration, what string, ok func() bool) time.Du
 	return time.Since(began)
 }
 
-// together starts nodes 1 to n and waits until all see all.
+// startConnected starts nodes 1 to n and waits until each sees all the others.
 func (w *world) together(n int) {
 	w.t.Helper()
 	for i := 1; i <= n; i++ {
@@ -180,7 +180,8 @@ func TestNodesFindEachOtherAndTellAllOfThemselves(t *testing.T) {
 	})
 }
 
-// TestDeathIsNoticedInTime: by all, over many random orders of probing.
+// TestFailureDetectionLatency measures how long all nodes take to detect a failure, over many
+// random probe orders.
 func TestDeathIsNoticedInTime(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -209,13 +210,13 @@ func TestDeathIsNoticedInTime(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		t.Logf("noticed by all after %s, at worst %s", sum/rounds, worst)
-		if sum/rounds > 2*time.Second || worst > 4*time.Second { // the worst is a matter of chance: members are asked in any order
+		if sum/rounds > 2*time.Second || worst > 4*time.Second { // the worst case depends on the random probe order
 			t.Errorf("a death is noticed after %s, at worst %s", sum/rounds, worst)
 		}
 	})
 }
 
-// TestQuietClusterHasNoFalseDeaths: ten minutes without a change.
+// TestIdleClusterHasNoFalseFailures checks that membership is stable for ten minutes.
 func TestQuietClusterHasNoFalseDeaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -232,7 +233,8 @@ func TestQuietClusterHasNoFalseDeaths(t *testing.T) {
 	})
 }
 
-// TestPartitionHealsHoweverLongItLasted: memberlist forgets the dead after half a minute.
+// TestLongPartitionHeals uses a partition that outlasts the 30 seconds after which memberlist
+// discards dead members.
 func TestPartitionHealsHoweverLongItLasted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -249,7 +251,8 @@ func TestPartitionHealsHoweverLongItLasted(t *testing.T) {
 	})
 }
 
-// TestSeedsAreTriedForEver: the seed comes up long after the others, and knows nobody.
+// TestSeedsAreRetriedIndefinitely starts the seed node an hour after the others, with no seeds of
+// its own.
 func TestSeedsAreTriedForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -265,7 +268,7 @@ func TestSeedsAreTriedForEver(t *testing.T) {
 	})
 }
 
-// TestNodeReturnsWithAnotherAddress, and sooner than its death was noticed.
+// TestNodeRestartsWithNewAddress restarts a node before its failure has been detected.
 func TestNodeReturnsWithAnotherAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -291,7 +294,8 @@ func TestNodeReturnsWithAnotherAddress(t *testing.T) {
 	})
 }
 
-// TestAnotherClusterIsRefusedByBoth, with words that name both, once a minute.
+// TestClusterMismatchIsRejectedByBothSides also checks that the warning contains both cluster IDs
+// and is rate-limited.
 func TestAnotherClusterIsRefusedByBoth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -314,7 +318,7 @@ func TestAnotherClusterIsRefusedByBoth(t *testing.T) {
 	})
 }
 
-// TestAnotherSecretIsNotUnderstood, and both sides say so.
+// TestSecretMismatchIsRejected also checks that both sides log the mismatch.
 func TestAnotherSecretIsNotUnderstood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -370,7 +374,6 @@ func TestNudgeReachesAll(t *testing.T) {
 	})
 }
 
-// TestNothingIsSaidInTheClear: neither the secret nor what nodes say of themselves.
 func TestNothingIsSaidInTheClear(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -386,7 +389,7 @@ func TestNothingIsSaidInTheClear(t *testing.T) {
 	})
 }
 
-// TestRealSockets: over UDP and TCP of this machine, on ports that the system picks.
+// TestRealSockets uses real UDP and TCP sockets on ephemeral ports.
 func TestRealSockets(t *testing.T) {
 	slowtest.Integration(t)
 	open := func(n int, seeds ...string) *Gossip {

@@ -12,15 +12,14 @@ import (
 	"holdfast/internal/beat"
 )
 
-// attempt is the state of the attempts at one address.
+// joinBackoff holds the retry state for one address.
 type attempt struct {
 	next  time.Time
 	pause time.Duration
 }
 
-// keepJoining tries seeds and lost nodes until ctx ends. memberlist forgets the dead after a while,
-// and never tries what it does not know: without this, two halves of a network that was cut for longer
-// would stay two for ever.
+// joinLoop retries seeds and dead nodes until ctx is done. memberlist eventually discards dead
+// members and never contacts them again, so a long network partition would otherwise never heal.
 func (g *Gossip) keepJoining(ctx context.Context) {
 	defer close(g.done)
 	attempts := map[string]*attempt{}
@@ -39,7 +38,7 @@ func (g *Gossip) keepJoining(ctx context.Context) {
 			a := attempts[address]
 			if a == nil {
 				a = &attempt{pause: joinPause}
-				if left { // it comes back by itself, if it has a seed
+				if left { // it rejoins on its own if it has a seed
 					a.next, a.pause = now.Add(lastJoinPause), lastJoinPause
 				}
 				attempts[address] = a
@@ -60,7 +59,7 @@ func (g *Gossip) keepJoining(ctx context.Context) {
 	}
 }
 
-// resolve turns names into addresses, at most maxSeeds of them.
+// resolveSeeds resolves seeds to at most maxSeeds IP addresses.
 func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []string) {
 	for _, seed := range seeds[:min(len(seeds), maxSeeds)] {
 		host, port, err := net.SplitHostPort(seed)
@@ -82,7 +81,8 @@ func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []strin
 	return addresses[:min(len(addresses), maxSeeds)]
 }
 
-// missing are the addresses of seeds and of known nodes that are not there, at most maxJoins, each with whether its node left.
+// joinTargets returns up to maxJoins addresses of seeds and known nodes that are not alive. The
+// value for each address reports whether its node left gracefully.
 func (g *Gossip) missing(seeds []string) map[string]bool {
 	self := g.Address()
 	g.mu.Lock()
@@ -106,7 +106,7 @@ func (g *Gossip) missing(seeds []string) map[string]bool {
 		add(s)
 	}
 	for _, left := range []bool{false, true} {
-		for _, s := range g.starts { // in no order: all have their turn
+		for _, s := range g.starts { // random map order gives every node a chance
 			if !s.Alive && s.Left == left {
 				add(s.Address)
 			}
@@ -115,10 +115,11 @@ func (g *Gossip) missing(seeds []string) map[string]bool {
 	return targets
 }
 
-// errClosed is all that this node learns where the other one cannot read what it says, and where that one stops.
+// errClosed replaces the EOF that a join returns both when the peer cannot decrypt the request and
+// when it is shutting down.
 var errClosed = errors.New("it closed the connection without an answer: it may be stopping, have another cluster secret, or listen for something else there")
 
-// join tries an address. It says nothing of a node that left and is not back.
+// join tries to join the node at address. Failures are not logged if the node left gracefully.
 func (g *Gossip) join(address string, left bool) {
 	n, err := g.list.Join([]string{address})
 	switch {
@@ -128,7 +129,7 @@ func (g *Gossip) join(address string, left bool) {
 	default:
 		if strings.HasSuffix(strings.TrimSpace(err.Error()), "EOF") {
 			err = errClosed
-		} else { // its own has several lines
+		} else { // memberlist's error spans several lines
 			_, text, _ := strings.Cut(strings.TrimSpace(err.Error()), "failed to join ")
 			err = errors.New(text)
 		}

@@ -11,8 +11,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// keyGrace is how long a key that was dropped is still understood: others hear of the change a little later, and would
-// count as dead until then.
+// keyGracePeriod is how long a removed key is still accepted. Other nodes learn of a rotation
+// slightly later, and would otherwise appear dead until then.
 const keyGrace = 30 * time.Second
 
 func keysOf(secrets []secret.Cluster) (keys [][]byte, err error) {
@@ -29,7 +29,8 @@ func keysOf(secrets []secret.Cluster) (keys [][]byte, err error) {
 	return keys, nil
 }
 
-// SetSecrets replaces the secrets of Config, while the cluster secret is changed. The first encrypts, all are understood.
+// SetSecrets replaces Config.Secrets during a secret rotation. The first secret is used for
+// encryption, and all are accepted for decryption.
 func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 	keys, err := keysOf(secrets)
 	if err != nil {
@@ -58,7 +59,7 @@ func (g *Gossip) SetSecrets(secrets []secret.Cluster) error {
 	return nil
 }
 
-// dropKeys forgets the keys whose grace is over.
+// dropExpiredKeys removes the keys whose grace period has ended.
 func (g *Gossip) dropKeys() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

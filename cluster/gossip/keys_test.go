@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// TestSecretChangesWhileAllStaySeen: nodes hear of each step at different times, and none counts as dead for it.
+// TestNodesStayAliveDuringSecretRotation applies each rotation step to the nodes at different
+// times.
 func TestSecretChangesWhileAllStaySeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -29,7 +30,7 @@ func TestSecretChangesWhileAllStaySeen(t *testing.T) {
 				t.Errorf("node %d lost others:\n%s", n, w.logs[n])
 			}
 		}
-		w.start(4, nil) // with the former secret
+		w.start(4, nil) // uses the old secret
 		w.start(5, func(c *Config) { c.Secrets = []secret.Cluster{next} })
 		time.Sleep(time.Minute)
 		if got := w.seen(1); got != "2 3 5" {

@@ -25,7 +25,8 @@ func TestLeaveIsKnownAtOnce(t *testing.T) {
 	})
 }
 
-// TestNodeThatLeftIsNotTakenForDead: nobody warns of it or waits for it, and it is found when it is back, even without a seed.
+// TestGracefulLeaveIsNotReportedAsFailure also checks that the node is rediscovered after a
+// restart, even without a seed.
 func TestNodeThatLeftIsNotTakenForDead(t *testing.T) {
 	for n := 2; n <= 4; n += 2 {
 		synctest.Test(t, func(t *testing.T) {
@@ -56,7 +57,8 @@ func TestNodeThatLeftIsNotTakenForDead(t *testing.T) {
 	}
 }
 
-// TestClosedConnectionIsNoProofOfAnotherSecret: a node that stops closes its connections as well.
+// TestClosedConnectionIsNotReportedAsSecretMismatch covers a peer that closes connections because
+// it is shutting down.
 func TestClosedConnectionIsNoProofOfAnotherSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

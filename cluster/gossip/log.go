@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// limiter lets one line through each quiet time for each key.
+// logLimiter allows one log message per key in each logInterval.
 type limiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// maxLimited bounds the keys: they hold addresses that strangers choose.
+// maxLimiterKeys limits the size of a logLimiter, whose keys contain addresses of untrusted peers.
 const maxLimited = 1024
 
 func (l *limiter) allow(key string, now time.Time) bool {
@@ -31,13 +31,15 @@ func (l *limiter) allow(key string, now time.Time) bool {
 	return true
 }
 
-// logLines takes memberlist's log apart: it has lines of text with a level in front.
+// logAdapter parses memberlist's text log and forwards it to slog.
 type logLines struct{ g *Gossip }
 
-// undecipherable is how memberlist says that a message was encrypted with another key.
+// decryptErrorText is part of the message that memberlist logs for a packet encrypted with an
+// unknown key.
 const undecipherable = "o installed keys could decrypt the message"
 
-// routine are the warnings of which this package says more, or which mean nothing on their own.
+// routineWarnings lists prefixes of memberlist warnings that are logged at debug level, because
+// they are harmless or this package reports them in more detail.
 var routine = []string{
 	"Failed fallback TCP ping", "Push/Pull with", "Failed to send", "Refuting", "Got ping for unexpected node",
 	"failed to receive", "Failed push/pull merge", "Ignoring", "ignoring", "Failed to resolve", "Failed to forward",
@@ -50,7 +52,7 @@ func (l *logLines) Write(b []byte) (int, error) {
 		_, from, _ := strings.Cut(line, "from=")
 		from, _, _ = strings.Cut(from, " ")
 		host := from
-		if h, _, err := net.SplitHostPort(from); err == nil { // the port of a stream is a new one each time
+		if h, _, err := net.SplitHostPort(from); err == nil { // each stream has a different source port
 			host = h
 		}
 		if g.limited.allow("secret "+host, time.Now()) {
@@ -59,7 +61,7 @@ func (l *logLines) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	level := slog.LevelDebug
-	if _, rest, ok := strings.Cut(line, " ["); ok { // behind the date
+	if _, rest, ok := strings.Cut(line, " ["); ok { // strip the timestamp
 		line = "[" + rest
 	}
 	mark, text, _ := strings.Cut(line, " ")

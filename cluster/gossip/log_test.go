@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// TestEachHostWithAnotherSecretIsNamed once, whatever its ports.
 func TestEachHostWithAnotherSecretIsNamed(t *testing.T) {
 	var out logs
 	g := &Gossip{cfg: Config{Logger: slog.New(slog.NewTextHandler(&out, nil))}}

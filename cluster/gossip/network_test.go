@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// network joins transports in memory, and cuts them from each other.
+// network connects in-memory transports and can simulate partitions.
 type network struct {
 	mu    sync.Mutex
 	at    map[string]*port
-	cut   map[[2]string]bool // from, to: packets and dials are dropped
+	cut   map[[2]string]bool // drops packets and dials for each {from, to} pair
 	pipes map[*pipe]bool
 }
 
@@ -22,7 +22,7 @@ func newNetwork() *network {
 	return &network{at: map[string]*port{}, cut: map[[2]string]bool{}, pipes: map[*pipe]bool{}}
 }
 
-// port is one transport. Its queue has room, as a socket has.
+// memoryTransport implements memberlist.Transport. Its queues are buffered like those of a socket.
 type port struct {
 	net     *network
 	address string
@@ -38,7 +38,7 @@ func (n *network) open(host string) *port {
 	return p
 }
 
-// block cuts the way from one host to another.
+// block cuts or restores the link from one host to another.
 func (n *network) block(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,7 +51,7 @@ func (n *network) block(from, to string, cut bool) {
 	}
 }
 
-// part cuts two groups of hosts from each other.
+// partition cuts or restores all links between two groups of hosts.
 func (n *network) part(a, b []string, cut bool) {
 	for _, x := range a {
 		for _, y := range b {
@@ -61,7 +61,7 @@ func (n *network) part(a, b []string, cut bool) {
 	}
 }
 
-// silence cuts a host from all, as if its process had stopped.
+// isolate cuts or restores all links of a host, as if its process were paused.
 func (n *network) silence(host string, cut bool) {
 	n.mu.Lock()
 	var others []string
@@ -133,7 +133,7 @@ func (p *port) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
 	}
 }
 
-// Shutdown closes the port: nothing reaches it any more.
+// Shutdown removes the transport from the network.
 func (p *port) Shutdown() error {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
@@ -143,7 +143,7 @@ func (p *port) Shutdown() error {
 	return nil
 }
 
-// tap keeps what goes out.
+// recordingTransport records all outgoing packets.
 type tap struct {
 	*port
 	seen *logs

@@ -14,28 +14,28 @@ import (
 	"holdfast/internal/release"
 )
 
-// Node is what a member says of itself.
+// Node is the metadata that a member advertises.
 type Node struct {
 	Cluster     id.Cluster
 	ID          id.Node
 	Name, Zone  string
-	PeerAddress string // host:port of gRPC
+	PeerAddress string // host:port of the gRPC server
 	S3Address   string
-	Storage     bool // it has drives
-	// Version and Levels are those of its program; nothing from 0.1.0.
+	Storage     bool // the node has drives
+	// Version and Levels describe the node's software. Release 0.1.0 does not send them.
 	Version string
 	Levels  release.Range
 
-	leaving bool // it stops by its own will
+	leaving bool // the node is shutting down gracefully
 }
 
-// Member is a node as seen from here.
+// Member is a node and its liveness as seen by the local node.
 type Member struct {
 	Node
 	Alive bool
 	Since time.Time // when Alive last changed
-	Left  bool      // not alive, because it said that it goes
-	// Address is host:port of its gossip.
+	Left  bool      // the node announced its shutdown
+	// Address is the node's gossip address as host:port.
 	Address string
 }
 
@@ -43,13 +43,13 @@ const (
 	metaVersion  = 1
 	flagStorage  = 1
 	flagLeaving  = 2
-	maxTextBytes = 255 // of one text: its length is one byte
-	levelsLen    = 4   // two numbers of 16 bits
+	maxTextBytes = 255 // the length prefix is one byte
+	levelsLen    = 4   // two uint16 values
 )
 
 var errMeta = errors.New("gossip: what a member says of itself does not make sense")
 
-// encode is the wire form: see the package's doc.
+// encode returns n in the wire format described in the package comment.
 func (n Node) encode() ([]byte, error) {
 	b := append(make([]byte, 0, memberlist.MetaMaxSize), metaVersion)
 	b = append(append(b, n.Cluster[:]...), n.ID[:]...)
@@ -73,7 +73,8 @@ func (n Node) encode() ([]byte, error) {
 	return n.appendProgram(b), nil
 }
 
-// appendProgram adds levels and version, where names and addresses leave room for them.
+// appendVersion appends the protocol levels and the version to b if they fit within memberlist's
+// size limit.
 func (n Node) appendProgram(b []byte) []byte {
 	if n.Levels.IsZero() || n.Levels.Max > math.MaxUint16 || len(n.Version) > maxTextBytes || len(b)+levelsLen+1+len(n.Version) > memberlist.MetaMaxSize {
 		return b
@@ -83,7 +84,7 @@ func (n Node) appendProgram(b []byte) []byte {
 	return append(append(b, byte(len(n.Version))), n.Version...)
 }
 
-// readProgram reads what appendProgram wrote, if it did.
+// decodeVersion decodes the fields written by appendVersion, if they are present and valid.
 func (n *Node) readProgram(b []byte) {
 	if len(b) <= levelsLen || len(b) < levelsLen+1+int(b[levelsLen]) {
 		return
@@ -95,7 +96,7 @@ func (n *Node) readProgram(b []byte) {
 	}
 }
 
-// decode reads the wire form, of this version or of a newer one that adds to it.
+// decodeNode parses the wire format. It ignores trailing data added by newer releases.
 func decode(b []byte) (n Node, err error) {
 	const fixed = 1 + 2*id.Size + 1
 	if len(b) < fixed || b[0] < metaVersion || len(b) > memberlist.MetaMaxSize {

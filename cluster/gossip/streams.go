@@ -23,7 +23,8 @@ const (
 	// maxStreams is the maximum number of open streams. A peer needs one for a round trip every few
 	// seconds, so only a flood or the start of a very large cluster reaches it.
 	maxStreams = 256
-	// maxRead is the maximum size of one read, and so of the bytes that are not yet charged.
+	// maxRead is the maximum size of one read, which limits the bytes received before they are
+	// counted.
 	maxRead = 32 << 10
 
 	// The buffers of a rejected message are garbage, so the rate of large messages is limited too.

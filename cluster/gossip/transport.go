@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// maxBindAttempts is how often a random port is tried: a free TCP port may be in use for UDP.
+// maxBindAttempts is the number of random ports to try, because a free TCP port may be in use for
+// UDP.
 const maxBindAttempts = 10
 
 // listen opens the TCP and UDP sockets that o specifies. If the port is 0, it stores the chosen

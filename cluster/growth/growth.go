@@ -1,5 +1,6 @@
-// Package growth notes once a day how much the buckets have and how much room is left, so that an operator sees how fast a cluster
-// grows and when it will be full. The leader of the system group does it, and tells the same of this moment as metrics.
+// Package growth records bucket usage and free capacity once a day, so that operators can see how
+// fast a cluster is growing and when it will be full. The leader of the system group takes the
+// samples and also exposes the latest one as metrics.
 package growth
 
 import (
@@ -21,63 +22,67 @@ import (
 )
 
 const (
-	// collection has a document for each day, named by it.
+	// collection holds one document per day, named by its date.
 	collection = "growth"
-	// keepDays is how many days are kept.
+	// retentionDays is the number of days of history to keep.
 	keepDays = 31
-	// maxBuckets bounds the buckets of a day that are named: the largest.
+	// maxBuckets is the maximum number of buckets recorded individually per day. The largest are
+	// kept.
 	maxBuckets = 500
-	// sumEvery is the time between two sums. It is at least restShare times as long as a sum took, so that very many buckets cost no more.
+	// sampleInterval is the minimum time between samples. The actual interval is at least
+	// idleFactor times the duration of the last sample, which limits the cost when there are many
+	// buckets.
 	sumEvery  = 10 * time.Minute
 	restShare = 100
-	// sumTimeout bounds a sum.
+	// sampleTimeout is the timeout for one sample.
 	sumTimeout = 10 * time.Minute
 )
 
-// Bucket is what a bucket has.
+// Bucket holds the usage of one bucket.
 type Bucket struct {
 	Name                     string
 	Objects, Versions, Bytes int64
-	UploadBytes              int64 // of incomplete multipart uploads
+	UploadBytes              int64 // bytes in incomplete multipart uploads
 }
 
-// Room is what fits into the cluster, in bytes of objects; zero while drives are away.
+// Capacity holds the cluster's total and free capacity in bytes of object data. It is zero while
+// drives are offline.
 type Room struct {
 	Usable int64 `json:"usable_bytes"`
 	Free   int64 `json:"usable_free_bytes"`
 }
 
-// Day is what there was at the begin of a day, in UTC.
+// Day is the usage at the start of a UTC day.
 type Day struct {
 	At       time.Time `json:"at"`
 	Objects  int64     `json:"objects"`
 	Versions int64     `json:"versions"`
-	Bytes    int64     `json:"bytes"` // of all versions, as their writers sent them
+	Bytes    int64     `json:"bytes"` // logical size of all versions
 	Room
-	Buckets map[string]int64 `json:"buckets"` // bytes of the largest
+	Buckets map[string]int64 `json:"buckets"` // sizes of the largest buckets
 }
 
-// Config is what a Recorder is made of. All is required.
+// Config configures a Recorder. All fields are required.
 type Config struct {
 	Metadata documents.Group
-	// Groups tells whether the replica of a group here leads it.
+	// Groups reports whether this node is the leader of a group.
 	Groups interface{ Leads(group uint32) bool }
-	// Sum tells what all buckets have.
+	// BucketUsage returns the usage of all buckets.
 	Sum func(context.Context) ([]Bucket, error)
-	// Room tells what fits.
+	// Capacity returns the current capacity of the cluster.
 	Room   func(context.Context) (Room, error)
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// Recorder keeps the days.
+// Recorder samples usage and stores the daily history.
 type Recorder struct {
 	cfg   Config
-	noted string // the last day that is known to be there
+	noted string // latest date known to be stored
 	now   atomic.Pointer[[]Bucket]
 }
 
-// New makes a Recorder.
+// New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
 	if cfg.Metadata == nil || cfg.Groups == nil || cfg.Sum == nil || cfg.Room == nil || cfg.Now == nil || cfg.Logger == nil {
 		return nil, errors.New("growth: Config is incomplete")
@@ -85,7 +90,8 @@ func New(cfg Config) (*Recorder, error) {
 	return &Recorder{cfg: cfg}, nil
 }
 
-// Buckets are those of the last sum, the largest first; nil where another node leads.
+// Buckets returns the bucket usage from the latest sample, largest first. It returns nil if this
+// node is not the leader.
 func (r *Recorder) Buckets() []Bucket {
 	if b := r.now.Load(); b != nil {
 		return *b
@@ -93,7 +99,7 @@ func (r *Recorder) Buckets() []Bucket {
 	return nil
 }
 
-// Run sums up now and then, until ctx ends.
+// Run samples usage periodically until ctx is done.
 func (r *Recorder) Run(ctx context.Context) {
 	for due := r.cfg.Now(); beat.Pause(ctx, beat.In(10*time.Second)) == nil; {
 		if !r.cfg.Groups.Leads(meta.SystemGroup) {
@@ -116,7 +122,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// look sums up, and notes the day if nobody did.
+// sample measures the current usage, and stores it if today has no record yet.
 func (r *Recorder) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sumTimeout)
 	defer cancel()
@@ -148,7 +154,7 @@ func (r *Recorder) look(ctx context.Context) error {
 	return nil
 }
 
-// write stores a day, unless it is there, and deletes those that are too old.
+// storeDay stores d unless a record for that day exists, and deletes expired records.
 func (r *Recorder) write(ctx context.Context, name string, d *Day) error {
 	text, err := json.Marshal(d)
 	if err != nil {
@@ -169,18 +175,19 @@ func (r *Recorder) write(ctx context.Context, name string, d *Day) error {
 		}
 	}
 	if _, err = documents.Change(ctx, r.cfg.Metadata, change...); kind.Is(err, kind.Exists) || kind.Is(err, kind.Conflict) {
-		return nil // another leader was faster
+		return nil // another leader stored it first
 	}
 	return err
 }
 
-// Days are those that were noted, oldest first.
+// Days returns the recorded days, oldest first.
 func (r *Recorder) Days(ctx context.Context) ([]Day, error) {
 	return documents.Read[Day](ctx, r.cfg.Metadata, collection)
 }
 
-// Rate is how fast a cluster grew between two moments, and when it will be full if that goes on: zero if it does not grow, or if that
-// cannot be told.
+// Rate returns the growth between two samples in bytes per day, and the time at which the cluster
+// will be full at that rate. The time is zero if the cluster is not growing or no estimate is
+// possible.
 func Rate(then, now *Day) (bytesPerDay int64, full time.Time) {
 	days := now.At.Sub(then.At).Hours() / 24
 	if days <= 0 {
@@ -198,7 +205,8 @@ func Rate(then, now *Day) (bytesPerDay int64, full time.Time) {
 	return bytesPerDay, now.At.Add(time.Duration(left * 24 * float64(time.Hour)))
 }
 
-// Largest are the first n buckets, and the sum of the others.
+// SplitLargest returns the first n buckets of all, which must be sorted by size, and the total
+// usage of the rest.
 func Largest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 	largest = all[:min(n, len(all))]
 	for _, b := range all[len(largest):] {
@@ -208,8 +216,8 @@ func Largest(all []Bucket, n int) (largest []Bucket, others Bucket) {
 	return largest, others
 }
 
-// Of is what a bucket had on a day, if that is known.
+// BucketBytes returns the size of a bucket on that day, and whether the size is known.
 func (d *Day) Of(bucket string) (bytes int64, known bool) {
 	bytes, known = d.Buckets[bucket]
-	return bytes, known || len(d.Buckets) < maxBuckets // else it may have been a small one
+	return bytes, known || len(d.Buckets) < maxBuckets // a full list may have omitted a small bucket
 }

@@ -29,9 +29,9 @@ func TestEachDayIsNotedOnceAndKeptForAMonth(t *testing.T) {
 		return r
 	}
 	r := recorder()
-	for n := range 40 * 24 { // an hour each
+	for n := range 40 * 24 { // one iteration per hour
 		if n%50 == 0 {
-			r = recorder() // another node leads
+			r = recorder() // simulate a leader change
 		}
 		if err := r.look(t.Context()); err != nil {
 			t.Fatal(err)

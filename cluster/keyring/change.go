@@ -13,57 +13,62 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The document of the system group that is the record.
+// The location of the record in the system group.
 const (
 	collection = "keyring"
 	document   = "record"
 )
 
 const (
-	// lookEvery is the time between looks at the group's record. Operators' calls look at once.
+	// refreshInterval is the time between background reads of the record. Operator commands always
+	// read it first.
 	lookEvery = 5 * time.Second
-	// lookTimeout bounds one.
+	// refreshTimeout is the timeout for one background read.
 	lookTimeout = 10 * time.Second
-	// maxTries bounds how often a change is tried again after another change came first.
+	// maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
+	// updates.
 	maxTries = 5
 )
 
-// State is what a node knows about the secrets. They are named by their fingerprints.
+// State describes the cluster secrets as seen by one node. Secrets are identified by their
+// fingerprints.
 type State struct {
 	Sequence uint64    `json:"sequence"`
-	Own      string    `json:"own"` // of this node's settings
+	Own      string    `json:"own"` // the secret in this node's configuration
 	Current  string    `json:"current"`
 	Next     string    `json:"next,omitempty"`
-	Since    time.Time `json:"since,omitzero"`   // of the change that is under way
-	Changed  time.Time `json:"changed,omitzero"` // when the last one was finished
+	Since    time.Time `json:"since,omitzero"`   // when the current rotation started
+	Changed  time.Time `json:"changed,omitzero"` // when the last rotation finished
 }
 
-// What is refused.
+// Errors returned for invalid rotation requests.
 var (
-	// ErrSame: the new secret is the current one.
+	// ErrSameSecret is returned if the new secret equals the current one.
 	ErrSame = errors.New("this is the secret that the cluster has")
-	// ErrUnderWay: another new secret was given before.
+	// ErrRotationInProgress is returned if a rotation to a different secret has already started.
 	ErrUnderWay = errors.New("the secret is being changed to another one: finish that, or cancel it")
-	// ErrSettled: there is no change under way.
+	// ErrNoRotation is returned if there is no rotation to finish or cancel.
 	ErrSettled = errors.New("the secret is not being changed")
 )
 
-// Attach gives the Keeper its way to the system group.
+// Attach sets the client that the Keeper uses to access the system group.
 func (k *Keeper) Attach(m Metadata) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.metadata = m
 }
 
-// AskPeers gives the Keeper a way to records that other nodes have. While the secret is changed it takes that as well: a node that
-// was down when the change ended encrypts its gossip by a key that the others have dropped, and finds no way to the system group.
+// SetPeerFetcher sets a function that fetches the record directly from other nodes during a
+// rotation. A node that was down when the rotation ended needs it, because its peers no longer
+// accept its gossip key and it cannot find the system group.
 func (k *Keeper) AskPeers(ask func(ctx context.Context) error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.peers = ask
 }
 
-// ask has other nodes asked if the secret is being changed, as far as is known here.
+// fetchFromPeers fetches the record from other nodes if the local record shows a rotation in
+// progress.
 func (k *Keeper) ask(ctx context.Context) {
 	k.mu.Lock()
 	ask, changing := k.peers, k.record != nil && k.record.Next != nil
@@ -76,7 +81,7 @@ func (k *Keeper) ask(ctx context.Context) {
 	}
 }
 
-// Run follows the group's record until ctx ends.
+// Run keeps the local record in sync with the system group until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
 	for {
 		k.ask(ctx)
@@ -93,7 +98,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// State looks at the group's record first.
+// State refreshes the record from the system group and returns the state of the secrets.
 func (k *Keeper) State(ctx context.Context) (State, error) {
 	if _, err := k.look(ctx); err != nil {
 		return State{}, err
@@ -107,7 +112,8 @@ func (k *Keeper) State(ctx context.Context) (State, error) {
 	return s, nil
 }
 
-// look takes the group's record in, or gives the group the first one. It returns the document's revision.
+// refresh adopts the record from the system group and returns its revision. If the group has no
+// record yet, refresh first stores the local one.
 func (k *Keeper) look(ctx context.Context) (revision uint64, err error) {
 	for range 2 {
 		d, err := k.read(ctx)
@@ -156,7 +162,8 @@ func (k *Keeper) write(ctx context.Context, d *metapb.DocumentChange) error {
 	return err
 }
 
-// change replaces the record by what edit makes of it; nil leaves it as it is.
+// updateRecord replaces the record with the result of edit, retrying on conflicts. If edit returns
+// nil, the record is left unchanged.
 func (k *Keeper) change(ctx context.Context, edit func(*Record, opened) (*Record, error)) error {
 	for try := 1; ; try++ {
 		revision, err := k.look(ctx)
@@ -185,7 +192,8 @@ func (k *Keeper) change(ctx context.Context, edit func(*Record, opened) (*Record
 	}
 }
 
-// Rotate has a new secret accepted beside the current one. The same again renews what ends by itself.
+// Rotate starts a rotation, after which next is accepted in addition to the current secret. Calling
+// it again with the same secret renews the vouchers, which expire.
 func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	return k.change(ctx, func(r *Record, o opened) (*Record, error) {
 		current := k.cfg.Secret
@@ -204,13 +212,15 @@ func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 	})
 }
 
-// Finish drops the former secret. sequence is that of the State by which it was decided. Sessions of clients that the
-// former secret sealed go on, unless endSessions: anybody with that secret can make some.
+// Finish completes a rotation by dropping the old secret. sequence must come from the State on
+// which the caller based the decision. Client sessions sealed under the old secret stay valid
+// unless endSessions is set. Set it if that secret has leaked, because it can be used to forge
+// sessions.
 func (k *Keeper) Finish(ctx context.Context, sequence uint64, endSessions bool) error {
 	return k.drop(ctx, sequence, func(r *Record) *Record { return r.finish(endSessions, k.cfg.Now()) })
 }
 
-// Cancel drops the new one.
+// Cancel aborts a rotation by dropping the new secret.
 func (k *Keeper) Cancel(ctx context.Context, sequence uint64) error {
 	return k.drop(ctx, sequence, (*Record).cancel)
 }

@@ -1,45 +1,46 @@
-// Package keyring keeps the cluster's root key, and lets the cluster secret change.
+// Package keyring stores the cluster's root key and implements rotation of the cluster secret.
 //
-//	cluster secret   32 random bytes in the settings of each node; it makes a process a peer
-//	root key         32 random bytes that nobody sees; all that is stored derives from it
-//	record           the root key sealed under the secret; under both while the secret is changed
+//	cluster secret   32 random bytes in each node's configuration; authenticates a node to its peers
+//	root key         32 random bytes that are never exposed; keys for stored data derive from it
+//	record           the root key sealed under the secret, or under both secrets during a rotation
 //
-// A change has three steps, and the record has all of its state:
+// A rotation has three steps, and all of its state is in the record:
 //
-//	rotate   seals the root key under the new secret too; peers of both secrets are accepted from then on
-//	         the operator restarts one node after the other with the new secret
-//	finish   drops the former secret; cancel drops the new one instead
+//	rotate   also seals the root key under the new secret; peers with either secret are accepted
+//	restart  the operator restarts the nodes one at a time with the new secret
+//	finish   drops the old secret; cancel drops the new one instead
 //
 // # Invariants
 //
-//  1. No node learns the new secret but from its own settings. Anybody with the former one can be a node until it is dropped,
-//     and even so cannot stay one.
-//  2. The record of the system group is the truth. Nodes keep copies in their data directories, written before they go by them:
-//     a node needs the root key before it can ask anybody.
-//  3. The root key never changes. A record with another one is refused.
+//  1. A node learns the new secret only from its own configuration. Anyone who has the old secret
+//     can act as a node until it is dropped, but cannot use that access to remain one.
+//  2. The record in the system group is authoritative. Each node writes a copy to its data
+//     directories before using it, because a node needs the root key before it can query the group.
+//  3. The root key never changes. A record with a different root key is rejected.
 //
 // # Files
 //
-// keyring.json in every data directory, and the document keyring/record of the system group, are a Record: JSON, with boxes and
-// certificates in base64.
+// keyring.json in every data directory and the document keyring/record in the system group each
+// contain a Record as JSON. Boxes and certificates are base64-encoded.
 //
 //	format     1
-//	sequence   of several copies the highest counts; each change adds 1
-//	cluster    its ID
+//	sequence   incremented by each change; the copy with the highest value wins
+//	cluster    the cluster ID
 //	current    secret: fingerprint; root: box of the root key
-//	next       while the secret is changed: the same of the new one, and
+//	next       only during a rotation: the same fields for the new secret, and
 //	           former     box of the current secret under the new one
-//	           authority  certificate of the new secret's authority for peers
+//	           authority  certificate of the new secret's peer CA
 //	           introduce, successor   vouchers (see package pki)
-//	           since      when it began
-//	successor  the voucher of the last change
-//	changed    when that was finished
-//	former     box of the secret that was dropped then; opens session tokens for 36 h
+//	           since      when the rotation started
+//	successor  the voucher from the last rotation
+//	changed    when that rotation finished
+//	former     box of the secret that it dropped; decrypts session tokens for 36 h
 //
 //	box          nonce 12 | AES-256-GCM ciphertext 32 | tag 16
 //	             key: HKDF-SHA256(secret, no salt, info = "holdfast/cluster/v1/seal/" context, length = 32)
-//	             context: "root/" or "former-secret/", and the cluster's ID as text
+//	             context: "root/" or "former-secret/", followed by the cluster ID as text
 //	fingerprint  HKDF-SHA256(secret, no salt, info = "holdfast/cluster/v1/fingerprint", length = 6), as hexadecimal digits
 //
-// A data directory without the file is of release 0.1.0: its root key is the secret that the cluster began with.
+// A data directory without this file was written by release 0.1.0. Its root key is the cluster's
+// original secret.
 package keyring

@@ -11,11 +11,12 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// FileName is that of the record in a data directory. While it is written there is another with .new behind it.
+// FileName is the name of the record file in a data directory. The temporary file used to write it
+// has the suffix ".new".
 const FileName = "keyring.json"
 
-// load reads the newest copy of the record; nil if there is none. A directory that cannot be read is a failed drive, and no
-// reason to stop while another has a copy.
+// loadRecord returns the newest copy of the record, or nil if there is none. It treats an
+// unreadable directory as a failed drive and skips it if another directory has a copy.
 func load(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 	var unread []error
 	for _, dir := range dirs {
@@ -41,10 +42,12 @@ func load(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 	return newest, raw, nil
 }
 
-// diskPatience is how long a copy may take. A disk that hangs goes on with it when it is back.
+// writeTimeout is how long saveRecord waits for each copy. A write to a hung disk continues in the
+// background.
 const diskPatience = 5 * time.Second
 
-// save writes a record to all directories that do not have it. It is an error if no directory has it then.
+// saveRecord writes the record to every directory that does not have it yet. It returns individual
+// failures in failed, and an error only if all directories failed.
 func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 	type result struct {
 		dir string

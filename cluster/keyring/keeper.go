@@ -19,20 +19,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Metadata is the way to the system group; *client.Client is one.
+// Metadata provides access to the system group. It is implemented by *client.Client.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 }
 
-// Config is what a Keeper is made of.
+// Config configures a Keeper.
 type Config struct {
-	// Secret is that of this node's settings.
+	// Secret is the cluster secret from this node's configuration.
 	Secret secret.Cluster
-	// Dirs are the data directories, which have copies of the record; none on a front.
+	// Dirs lists the data directories that store copies of the record. It is empty on a front node.
 	Dirs []string
-	FS   vfs.FS // default vfs.OS
-	// Now and Rand are time.Now and crypto/rand.Reader but in tests.
+	FS   vfs.FS // defaults to vfs.OS
+	// Now and Rand default to time.Now and crypto/rand.Reader.
 	Now    func() time.Time
 	Rand   io.Reader
 	Logger *slog.Logger
@@ -57,23 +57,25 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Keeper has the root key, once it is known, and keeps the record. Safe for concurrent use.
+// Keeper maintains the record and holds the root key once it has been unsealed. It is safe for
+// concurrent use.
 type Keeper struct {
 	cfg Config
 
-	taking sync.Mutex // held by who changes the record
+	taking sync.Mutex // serializes changes to the record
 
-	mu       sync.Mutex // never held while a disk works
-	saved    bool       // the record is in the data directories
-	record   *Record    // nil: none is known
-	raw      []byte     // of the record, as it travels
+	mu       sync.Mutex // never held during disk I/O
+	saved    bool       // the record has been written to the data directories
+	record   *Record    // nil until a record is known
+	raw      []byte     // the encoded record
 	opened   opened
 	trust    func(rpc.Trust, []secret.Cluster) error
 	metadata Metadata
 	peers    func(ctx context.Context) error
 }
 
-// Open reads the record in the data directories. Root says whether that was enough.
+// Open returns a Keeper with the record found in the data directories, if any. Use Root to check
+// whether the root key is available.
 func Open(cfg Config) (*Keeper, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -89,14 +91,15 @@ func Open(cfg Config) (*Keeper, error) {
 	return k, nil
 }
 
-// Root is the root key; zero while it is not known.
+// Root returns the root key, or the zero value if it is not known yet.
 func (k *Keeper) Root() secret.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.opened.root
 }
 
-// Sessions are the secrets that clients' session tokens are sealed under: the first seals, all of them open.
+// SessionSecrets returns the secrets for client session tokens. The first is used to seal new
+// tokens, and all are accepted when opening them.
 func (k *Keeper) Sessions() []secret.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -106,7 +109,8 @@ func (k *Keeper) Sessions() []secret.Cluster {
 	return k.record.sessions(k.cfg.Secret, k.opened, k.cfg.Now())
 }
 
-// Closed says why the record in the data directories does not open, nil if it does or there is none.
+// UnsealError returns the reason why the stored record cannot be unsealed. It returns nil if the
+// record was unsealed or there is none.
 func (k *Keeper) Closed() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -117,14 +121,15 @@ func (k *Keeper) Closed() error {
 	return err
 }
 
-// Record is what this node tells others that join; nil while it knows none.
+// Record returns the encoded record to send to joining nodes, or nil if it is not known yet.
 func (k *Keeper) Record() []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.raw
 }
 
-// Assume says that the cluster is of release 0.1.0, whose root key is its first secret.
+// UseSecretAsRoot makes the cluster secret the root key if there is no record. This is how clusters
+// created by release 0.1.0 work.
 func (k *Keeper) Assume() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -133,7 +138,7 @@ func (k *Keeper) Assume() {
 	}
 }
 
-// Draw makes the record of a cluster that is about to begin, for all of its nodes to Take.
+// GenerateRecord creates the record for a new cluster. Every node must pass it to AdoptRecord.
 func (k *Keeper) Draw(cluster id.Cluster) ([]byte, error) {
 	root, err := secret.Generate(k.cfg.Rand)
 	if err != nil {
@@ -146,19 +151,20 @@ func (k *Keeper) Draw(cluster id.Cluster) ([]byte, error) {
 	return r.encode()
 }
 
-// Cluster is the cluster of the record; zero while there is none. A first start that was interrupted goes on with it.
+// Cluster returns the cluster ID in the record, or zero if there is no usable record. An
+// interrupted first start resumes with this ID.
 func (k *Keeper) Cluster() id.Cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.record == nil || k.opened.root.IsZero() {
 		return id.Cluster{}
 	}
-	c, _ := id.Parse[id.Cluster](k.record.Cluster) // parse has checked it
+	c, _ := id.Parse[id.Cluster](k.record.Cluster) // validated by parseRecord
 	return c
 }
 
-// Settle makes sure that there is a record of this cluster, and that it is written down. It returns the root key, which
-// is made if the cluster begins now.
+// EnsureRecord makes sure that a record for the cluster exists and is persisted, and returns the
+// root key. If newCluster is set and there is no root key yet, it generates one.
 func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error) {
 	k.mu.Lock()
 	root, record, raw := k.opened.root, k.record, k.raw
@@ -167,7 +173,7 @@ func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error)
 	switch {
 	case record != nil && record.Cluster != cluster.String():
 		err = fmt.Errorf("keyring: %s is of cluster %s, and the drives of cluster %s: one of them was moved here", FileName, record.Cluster, cluster)
-	case record != nil: // its copies may be fewer than the directories
+	case record != nil: // some directories may still lack a copy
 	case !root.IsZero():
 		if record, err = first(cluster, k.cfg.Secret, root, k.cfg.Rand); err == nil {
 			raw, err = record.encode()
@@ -183,7 +189,8 @@ func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error)
 	return k.Root(), err
 }
 
-// Follow has changes of what is trusted told to the node's network, now and whenever the record changes.
+// OnTrustChange calls trust with the currently trusted secrets, and again whenever the record
+// changes.
 func (k *Keeper) Follow(trust func(rpc.Trust, []secret.Cluster) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -191,7 +198,8 @@ func (k *Keeper) Follow(trust func(rpc.Trust, []secret.Cluster) error) error {
 	return k.apply()
 }
 
-// apply tells what is trusted now. The lock is held.
+// notifyTrust passes the currently trusted secrets to the OnTrustChange callback. k.mu must be
+// held.
 func (k *Keeper) apply() error {
 	if k.trust == nil || k.record == nil || k.outdated() {
 		return nil
@@ -199,16 +207,18 @@ func (k *Keeper) apply() error {
 	return k.trust(k.record.trust(k.cfg.Secret, k.opened))
 }
 
-// outdated reports whether the record is not for this node's secret any more. The lock is held.
+// hasStaleSecret reports whether the record no longer accepts this node's secret. k.mu must be
+// held.
 func (k *Keeper) outdated() bool {
 	own := k.cfg.Secret.Fingerprint()
 	return own != k.record.Current.Secret && (k.record.Next == nil || own != k.record.Next.Secret)
 }
 
-// errRoot: the record is another cluster's, or somebody has forged it.
+// errRootMismatch indicates that a record belongs to another cluster or was forged.
 var errRoot = errors.New("keyring: the record has another root key than the one known here, and is refused")
 
-// Take goes by a record that is not older than the one that is known. It is written down first.
+// AdoptRecord persists an encoded record and then makes it current. It ignores a record that is
+// older than the current one.
 func (k *Keeper) Take(raw []byte) error {
 	r, err := parse(raw)
 	if err != nil {
@@ -226,13 +236,13 @@ func (k *Keeper) Take(raw []byte) error {
 	switch {
 	case err != nil && (root.IsZero() || !errors.Is(err, ErrOtherSecret)):
 		return err
-	case err != nil: // the secret of this node was dropped while it runs
+	case err != nil: // this node's secret was dropped while it was running
 		o.root = root
 		k.cfg.Logger.Error("the cluster secret was changed, and other nodes reject this one; restart it with the new secret", "fingerprint", r.secrets())
 	case !root.IsZero() && !o.root.Equal(root):
 		return errRoot
 	}
-	failed, err := save(k.cfg.FS, dirs, raw) // without the lock: a disk may hang
+	failed, err := save(k.cfg.FS, dirs, raw) // k.mu is not held, because a disk may hang
 	if err != nil {
 		return err
 	}
@@ -245,14 +255,14 @@ func (k *Keeper) Take(raw []byte) error {
 	return k.apply()
 }
 
-// Keep says which of the data directories can be written.
+// SetDirs sets the data directories to which the record is written.
 func (k *Keeper) Keep(dirs []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cfg.Dirs = dirs
 }
 
-// AddDir has another data directory keep a copy.
+// AddDir adds a data directory and writes a copy of the record to it.
 func (k *Keeper) AddDir(dir string) error {
 	k.taking.Lock()
 	defer k.taking.Unlock()

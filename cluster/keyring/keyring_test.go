@@ -21,7 +21,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// group is a system group with one document.
+// fakeGroup is a system group that stores a single document.
 type group struct {
 	mu       sync.Mutex
 	value    []byte
@@ -65,7 +65,7 @@ func draw(t *testing.T) secret.Cluster {
 	return s
 }
 
-// machine is a node with a disk that outlives its process.
+// machine is a simulated node whose disk survives restarts.
 type machine struct {
 	t    *testing.T
 	disk vfs.FS
@@ -107,7 +107,8 @@ func state(t *testing.T, k *Keeper) State {
 	return s
 }
 
-// TestSecretChangesAndRootKeyStays on two nodes, one of which is restarted with the new secret in the middle.
+// TestRotationPreservesRootKey rotates the secret on two nodes, restarting one of them with the new
+// secret.
 func TestSecretChangesAndRootKeyStays(t *testing.T) {
 	g, a, b := &group{}, newMachine(t), newMachine(t)
 	former, next := draw(t), draw(t)
@@ -116,7 +117,7 @@ func TestSecretChangesAndRootKeyStays(t *testing.T) {
 	if root.IsZero() || root.Equal(former) {
 		t.Fatal("a new cluster has no root key of its own")
 	}
-	state(t, one) // the group has the record now
+	state(t, one) // stores the record in the group
 	two := b.start(former, g)
 	if err := two.Take(one.Record()); err != nil || !two.Root().Equal(root) {
 		t.Fatalf("a node that joins: %v", err)
@@ -151,7 +152,8 @@ func TestSecretChangesAndRootKeyStays(t *testing.T) {
 	}
 }
 
-// TestClusterOfFirstReleaseKeepsItsSecretAsRootKey, also after the secret has changed twice.
+// TestLegacyClusterKeepsSecretAsRootKey checks that the root key of a 0.1.0 cluster survives two
+// rotations.
 func TestClusterOfFirstReleaseKeepsItsSecretAsRootKey(t *testing.T) {
 	g, m := &group{}, newMachine(t)
 	original := draw(t)
@@ -210,7 +212,8 @@ func TestChangesAreRefusedThatMakeNoSense(t *testing.T) {
 	}
 }
 
-// TestForeignRecordIsRefused: a root key that somebody else chose would seal what comes next.
+// TestForeignRecordIsRejected checks that a peer cannot substitute its own root key, which would
+// then be used for new data.
 func TestForeignRecordIsRefused(t *testing.T) {
 	g, m := &group{}, newMachine(t)
 	s := draw(t)
@@ -231,7 +234,8 @@ func TestForeignRecordIsRefused(t *testing.T) {
 	}
 }
 
-// TestOneCopyIsEnough: the others are lost or damaged, and come back.
+// TestRecordIsRestoredFromSingleCopy checks that one intact copy is enough to start and to repair
+// the others.
 func TestOneCopyIsEnough(t *testing.T) {
 	g, m := &group{}, newMachine(t)
 	s := draw(t)
@@ -251,7 +255,7 @@ func TestOneCopyIsEnough(t *testing.T) {
 	}
 }
 
-// TestTrustFollowsTheRecord checks that a node's network trusts the secrets that the record names.
+// TestTrustTracksRotation checks which secrets are trusted at each step of a rotation.
 func TestTrustFollowsTheRecord(t *testing.T) {
 	g, m := &group{}, newMachine(t)
 	former, next := draw(t), draw(t)
@@ -287,7 +291,8 @@ func TestTrustFollowsTheRecord(t *testing.T) {
 	check("after the end", 1, 0, next)
 }
 
-// TestSessionsOutliveTheirSecretForAWhile, unless they are to end with it.
+// TestSessionSecretsDuringRotation checks that old sessions stay valid for SessionLifetime unless
+// they are revoked.
 func TestSessionsOutliveTheirSecretForAWhile(t *testing.T) {
 	for _, end := range []bool{false, true} {
 		g, m := &group{}, newMachine(t)

@@ -14,54 +14,57 @@ import (
 
 const (
 	formatVersion = 1
-	// maxRecord bounds a record in bytes: it has two boxes and four certificates at most.
+	// maxRecordSize is the maximum size of an encoded record, which contains only a few boxes and
+	// certificates.
 	maxRecord = 64 << 10
 )
 
-// ErrOtherSecret: this node's secret does not open the record.
+// ErrSecretMismatch is returned if this node's secret cannot unseal the record.
 var ErrOtherSecret = errors.New("keyring: this node has another cluster secret")
 
-// Record is what nodes share about the cluster's keys. It has no key in clear.
+// Record is the key material shared by all nodes. It contains no plaintext keys.
 type Record struct {
 	Format   int    `json:"format"`
 	Sequence uint64 `json:"sequence"`
 	Cluster  string `json:"cluster"`
 	Current  Sealed `json:"current"`
-	// Next is the new secret, until the current one is dropped.
+	// Next describes the new secret during a rotation.
 	Next *Next `json:"next,omitempty"`
-	// Successor is a voucher by which the secret before Current explains the refusal to nodes that still have it.
+	// Successor is a voucher signed with the previous secret. It lets nodes that still use that
+	// secret verify why they are rejected.
 	Successor []byte    `json:"successor,omitempty"`
-	Changed   time.Time `json:"changed,omitzero"` // when a secret was dropped last
-	// Former is that secret, sealed under Current: sessions that it sealed go on for SessionLifetime.
+	Changed   time.Time `json:"changed,omitzero"` // when the last rotation finished
+	// Former is the previous secret, sealed under Current. Its sessions stay valid for
+	// SessionLifetime.
 	Former []byte `json:"former,omitempty"`
 }
 
 // SessionLifetime is how long sessions stay valid after the secret that sealed them was dropped.
 const SessionLifetime = 36 * time.Hour
 
-// Sealed is the root key under a secret.
+// Sealed is the root key, encrypted under a cluster secret.
 type Sealed struct {
-	Secret string `json:"secret"` // its fingerprint
+	Secret string `json:"secret"` // fingerprint of the secret
 	Root   []byte `json:"root"`
 }
 
-// Next is the new secret as others may see it.
+// Next holds the information about a new secret that is safe to share with all nodes.
 type Next struct {
 	Sealed
 	Former    []byte    `json:"former"`    // the current secret, sealed under the new one
-	Authority []byte    `json:"authority"` // certificate of the new secret's authority, in DER
+	Authority []byte    `json:"authority"` // DER certificate of the new secret's CA
 	Introduce []byte    `json:"introduce"` // vouchers; see package pki
 	Successor []byte    `json:"successor"`
 	Since     time.Time `json:"since"`
 }
 
-// The contexts of what is sealed. Each has the cluster's ID behind it.
+// Context prefixes for sealed values. The cluster ID is appended to each.
 const (
 	contextRoot   = "root/"
 	contextFormer = "former-secret/"
 )
 
-// first makes the record of a cluster that has one secret.
+// newRecord returns the initial record of a cluster, with root sealed under s.
 func first(cluster id.Cluster, s, root secret.Cluster, rand io.Reader) (*Record, error) {
 	r := &Record{Format: formatVersion, Sequence: 1, Cluster: cluster.String()}
 	var err error
@@ -74,7 +77,7 @@ func (r *Record) seal(s, root secret.Cluster, rand io.Reader) (Sealed, error) {
 	return Sealed{Secret: s.Fingerprint(), Root: box}, err
 }
 
-// parse reads a record and checks it, because it can come from any peer.
+// parseRecord decodes and validates a record, which may come from any peer.
 func parse(b []byte) (*Record, error) {
 	r := &Record{}
 	if len(b) > maxRecord {
@@ -97,11 +100,11 @@ func (r *Record) encode() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// opened is what one secret gets out of a record.
+// unsealedKeys holds the keys that one secret can unseal from a record.
 type opened struct {
 	root   secret.Cluster
-	former secret.Cluster // that is still accepted; zero unless the secret is the new one
-	gone   secret.Cluster // that was dropped last; zero where its sessions were ended
+	former secret.Cluster // old secret that is still accepted; set only when unsealing with the new one
+	gone   secret.Cluster // secret dropped by the last rotation; zero if its sessions were revoked
 }
 
 func (r *Record) open(s secret.Cluster) (o opened, err error) {
@@ -124,7 +127,8 @@ func (r *Record) open(s secret.Cluster) (o opened, err error) {
 	return o, err
 }
 
-// sessions are the secrets that seal session tokens, the one for new ones first. All nodes have that one.
+// sessionSecrets returns the secrets that are valid for session tokens. The first one, which all
+// nodes have, is used for new tokens.
 func (r *Record) sessions(s secret.Cluster, o opened, now time.Time) (all []secret.Cluster) {
 	if !o.former.IsZero() {
 		all = append(all, o.former)
@@ -136,7 +140,8 @@ func (r *Record) sessions(s secret.Cluster, o opened, now time.Time) (all []secr
 	return all
 }
 
-// secrets are the fingerprints of those that open the record.
+// formatFingerprints lists the fingerprints of the secrets that can unseal the record, for use in
+// messages.
 func (r *Record) secrets() string {
 	if r.Next != nil {
 		return r.Current.Secret + ", or the new " + r.Next.Secret
@@ -144,7 +149,8 @@ func (r *Record) secrets() string {
 	return r.Current.Secret
 }
 
-// rotate adds a new secret, or renews the vouchers of the one that was added before.
+// rotate returns a copy of r with the new secret added. If it was added before, its vouchers are
+// renewed.
 func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand io.Reader) (*Record, error) {
 	n := &Next{Since: now.UTC().Truncate(time.Second)}
 	if r.Next != nil {
@@ -178,7 +184,8 @@ func (r *Record) rotate(current, next, root secret.Cluster, now time.Time, rand 
 	return &changed, nil
 }
 
-// finish drops the current secret in favour of the new one, and with it the sessions that it sealed if they are to end.
+// finish returns a record in which the new secret replaces the current one. If endSessions is set,
+// sessions sealed under the old secret become invalid.
 func (r *Record) finish(endSessions bool, now time.Time) *Record {
 	next := &Record{
 		Format: r.Format, Sequence: r.Sequence + 1, Cluster: r.Cluster, Current: r.Next.Sealed, Successor: r.Next.Successor,
@@ -190,7 +197,7 @@ func (r *Record) finish(endSessions bool, now time.Time) *Record {
 	return next
 }
 
-// cancel drops the new one.
+// cancel returns a copy of r without the new secret.
 func (r *Record) cancel() *Record {
 	changed := *r
 	changed.Next = nil
@@ -198,8 +205,8 @@ func (r *Record) cancel() *Record {
 	return &changed
 }
 
-// trust says under which secrets a node with the secret s is a peer, and by which keys it gossips, the one that it
-// encrypts with first.
+// trustedSecrets returns the RPC trust settings and the gossip secrets for a node that has secret
+// s. The first gossip secret is used for encryption.
 func (r *Record) trust(s secret.Cluster, o opened) (rpc.Trust, []secret.Cluster) {
 	vouchers := func(all ...[]byte) (some [][]byte) {
 		for _, v := range all {

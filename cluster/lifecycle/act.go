@@ -11,17 +11,18 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// actionCost is what a command weighs against a version that is only looked at: it goes to a log on each replica. It weighs
-// nothing in a walk that is behind, which would never catch up with what is written.
+// actionCost is the cost of one command relative to scanning one version, because a command is
+// written to the log of every replica. Commands are free in an overdue scan, which would otherwise
+// never catch up with new writes.
 const actionCost = 10
 
-// ask asks the group about a bucket.
+// queryBucket runs q against bucket b in the scan's group.
 func (w *walk) ask(ctx context.Context, b *bucket, q *metapb.Query) (*metapb.Answer, error) {
 	q.Bucket = b.Id
 	return w.cfg.Metadata.Ask(ctx, w.group, q)
 }
 
-// behind reports whether the walk takes longer than it is until the next one is due.
+// isOverdue reports whether the scan has been running for longer than one interval.
 func (w *walk) behind() bool {
 	return w.cfg.Now().Sub(time.UnixMilli(w.at.BeganMs)) > w.cfg.Interval
 }
@@ -30,7 +31,8 @@ func (w *walk) scanned(a *metapb.Answer) {
 	w.count(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
 }
 
-// pace ends a page: it notes how far the walk has come and waits until the next page may be asked for.
+// throttle is called after each page. It saves the scan's progress and sleeps as long as the rate
+// limit requires.
 func (w *walk) pace(ctx context.Context, entries int) error {
 	if !w.leads(w.group) {
 		return errNotLed
@@ -48,8 +50,9 @@ func (w *walk) pace(ctx context.Context, entries int) error {
 	return nil
 }
 
-// do applies a command to a key, at the time by which it was due. If it was refused because of what has changed meanwhile, or by object lock, that is
-// counted and no error; done is whether what it was to take away is not there any more, and tally is what counts then.
+// applyAction applies cmd to a key and, on success, adds tally to the stats. cmd.NowMs must be the
+// time at which the rule was evaluated. done reports whether the target no longer exists. A command
+// rejected because of a concurrent change or object lock is counted, but is not an error.
 func (w *walk) do(ctx context.Context, b *bucket, key string, cmd *metapb.Command, tally *Stats) (done bool, err error) {
 	if !w.leads(w.group) {
 		return false, errNotLed
@@ -68,7 +71,7 @@ func (w *walk) do(ctx context.Context, b *bucket, key string, cmd *metapb.Comman
 	res, err := w.cfg.Metadata.Apply(ctx, w.group, cmd)
 	switch k := kind.Of(err); {
 	case err == nil:
-		if cmd.GetDeleteVersion() != nil && !res.Found { // somebody else did
+		if cmd.GetDeleteVersion() != nil && !res.Found { // already deleted by another request
 			tally = &Stats{Changed: 1}
 		}
 		w.count(func(s *Stats) { s.add(tally) })
@@ -89,7 +92,7 @@ func (w *walk) do(ctx context.Context, b *bucket, key string, cmd *metapb.Comman
 	return false, nil
 }
 
-// note writes a line for the audit log.
+// auditAction writes an audit log entry for cmd.
 func (w *walk) note(b *bucket, key string, cmd *metapb.Command) error {
 	if !w.cfg.Audit.On() {
 		return nil
@@ -106,7 +109,7 @@ func (w *walk) note(b *bucket, key string, cmd *metapb.Command) error {
 	return w.cfg.Audit.Changed(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
 }
 
-// complain says once a bucket and walk that something could not be done.
+// warnOnce logs a failed action, at most once per bucket and scan.
 func (w *walk) complain(b *bucket, err error) {
 	w.mu.Lock()
 	said := w.complained == b.Name
@@ -117,7 +120,7 @@ func (w *walk) complain(b *bucket, err error) {
 	}
 }
 
-// add adds what one command did.
+// add adds the counters of one command to s.
 func (s *Stats) add(one *Stats) {
 	s.Expired += one.Expired
 	s.Removed += one.Removed

@@ -7,25 +7,27 @@ import (
 )
 
 const (
-	// maxSkew is how far the clock may be off when something is deleted by it: as far as one whose signatures are taken.
+	// maxSkew is the maximum clock error at which rules may still delete data. It equals the skew
+	// allowed for request signatures.
 	maxSkew = 15 * time.Minute
-	// sayAgain is the time between two warnings of the clock.
+	// clockWarningInterval is the minimum time between warnings about the clock.
 	sayAgain = time.Hour
 )
 
-// errClock is of a kind that passes: the walk goes on where it stood.
+// errUntrustedClock is transient, so the scan later resumes from its cursor.
 var errClock error = kind.New(kind.Unavailable, "lifecycle: this node's clock is not trusted")
 
-// clock is what the time is held against. By a wrong one everything would be due, and no retention would hold.
+// clockGuard detects jumps of the wall clock. A clock that is far ahead would make every rule due
+// and every retention period appear expired.
 type clock struct {
-	shown   time.Time // what the clock showed at the start
-	at      time.Time // the start by the monotonic clock, which nobody sets
-	doubted time.Time // when that was said last; zero while the clock is trusted
+	shown   time.Time // wall clock time at startup
+	at      time.Time // monotonic time at startup, unaffected by clock changes
+	doubted time.Time // time of the last warning; zero while the clock is trusted
 }
 
 func newClock(now time.Time) clock { return clock{shown: now.Round(0), at: time.Now()} }
 
-// trust is errClock unless something may be deleted by a time that the clock shows now.
+// checkClock returns errUntrustedClock if now is not reliable enough to delete data by.
 func (r *Runner) trust(now time.Time) error {
 	moved := now.Sub(r.clock.shown) - time.Since(r.clock.at)
 	alone := r.alone(now)
@@ -47,7 +49,8 @@ func (r *Runner) trust(now time.Time) error {
 	return errClock
 }
 
-// alone reports whether no majority of the nodes that answer, this one among them, shows about this time.
+// disagreesWithMajority reports whether the clocks within maxSkew of now, including the local one,
+// fail to form a majority of the reachable nodes.
 func (r *Runner) alone(now time.Time) bool {
 	if r.cfg.Clocks == nil {
 		return false

@@ -9,10 +9,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// years are so many that every rule has reached all there is, and that no retention holds.
+// farFuture is long enough for every rule to be due and every retention period to have expired.
 const years = 11 * 365 * 24 * time.Hour
 
-// retained is a bucket with a version that a rule is for, and that is retained for nine years.
+// newRetentionFixture returns a bucket with a noncurrent version that matches a rule and is
+// retained for nine years.
 func retained(t *testing.T) *world {
 	t.Helper()
 	const on = metapb.Versioning_ENABLED
@@ -24,7 +25,8 @@ func retained(t *testing.T) *world {
 	return w
 }
 
-// TestNothingIsDeletedByAClockThatWasSet, before a walk or during one. When it is right again, the rules are carried out.
+// TestClockJumpSuspendsDeletion moves the clock before and during a scan, and checks that scanning
+// resumes once the clock is corrected.
 func TestNothingIsDeletedByAClockThatWasSet(t *testing.T) {
 	w := retained(t)
 	r, right := w.runner(nil), w.now
@@ -49,10 +51,11 @@ func TestNothingIsDeletedByAClockThatWasSet(t *testing.T) {
 	}
 }
 
-// TestNothingIsDeletedByAClockThatIsAlone: a node may have started with the wrong time. Where most show it, it counts as right.
+// TestMinorityClockSuspendsDeletion covers a node that starts with the wrong time. Its clock is
+// trusted only if a majority agrees.
 func TestNothingIsDeletedByAClockThatIsAlone(t *testing.T) {
 	for _, row := range []struct {
-		others []time.Duration // how far their clocks are ahead of this one
+		others []time.Duration // offsets of the other nodes' clocks
 		trust  bool
 	}{
 		{nil, true},

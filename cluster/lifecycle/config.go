@@ -13,40 +13,45 @@ import (
 	"holdfast/internal/release"
 )
 
-// Groups says which groups are led here.
+// Groups reports whether this node is the leader of a group.
 type Groups interface {
 	Leads(group uint32) bool
 }
 
-// Config is what a Runner is made of.
+// Config configures a Runner.
 type Config struct {
 	Metadata upkeep.Metadata
-	// Groups: only groups that are led here are walked. nil: all are.
+	// Groups restricts scanning to the groups that this node leads. If it is nil, all groups are
+	// scanned.
 	Groups Groups
-	// Level is the protocol level at which the cluster works. nil: the highest of this program.
+	// Level returns the cluster's active protocol level. It defaults to the highest level that this
+	// build supports.
 	Level func() release.Level
-	// Clocks are what the clocks of the other nodes show now. nil: there are none.
+	// Clocks returns the current time on each of the other nodes. It is nil if there are no other
+	// nodes.
 	Clocks func() []time.Time
-	// Interval between the beginnings of walks, which are at whole multiples of it since 1970: with the default of
-	// 24 h at midnight UTC, when days of rules end. A walk that takes longer is followed by the next at once.
+	// Interval is the time between the starts of scans, which are aligned to the Unix epoch. The
+	// default of 24 h starts them at midnight UTC, when rules become due. If a scan takes longer,
+	// the next one starts immediately.
 	Interval time.Duration
-	// Day is how long a day of a rule is. Default 24 h; any other length is for tests.
+	// Day is the length of a day in rules. It defaults to 24 h and should be changed only in tests.
 	Day time.Duration
-	// perSecond bounds the versions and uploads that this node looks at. Default 5000; changing one counts
-	// as actionCost of them, unless the walk takes longer than Interval.
+	// scanRate is the maximum number of versions and uploads that this node scans per second
+	// (default 5000). A command counts as actionCost entries unless the scan is overdue.
 	perSecond int
-	// parallel is how many groups are walked at the same time. Default 4.
+	// concurrency is the number of groups scanned concurrently (default 4).
 	parallel int
-	// page is how many versions or uploads are asked for at once. Default 500: less than a MiB with all their tags.
+	// pageSize is the number of versions or uploads per query. The default of 500 keeps a response
+	// with tags under 1 MiB.
 	page int
-	// poll is how often is looked whether a group is led here and its walk due. Default 1 s, or a
-	// tenth of Interval if that is less.
+	// pollInterval is the time between checks for leadership and due scans. It defaults to 1 s or a
+	// tenth of Interval, whichever is less.
 	poll time.Duration
-	// saveEvery is how often is written down how far a group's walk has come. Default 1 min.
+	// saveInterval is the time between saves of a scan's progress (default 1 min).
 	saveEvery time.Duration
-	// Audit gets a line for each object, version and upload that a rule takes away. nil: nobody does.
+	// Audit, if not nil, receives an entry for each object, version and upload that a rule deletes.
 	Audit *audit.Log
-	// Rand makes the version IDs of delete markers. Default crypto/rand.
+	// Rand is the source of version IDs for delete markers. It defaults to crypto/rand.
 	Rand   io.Reader
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -93,16 +98,16 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Stats counts what was done here since the start.
+// Stats holds this node's lifecycle counters since startup.
 type Stats struct {
-	Scanned  int64 // versions, delete markers and uploads looked at
-	Expired  int64 // current versions that were deleted or hidden under a delete marker
-	Removed  int64 // noncurrent versions
-	Markers  int64 // delete markers that hid nothing any more
-	Aborted  int64 // uploads
-	Locked   int64 // versions that object lock keeps; counted at each walk
-	Changed  int64 // what changed after it was looked at, and was passed over
-	Failed   int64 // what could not be done for another reason
-	Walks    int64 // complete walks of groups
+	Scanned  int64 // versions, delete markers and uploads examined
+	Expired  int64 // current versions deleted or hidden by a delete marker
+	Removed  int64 // noncurrent versions deleted
+	Markers  int64 // expired delete markers removed
+	Aborted  int64 // incomplete uploads aborted
+	Locked   int64 // versions kept by object lock; counted again in every scan
+	Changed  int64 // entries skipped because they changed after being read
+	Failed   int64 // actions that failed for any other reason
+	Walks    int64 // completed group scans
 	LastWalk time.Time
 }

@@ -11,41 +11,41 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// collection holds a document a group: its cursor, as JSON.
+// collection holds one document per group, containing its cursor as JSON.
 const collection = "lifecycle"
 
-// phase is what of a bucket is walked.
+// phase identifies which part of a bucket is being scanned.
 type phase string
 
 const (
 	versions phase = "versions"
 	uploads  phase = "uploads"
-	passed   phase = "" // the bucket is done
+	passed   phase = "" // the bucket is finished
 )
 
-// cursor is how far a group's walk has come.
+// cursor records the progress of a group's scan.
 type cursor struct {
 	BeganMs int64  `json:"began_ms"` // Unix milliseconds
-	Done    bool   `json:"done"`     // the walk is over
+	Done    bool   `json:"done"`     // the scan is complete
 	Bucket  string `json:"bucket,omitempty"`
-	ID      []byte `json:"id,omitempty"` // the incarnation
+	ID      []byte `json:"id,omitempty"` // bucket ID, which changes if the bucket is recreated
 	Phase   phase  `json:"phase,omitempty"`
-	Key     string `json:"key,omitempty"` // the last that is done, with all its versions or uploads
+	Key     string `json:"key,omitempty"` // last key whose versions or uploads were all processed
 }
 
-// number tells walks apart: how many intervals have begun since 1970.
+// intervalIndex returns the number of whole intervals between the Unix epoch and at.
 func number(at time.Time, interval time.Duration) int64 { return at.UnixNano() / int64(interval) }
 
-// due reports whether there is something to walk now. A cursor from the future, which a clock that was wrong has
-// left, does not keep anybody from walking.
+// isDue reports whether a scan should start or continue now. A cursor dated in the future, left by
+// a wrong clock, does not block scanning.
 func (c *cursor) due(now time.Time, interval time.Duration) bool {
 	return !c.Done || number(now, interval) != number(time.UnixMilli(c.BeganMs), interval)
 }
 
-// documentName is that of a group's cursor.
+// cursorDocumentName returns the name of the document that stores a group's cursor.
 func documentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
 
-// resume reads a group's cursor. Without one, or with one that cannot be read, a new walk begins.
+// loadCursor reads the group's saved cursor. If it is missing or invalid, a new scan starts.
 func (w *walk) resume(ctx context.Context) error {
 	w.at, w.saved, w.savedAt, w.revision = cursor{}, "", w.cfg.Now(), 0
 	all, _, err := documents.List(ctx, w.cfg.Metadata, collection, 0)
@@ -68,19 +68,19 @@ func (w *walk) resume(ctx context.Context) error {
 }
 
 func (c cursor) text() string {
-	b, _ := json.Marshal(c) // of a struct of texts and numbers: it does not fail
+	b, _ := json.Marshal(c) // cannot fail for this type
 	return string(b)
 }
 
-// save writes the cursor down, if it has changed and that was not done just now. A Conflict says that another leader
-// has written since: then it is the other's word that counts.
+// saveCursor stores the cursor if it has changed, at most once per saveInterval. It returns
+// errNotLeader on a conflict, which means that another leader has saved its own cursor.
 func (w *walk) save(ctx context.Context) error {
 	now := w.cfg.Now()
 	text := w.at.text()
 	if since := now.Sub(w.savedAt); text == w.saved || since >= 0 && since < w.cfg.saveEvery {
 		return nil
 	}
-	w.savedAt = now // a system group that does not answer is not asked at each page either
+	w.savedAt = now // also rate-limits attempts while the system group is unavailable
 	change := &metapb.DocumentChange{Collection: collection, Name: documentName(w.group), Value: []byte(text), IfRevision: w.revision, IfAbsent: w.revision == 0}
 	revision, err := documents.Change(ctx, w.cfg.Metadata, change)
 	switch {

@@ -1,18 +1,21 @@
-// Package lifecycle carries out the lifecycle rules of buckets.
+// Package lifecycle applies bucket lifecycle rules.
 //
-// Once per interval, the node that leads a group walks over the group's keys, one bucket with rules after the other:
-// first all versions (by key, newest first), then the unfinished uploads. Package bucket/lifecycle decides from what the
-// walk has read. Then the same commands are sent as for a client's request.
+// Once per interval, the leader of each group scans the group's keys, one bucket at a time and only
+// for buckets with rules. It visits all versions (by key, newest first) and then the incomplete
+// uploads. Package bucket/lifecycle decides which actions are due, and they are executed with the
+// same commands as client requests.
 //
-//  1. A command has conditions for everything on which the decision rests: an expiration names the current version, a
-//     removal demands that the version is not the current one, and both name its tags if a rule has tags. If that has
-//     changed, the command is refused, and the walk continues.
-//  2. Object lock is decided when a command is applied (meta/fsm). Commands that would certainly be refused are not
-//     sent, so a bucket full of locked versions adds nothing to the log.
-//  3. Rules and versioning of a bucket are at most a few seconds old when they are applied.
-//  4. A walk reads no data of objects.
+//  1. Each command is conditional on everything the decision depended on. An expiration specifies
+//     the current version, a removal requires that the version is noncurrent, and both specify the
+//     tags if a rule filters by tag. If a condition fails, the command is rejected and the scan
+//     continues.
+//  2. Object lock is enforced when a command is applied (meta/fsm). Commands that are certain to be
+//     rejected are not sent, so a bucket full of locked versions adds nothing to the log.
+//  3. A bucket's rules and versioning state are at most a few seconds old when they are applied.
+//  4. A scan never reads object data.
 //
-// The progress of a walk is stored once a minute in the system group, as the document "lifecycle/<group>". The next leader
-// continues there, so even a large bucket is finished when leaders change often. The document names the last key that was
-// done with all its versions; to do a key twice is harmless.
+// Scan progress is saved once a minute in the system group, as the document "lifecycle/<group>". A
+// new leader resumes from there, so large buckets are completed even if leadership changes often.
+// The document records the last key whose versions were all processed. Processing a key twice is
+// harmless.
 package lifecycle

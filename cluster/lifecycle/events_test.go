@@ -7,7 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestExpirationsCauseEvents: one per version, named by what became of it, for the keys that a rule of the bucket wants.
+// TestExpirationsCauseEvents checks that each expired version that matches a notification rule
+// produces one event of the right type.
 func TestExpirationsCauseEvents(t *testing.T) {
 	const rule = `<NotificationConfiguration><QueueConfiguration><Id>r</Id><Queue>arn:aws:sqs:::hook</Queue><Event>s3:LifecycleExpiration:*</Event>` +
 		`<Filter><S3Key><FilterRule><Name>prefix</Name><Value>a</Value></FilterRule></S3Key></Filter></QueueConfiguration></NotificationConfiguration>`

@@ -18,10 +18,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// hurry is how many keys a group's walk works on at once when it is behind: nearly all of their time is waiting for commits.
+// catchUpWorkers is the number of keys processed concurrently in an overdue scan. The workers spend
+// nearly all their time waiting for commits.
 const hurry = 8
 
-// keys judges the versions of keys that were read; more is whether the last key may have others. It ends at the first error.
+// processKeys applies the rules to the pending versions of keys, stopping at the first error. more
+// indicates that the last key may have further versions on the next page.
 func (w *walk) keys(ctx context.Context, keys []*keyWalk, more bool) error {
 	var (
 		mu     sync.Mutex
@@ -29,7 +31,7 @@ func (w *walk) keys(ctx context.Context, keys []*keyWalk, more bool) error {
 		failed error
 		all    sync.WaitGroup
 	)
-	take := func(err error) *keyWalk { // nil: there is none to begin any more
+	take := func(err error) *keyWalk { // returns nil when finished or after an error
 		mu.Lock()
 		defer mu.Unlock()
 		if failed == nil {
@@ -56,18 +58,19 @@ func (w *walk) keys(ctx context.Context, keys []*keyWalk, more bool) error {
 	return failed
 }
 
-// keyWalk is what is known of a key; of one goroutine at a time.
+// keyScan holds the scan state of one key. It is not safe for concurrent use.
 type keyWalk struct {
 	*walk
 	b      *bucket
 	key    string
-	read   []*metapb.Entry // versions that are still to be judged, newest first
-	newest *metapb.Entry   // if it is a delete marker: what becomes of it is said when the key's last version is seen
-	since  time.Time       // when the version above was made
-	old    int64           // noncurrent versions above that are still there
+	read   []*metapb.Entry // versions not yet evaluated, newest first
+	newest *metapb.Entry   // current delete marker, evaluated after the key's last version
+	since  time.Time       // modification time of the next newer version
+	old    int64           // newer noncurrent versions that still exist
 }
 
-// goOn judges the versions that were read. When there are no more, a delete marker on top may be all that is left.
+// processPending evaluates the pending versions. After the key's last version, it also evaluates
+// the current delete marker if no other version remains.
 func (k *keyWalk) goOn(ctx context.Context, more bool) error {
 	for _, e := range k.read {
 		if err := k.version(ctx, e); err != nil {
@@ -108,19 +111,21 @@ func versionOf(e *metapb.Entry) lifecycle.Version {
 	c := e.Current
 	v := lifecycle.Version{Key: e.Key, Size: int64(c.GetSize()), DeleteMarker: c.GetDeleteMarker(), Modified: time.UnixMilli(c.GetModifiedMs()).UTC(), Current: e.Latest}
 	if text := e.Details.GetTags(); text != "" {
-		v.Tags, _ = tagging.ParseHeader(text) // rules that ask for tags are not for what cannot be read
+		v.Tags, _ = tagging.ParseHeader(text) // unparsable tags match no tag filter
 	}
 	return v
 }
 
-// judge does what a rule wants of a version. gone is whether the version is not there any more.
+// applyRules performs the action that is due for a version, if any, and reports whether the version
+// is gone.
 func (k *keyWalk) judge(ctx context.Context, e *metapb.Entry, v *lifecycle.Version) (gone bool, err error) {
 	now := k.cfg.Now()
 	d := k.b.rules.Evaluate(v, k.cfg.Day)
 	if !d.Reached(now) {
 		return false, nil
 	}
-	if e.Details.GetReplication() == replication.Pending && k.b.copies(v) { // what is gone could not be sent any more
+	// keep the version until it has been replicated
+	if e.Details.GetReplication() == replication.Pending && k.b.copies(v) {
 		return false, nil
 	}
 	c := e.Current
@@ -163,21 +168,25 @@ func (k *keyWalk) judge(ctx context.Context, e *metapb.Entry, v *lifecycle.Versi
 	return k.do(ctx, k.b, e.Key, cmd, tally)
 }
 
-// copies reports whether a replication rule is for a version. One that waits by rules that were replaced would wait for ever.
+// isReplicated reports whether an enabled replication rule covers v. A version left pending by a
+// rule that no longer exists would otherwise be kept forever.
 func (b *bucket) copies(v *lifecycle.Version) bool {
 	return slices.ContainsFunc(b.copied, func(r replication.Rule) bool { return r.Enabled && r.Covers(v.Key, v.Size, v.Tags, v.DeleteMarker) })
 }
 
-// outgoing names who wants to know that a version of a key expires.
+// expirationEvents returns the event subscribers for the expiration of key, or nil if there are
+// none.
 func (b *bucket) outgoing(key string) *metapb.Outgoing {
 	o := outbox.Outgoing(b.events, key, notification.LifecycleExpired, notification.LifecycleMarker)
 	if o != nil {
-		o.Source = &metapb.EventSource{Bucket: b.Name, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"} // as AWS names itself
+		// the principal that AWS uses
+		o.Source = &metapb.EventSource{Bucket: b.Name, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}
 	}
 	return o
 }
 
-// protected reports whether object lock is sure to keep a version; apply has the last word.
+// isLocked reports whether object lock is certain to prevent deleting the version. The state
+// machine makes the final check.
 func protected(m *metapb.Manifest, now time.Time) bool {
 	return m.GetLegalHold() || m.GetRetention().GetMode() != metapb.Retention_NONE && now.UnixMilli() < m.GetRetention().GetUntilMs()
 }

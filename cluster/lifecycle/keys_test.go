@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// disk is metadata whose commits take their time.
+// slowMetadata adds latency to every commit.
 type disk struct{ upkeep.Metadata }
 
 func (d disk) Apply(ctx context.Context, group uint32, c *metapb.Command) (*metapb.Result, error) {
@@ -19,7 +19,8 @@ func (d disk) Apply(ctx context.Context, group uint32, c *metapb.Command) (*meta
 	return d.Metadata.Apply(ctx, group, c)
 }
 
-// TestAWalkThatIsBehindCatchesUp: a bucket in which more is written each day than expires at leisure would grow for ever.
+// TestOverdueScanCatchesUp checks that an overdue scan speeds up. Otherwise a bucket with a high
+// write rate would grow without limit.
 func TestAWalkThatIsBehindCatchesUp(t *testing.T) {
 	const objects = 2000
 	took := func(late time.Duration) (d time.Duration) {

@@ -11,19 +11,19 @@ import (
 	"holdfast/meta"
 )
 
-// Runner walks the groups that are led here.
+// Runner applies lifecycle rules to the groups that this node leads.
 type Runner struct {
 	cfg   Config
-	slots chan struct{} // a group that is walked has one
+	slots chan struct{} // limits concurrent group scans
 
 	mu       sync.Mutex
 	stats    Stats
 	clock    clock
-	ruleless map[string]uint64 // buckets without rules: incarnation → revision of the record that says so
+	ruleless map[string]uint64 // bucket ID to the revision at which it had no rules
 	tended   map[uint32]bool
 }
 
-// maxRuleless bounds what is remembered; a bucket that is forgotten costs a query.
+// maxRuleless limits the cache of buckets without rules. A cache miss costs one query.
 const maxRuleless = 10_000
 
 var (
@@ -31,7 +31,7 @@ var (
 	errChanged = errors.New("lifecycle: the bucket's settings have changed")
 )
 
-// New makes a Runner; Run starts it.
+// New returns a Runner. Call Run to start it.
 func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (r *Runner) count(f func(s *Stats)) {
 	f(&r.stats)
 }
 
-// Run works until ctx ends.
+// Run applies lifecycle rules until ctx is done.
 func (r *Runner) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -73,7 +73,7 @@ func (r *Runner) Run(ctx context.Context) {
 
 func (r *Runner) leads(group uint32) bool { return r.cfg.Groups == nil || r.cfg.Groups.Leads(group) }
 
-// take reports whether nobody here tends a group yet.
+// claimGroup marks a group as active, and reports false if it already was.
 func (r *Runner) take(group uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,13 +90,13 @@ func (r *Runner) release(group uint32) {
 	delete(r.tended, group)
 }
 
-// The pauses after something failed, twice as long each time.
+// Limits of the exponential backoff after a failed scan.
 const (
 	firstPause = time.Second
 	maxPause   = time.Minute
 )
 
-// tend walks a group whenever that is due, for as long as it is led here.
+// runGroup scans a group whenever a scan is due, for as long as this node is its leader.
 func (r *Runner) tend(ctx context.Context, group uint32) {
 	w := &walk{Runner: r, group: group}
 	var pause time.Duration
@@ -117,7 +117,7 @@ func (r *Runner) tend(ctx context.Context, group uint32) {
 	}
 }
 
-// goOn walks if that is due, when it is the group's turn.
+// scanIfDue starts or resumes the group's scan if one is due, after waiting for a free slot.
 func (w *walk) goOn(ctx context.Context) error {
 	if !w.leads(w.group) {
 		return errNotLed
@@ -139,7 +139,7 @@ func (w *walk) goOn(ctx context.Context) error {
 	return w.buckets(ctx)
 }
 
-// passing reports whether waiting helps: nobody answers, for now.
+// isTransient reports whether err is a temporary failure that is worth retrying.
 func passing(err error) bool {
 	switch kind.Of(err) {
 	case kind.Unavailable, kind.Timeout, kind.Canceled:

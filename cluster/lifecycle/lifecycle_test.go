@@ -13,21 +13,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// day is that of the rules in these tests.
+// day is the length of a rule's day in these tests.
 const day = 10 * time.Second
 
 const oneGroup = 1
 
-type groups = *metatest.Groups // embedded under a name that is not that of its method
+type groups = *metatest.Groups // the alias keeps the embedded field from colliding with the Groups method
 
-// world is a bucket "b" with rules, in one group, and a clock that hardly moves.
+// fixture is a single group with a bucket "b" that has lifecycle rules, and a fake clock.
 type world struct {
 	groups
 	t   *testing.T
 	now time.Time
-	// before, if set, runs once before the next deletion of a version: somebody else is faster.
+	// before, if set, runs once before the next DeleteVersion command to simulate a concurrent
+	// request.
 	before func()
-	// asked, if set, sees each question before its answer.
+	// onQuery, if set, is called before each query is executed.
 	asked func(*metapb.Query)
 }
 
@@ -69,14 +70,14 @@ func (w *world) apply(group uint32, c *metapb.Command) {
 	}
 }
 
-// put makes a version of an age; hold puts it under a legal hold.
+// put creates a version with the given age. If hold is set, the version is under a legal hold.
 func (w *world) put(state metapb.Versioning, key, version string, age time.Duration, hold bool) {
 	w.t.Helper()
 	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: pad("b"), Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
 		Versioning: state, Manifest: &metapb.Manifest{VersionId: pad(version), Etag: "e", LegalHold: hold}}}})
 }
 
-// remove puts a delete marker on top.
+// putDeleteMarker adds a delete marker as the current version of key.
 func (w *world) remove(key, marker string, age time.Duration) {
 	w.t.Helper()
 	w.apply(oneGroup, &metapb.Command{NowMs: w.now.Add(-age).UnixMilli(), Bucket: pad("b"), Key: key, Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{
@@ -99,7 +100,7 @@ func (w *world) runner(change func(*Config)) *Runner {
 	return r
 }
 
-// walk carries the rules out once, by a leader that knows nothing yet.
+// scanOnce runs one scan with a new Runner, as a new leader would.
 func (w *world) walk() Stats {
 	w.t.Helper()
 	r := w.runner(nil)
@@ -111,7 +112,7 @@ func (w *world) walk() Stats {
 	return s
 }
 
-// left is what the bucket has: KEY/VERSION, with a minus for a delete marker.
+// remainingVersions lists the bucket's versions as KEY/VERSION, with "-" for a delete marker.
 func (w *world) left() string {
 	w.t.Helper()
 	a, err := w.Ask(w.t.Context(), oneGroup, &metapb.Query{Bucket: pad("b"), Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 100}}})
@@ -139,14 +140,14 @@ func (w *world) wants(got Stats, want Stats, left string) {
 	}
 }
 
-// TestRulesAreCarriedOut: each action does what its rule says and no more.
+// TestRulesAreApplied checks that each action affects exactly the versions that its rule selects.
 func TestRulesAreCarriedOut(t *testing.T) {
 	const on = metapb.Versioning_ENABLED
 	w := newWorld(t, on, `<NoncurrentVersionExpiration><NewerNoncurrentVersions>1</NewerNoncurrentVersions><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>`+
 		`<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload><Expiration><Days>3</Days></Expiration>`)
 	w.put(on, "old", "v1", 4*day, false)
 	w.put(on, "young", "v2", 2*day, false)
-	for i := range 4 { // m3 is current, m2 the one that is kept, m0 under a hold
+	for i := range 4 { // m3 is current, m2 is retained by the rule, and m0 is under a legal hold
 		w.put(on, "many", fmt.Sprint("m", i), 2*day, i == 0)
 	}
 	w.apply(oneGroup, &metapb.Command{NowMs: 1, Bucket: pad("b"), Key: "up", Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{
@@ -154,7 +155,6 @@ func TestRulesAreCarriedOut(t *testing.T) {
 	w.wants(w.walk(), Stats{Scanned: 7, Expired: 1, Removed: 1, Aborted: 1, Locked: 1, Walks: 1}, "many/m3 many/m2 many/m0 old/- old/v1 young/v2")
 }
 
-// TestWithoutVersioningExpiredObjectsAreGone: no marker is left that nobody would ever clean up.
 func TestWithoutVersioningExpiredObjectsAreGone(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
 	w.put(metapb.Versioning_UNVERSIONED, "old", "v1", 4*day, false)
@@ -162,7 +162,7 @@ func TestWithoutVersioningExpiredObjectsAreGone(t *testing.T) {
 	w.wants(w.walk(), Stats{Scanned: 2, Expired: 1, Walks: 1}, "young/v2")
 }
 
-// TestDeleteMarkersThatHideNothingGo, and those that hide something stay.
+// TestExpiredDeleteMarkersAreRemoved also checks that a marker stays while older versions exist.
 func TestDeleteMarkersThatHideNothingGo(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_ENABLED, `<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>`)
 	w.remove("alone", "d1", day)
@@ -171,7 +171,7 @@ func TestDeleteMarkersThatHideNothingGo(t *testing.T) {
 	w.wants(w.walk(), Stats{Scanned: 3, Markers: 1, Walks: 1}, "hidden/- hidden/v1")
 }
 
-// TestAVersionThatWasReplacedMeanwhileIsNotHidden: the new one is young, whatever the walk has read.
+// TestConcurrentOverwriteIsNotExpired overwrites an object after the scan has read it.
 func TestAVersionThatWasReplacedMeanwhileIsNotHidden(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_ENABLED, `<Expiration><Days>3</Days></Expiration>`)
 	w.put(metapb.Versioning_ENABLED, "key", "v1", 4*day, false)
@@ -179,7 +179,8 @@ func TestAVersionThatWasReplacedMeanwhileIsNotHidden(t *testing.T) {
 	w.wants(w.walk(), Stats{Scanned: 1, Changed: 1, Walks: 1}, "key/v2 key/v1")
 }
 
-// TestAnObjectWhoseTagsWereChangedMeanwhileStays: its owner has said that it is no longer what the rule is for, and got a 200.
+// TestConcurrentTagChangePreventsExpiration changes an object's tags after the scan has read them,
+// so that the rule no longer matches.
 func TestAnObjectWhoseTagsWereChangedMeanwhileStays(t *testing.T) {
 	for _, state := range []metapb.Versioning{metapb.Versioning_UNVERSIONED, metapb.Versioning_ENABLED} {
 		w := newWorld(t, state, `<Expiration><Days>1</Days></Expiration>`)
@@ -200,7 +201,8 @@ func TestAnObjectWhoseTagsWereChangedMeanwhileStays(t *testing.T) {
 	}
 }
 
-// TestTheNextLeaderGoesOnWhereAWalkStood: the end of a large bucket has its turn however often leaders change.
+// TestNewLeaderResumesScan checks that a scan continues from the saved cursor after a leader
+// change.
 func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_UNVERSIONED, `<Expiration><Days>3</Days></Expiration>`)
 	for i := range 9 {
@@ -208,7 +210,8 @@ func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
 	}
 	pages := 0
 	first := w.runner(func(c *Config) {
-		c.Groups = leads(func() bool { pages++; return pages < 5 }) // asked once a page, and before the first
+		// called before the first page and after each page
+		c.Groups = leads(func() bool { pages++; return pages < 5 })
 	})
 	if err := (&walk{Runner: first, group: oneGroup}).goOn(t.Context()); err != errNotLed {
 		t.Fatalf("the first leader: %v", err)
@@ -217,7 +220,7 @@ func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
 	if seen < 4 || seen > 8 {
 		t.Fatalf("the first leader has looked at %d of 9", seen)
 	}
-	// The last page that was written down is one behind: its last key is looked at again, or nothing twice.
+	// The saved cursor lags by up to one page, so a few keys may be scanned twice.
 	if s := w.walk(); s.Walks != 1 || s.Scanned < 9-seen || s.Scanned > 9-seen+3 {
 		t.Errorf("the next leader looked at %d, after %d of 9", s.Scanned, seen)
 	}

@@ -7,7 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestRulesWaitForReplication: what is removed before it was sent is lost at the other site, and what users deleted lives on there.
+// TestRulesWaitForReplication checks that versions and delete markers are kept until they are
+// replicated. Otherwise the other site would miss an object or a deletion.
 func TestRulesWaitForReplication(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_ENABLED, `<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration><Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>`)
 	rule := func(priority, prefix string) string {
@@ -30,12 +31,13 @@ func TestRulesWaitForReplication(t *testing.T) {
 	remove("b", replication.Pending)
 	put("c", "sent2", replication.Completed)
 	remove("c", replication.Completed)
-	put("d", "forgotten", replication.Pending) // by rules that were replaced
+	put("d", "forgotten", replication.Pending) // left pending by a rule that no longer exists
 	put("d", "newest2", replication.Completed)
 	w.wants(w.walk(), Stats{Scanned: 9, Removed: 4, Markers: 1, Walks: 1}, "a/newest a/waits b/- d/newest2")
 }
 
-// TestExpiredObjectsStayElsewhere: the delete marker of a rule says that it is one.
+// TestExpirationIsNotReplicated checks that a delete marker created by a rule has the replication
+// status Expired.
 func TestExpiredObjectsStayElsewhere(t *testing.T) {
 	w := newWorld(t, metapb.Versioning_ENABLED, `<Expiration><Days>1</Days></Expiration>`)
 	w.put(metapb.Versioning_ENABLED, "a", "v", 3*day, false)

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// uploads walks the unfinished uploads of a bucket in the group that come after the cursor.
+// scanUploads processes the bucket's incomplete uploads in this group, starting after the cursor.
 func (w *walk) uploads(ctx context.Context, b *bucket) error {
 	prefix, any := common(b.rules, func(r *lifecycle.Rule) bool { return r.AbortDays > 0 })
 	if !any {
@@ -22,7 +22,7 @@ func (w *walk) uploads(ctx context.Context, b *bucket) error {
 			return err
 		}
 		for _, e := range a.Entries {
-			if e.Key != key { // all uploads of the last one are done
+			if e.Key != key { // all uploads of the previous key are done
 				w.at.Key, key = key, e.Key
 			}
 			if err := w.upload(ctx, b, e); err != nil {

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// versions walks the versions of a bucket in the group that come after the cursor.
+// scanVersions processes the bucket's versions in this group, starting after the cursor.
 func (w *walk) versions(ctx context.Context, b *bucket) error {
 	prefix, any := common(b.rules, func(r *lifecycle.Rule) bool {
 		return r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == lifecycle.MarkersGo || r.NoncurrentDays > 0
@@ -16,7 +16,7 @@ func (w *walk) versions(ctx context.Context, b *bucket) error {
 	if !any {
 		return nil
 	}
-	var keys []*keyWalk // of this page, the one that the page before ended in among them
+	var keys []*keyWalk // this page's keys, including one carried over from the previous page
 	q := &metapb.ListVersions{Prefix: prefix, KeyAfter: w.at.Key, Limit: uint32(w.cfg.page), Details: true}
 	for {
 		a, err := w.ask(ctx, b, &metapb.Query{Op: &metapb.Query_ListVersions{ListVersions: q}})
@@ -49,7 +49,8 @@ func (w *walk) versions(ctx context.Context, b *bucket) error {
 	}
 }
 
-// common is the longest prefix of all keys that enabled rules of a sort are for; any is whether there are such rules.
+// commonRulePrefix returns the longest common prefix of the enabled rules that satisfy match, and
+// whether there are any such rules.
 func common(c *lifecycle.Config, of func(*lifecycle.Rule) bool) (prefix string, any bool) {
 	for i := range c.Rules {
 		r := &c.Rules[i]

@@ -17,56 +17,57 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// document is the name of a bucket's rules among its documents.
+// rulesDocument is the name of the bucket document that holds the lifecycle rules.
 const document = "lifecycle"
 
-// eventsDocument is the same of its event notifications.
+// eventsDocument is the name of the bucket document that holds the notification configuration.
 const eventsDocument = "notification"
 
-// replicationDocument is the same of its replication rules.
+// replicationDocument is the name of the bucket document that holds the replication rules.
 const replicationDocument = "replication"
 
 const (
-	// bucketPage is how many buckets are listed at once.
+	// bucketPageSize is the number of buckets listed per query.
 	bucketPage = 100
-	// maxAge is how old a bucket's record may be when something is done by it.
+	// maxBucketAge is the maximum age of a cached bucket record when an action is based on it.
 	maxAge = time.Second
-	// maxTries is how often a bucket is tried that cannot be walked for a reason that does not pass by itself.
+	// maxBucketAttempts is the number of non-transient failures after which a bucket is skipped.
 	maxTries = 5
 )
 
-// walk is the walk of one group; of one goroutine, and of those that work on keys for it.
+// groupScan holds the state of one group's scan. It is owned by one goroutine and shared only with
+// that goroutine's key workers.
 type walk struct {
 	*Runner
 	group   uint32
-	resumed bool // at is known
+	resumed bool // the cursor has been loaded
 	at      cursor
 
-	saved    string // at, as it was written down
+	saved    string // the cursor as last saved
 	savedAt  time.Time
 	revision uint64
 
-	ahead   []*metapb.Bucket // that come next, without their documents
-	tries   int              // that failed at triedAt
+	ahead   []*metapb.Bucket // buckets still to visit, without their documents
+	tries   int              // consecutive failures at failedCursor
 	triedAt string
 
-	acted      atomic.Int64 // commands since the last pause
-	complained string       // the bucket that something was said of last; mu guards it
+	acted      atomic.Int64 // commands sent since the last call to throttle
+	complained string       // last bucket logged by warnOnce; guarded by mu
 }
 
-// bucket is a bucket with rules, and when its record was asked for.
+// bucket is a cached bucket record with its parsed rules.
 type bucket struct {
 	*metapb.Bucket
 	rules  *lifecycle.Config
-	byTags bool                 // a rule asks for tags
-	copied []replication.Rule   // by which it is replicated
-	events *notification.Config // nil: nobody wants to know
+	byTags bool // an enabled rule has a tag filter
+	copied []replication.Rule
+	events *notification.Config // nil if notifications are not configured
 
 	mu    sync.Mutex
 	asked time.Time
 }
 
-// buckets walks the buckets that are left.
+// scanBuckets scans all remaining buckets, and then marks the scan as complete.
 func (w *walk) buckets(ctx context.Context) error {
 	if w.at.Done || w.at.BeganMs == 0 {
 		w.at, w.complained = cursor{BeganMs: w.cfg.Now().UnixMilli()}, ""
@@ -89,7 +90,8 @@ func (w *walk) buckets(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// next is the bucket to walk now: that of the cursor, or else the next one with rules; nil at the end.
+// nextBucket returns the unfinished bucket at the cursor, or else the next bucket with rules. It
+// returns nil when no buckets remain.
 func (w *walk) next(ctx context.Context) (*bucket, error) {
 	if w.at.Phase != passed {
 		b, err := w.load(ctx, w.at.Bucket)
@@ -97,7 +99,7 @@ func (w *walk) next(ctx context.Context) (*bucket, error) {
 			return nil, err
 		}
 		if b != nil {
-			if string(b.Id) != string(w.at.ID) { // deleted and made anew
+			if string(b.Id) != string(w.at.ID) { // the bucket was deleted and recreated
 				w.enter(b)
 			}
 			return b, nil
@@ -134,14 +136,15 @@ func (w *walk) next(ctx context.Context) (*bucket, error) {
 	}
 }
 
-// enter has the cursor begin a bucket, and leave has it done with one.
+// startBucket moves the cursor to the start of b.
 func (w *walk) enter(b *bucket) {
 	w.at = cursor{BeganMs: w.at.BeganMs, Bucket: b.Name, ID: b.Id, Phase: versions}
 }
 
 func (w *walk) leave(name string) { w.at = cursor{BeganMs: w.at.BeganMs, Bucket: name} }
 
-// bucket walks what is left of a bucket. If its settings change meanwhile it returns, and next begins with them.
+// scanBucket scans the rest of a bucket. It returns early if the bucket's settings change, so that
+// nextBucket reloads them.
 func (w *walk) bucket(ctx context.Context, b *bucket) error {
 	for w.at.Phase != passed {
 		var err error
@@ -162,8 +165,9 @@ func (w *walk) bucket(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// stuck judges an error that has ended a bucket's walk. What passes, or may, is tried again at the cursor. One bucket
-// that cannot be read must not keep the others from being walked.
+// handleScanError decides how to continue after an error in a bucket's scan. It returns the error
+// if the scan should be retried from the cursor. After repeated non-transient failures it skips the
+// bucket, so that one unreadable bucket cannot block the others.
 func (w *walk) stuck(ctx context.Context, b *bucket, err error) error {
 	switch {
 	case errors.Is(err, errChanged):
@@ -186,7 +190,8 @@ func (w *walk) stuck(ctx context.Context, b *bucket, err error) error {
 	return nil
 }
 
-// load reads a bucket and its rules; nil if it is not there, or no rule of it can ever act.
+// loadBucket reads a bucket and parses its rules. It returns nil if the bucket does not exist or
+// has no rule that deletes anything.
 func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 	now := w.cfg.Now()
 	rec, err := w.record(ctx, name)
@@ -195,7 +200,8 @@ func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 	}
 	var rules *lifecycle.Config
 	if doc := rec.Documents[document]; len(doc) > 0 {
-		if rules, err = lifecycle.Parse(string(doc)); err != nil { // it was checked when it was put
+		// unexpected, because rules are validated when stored
+		if rules, err = lifecycle.Parse(string(doc)); err != nil {
 			w.count(func(s *Stats) { s.Failed++ })
 			w.cfg.Logger.Warn("the lifecycle rules of a bucket cannot be read and are not carried out: put them again", "bucket", name, "error", err)
 			return nil, nil
@@ -209,7 +215,7 @@ func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 	b := &bucket{Bucket: rec, rules: rules, byTags: byTags, asked: now}
 	if doc := rec.Documents[replicationDocument]; len(doc) > 0 {
 		c, err := replication.Parse(string(doc))
-		if err != nil { // they may be for everything
+		if err != nil { // assume that everything is replicated
 			all, _ := filter.OfPrefix("")
 			c = &replication.Config{Rules: []replication.Rule{{Enabled: true, Filter: all}}}
 		}
@@ -223,7 +229,8 @@ func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 	return b, nil
 }
 
-// record reads a bucket's record; nil if there is none, or the bucket is being deleted.
+// fetchBucketRecord returns a bucket's record, or nil if the bucket does not exist or is being
+// deleted.
 func (w *walk) record(ctx context.Context, name string) (*metapb.Bucket, error) {
 	a, err := w.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: name}}})
 	switch {
@@ -237,7 +244,8 @@ func (w *walk) record(ctx context.Context, name string) (*metapb.Bucket, error) 
 	return a.Buckets[0], nil
 }
 
-// fresh makes sure that a bucket is still as it was read: errChanged if not.
+// checkBucketUnchanged returns errBucketChanged if the bucket's record has changed since it was
+// loaded.
 func (w *walk) fresh(ctx context.Context, b *bucket) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -256,7 +264,7 @@ func (w *walk) fresh(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-// remember notes that a bucket has no rules for as long as its record has this revision.
+// markRuleless caches that the bucket has no rules at its current revision.
 func (r *Runner) remember(rec *metapb.Bucket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

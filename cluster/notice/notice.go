@@ -1,11 +1,13 @@
-// Package notice tells the nodes of a cluster what they must forget at once, and asks them what they still need.
+// Package notice broadcasts cache invalidations to the nodes of a cluster, and queries which data
+// they are reading.
 //
-// Each node caches the records of buckets for a while. The node that deletes a bucket tells all others. It answers its client
-// when all of them have dropped the record, or when the record has expired on those that did not answer. So a deleted bucket is
-// gone on every node, whatever the network does.
+// Every node caches bucket records for a short time. A node that deletes a bucket notifies all
+// others. It responds to its client only when every node has dropped the record or, for nodes that
+// did not respond, when their cached copy has expired. A deleted bucket is therefore gone on all
+// nodes, even during a network partition.
 //
-// A node that sends an object to a client does so to the end, even if the object is deleted meanwhile: before shards are deleted,
-// all nodes are asked whether they read them.
+// A download runs to completion even if the object is deleted in the meantime. To allow this, all
+// nodes are checked for active reads before shards are deleted.
 package notice
 
 import (
@@ -29,30 +31,33 @@ import (
 
 const service = "holdfast.Notice"
 
-// callTimeout bounds one call; a node that takes longer is waited out.
+// callTimeout is the timeout for one RPC. If an invalidation times out, the caller waits for that
+// node's cache to expire.
 const callTimeout = time.Second
 
-// Config says who is told, and what is done here.
+// Config configures a Broadcaster. All fields are required.
 type Config struct {
-	// Dialer has the connections; *rpc.Pool does.
+	// Dialer provides connections to other nodes. It is implemented by *rpc.Pool.
 	Dialer interface {
 		Conn(address string) grpc.ClientConnInterface
 	}
-	// View is the cluster as it is known now.
+	// View returns the current view of the cluster.
 	View func() *cluster.View
-	// Forget is called when another node has deleted a bucket.
+	// InvalidateBucket is called when another node has changed or deleted a bucket.
 	Forget func(bucket string)
-	// Changed is called when shards of the data IDs were rebuilt that had been stored with wrong bytes.
+	// InvalidateData is called when silently corrupted shards of the given data have been rebuilt.
 	Changed func(data []id.Data)
-	// Doubted is called with data IDs whose shards contradict each other while it is undecided which are wrong.
+	// MarkSuspect is called for data whose shards are inconsistent, when the corrupt shard cannot
+	// be identified.
 	Doubted func(data []id.Data)
-	// Reading returns those of the data IDs that requests of this process read now.
+	// ActiveReads returns the subset of data that requests in this process are currently reading.
 	Reading func(data []id.Data) []id.Data
-	// Believed is how long a front believes a record at most.
+	// BucketCacheTTL is the longest time for which a node caches a bucket record.
 	Believed time.Duration
 }
 
-// Board gives and takes notices. Safe for concurrent use.
+// Broadcaster sends broadcasts to other nodes and handles those it receives. It is safe for
+// concurrent use.
 type Board struct {
 	cfg             Config
 	changes, doubts telling
@@ -60,7 +65,7 @@ type Board struct {
 	done            chan struct{}
 }
 
-// New makes a Board.
+// New returns a Broadcaster.
 func New(cfg Config) (*Board, error) {
 	if cfg.Dialer == nil || cfg.View == nil || cfg.Forget == nil || cfg.Reading == nil || cfg.Changed == nil || cfg.Doubted == nil || cfg.Believed <= 0 {
 		return nil, errors.New("notice: Config needs Dialer, View, Forget, Changed, Doubted, Reading and Believed")
@@ -70,7 +75,7 @@ func New(cfg Config) (*Board, error) {
 	return b, nil
 }
 
-// Register has a server take notices.
+// Register adds the broadcast service to s.
 func (b *Board) Register(s *rpc.Server) error {
 	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
 		rpc.Unary("BucketChanged", (*Board).taken), rpc.Unary("Reading", (*Board).asked),
@@ -84,11 +89,13 @@ func (b *Board) taken(_ context.Context, name *wrapperspb.StringValue) (*emptypb
 	return &emptypb.Empty{}, nil
 }
 
-// BucketChanged returns when no other front believes in the bucket any more.
+// BucketChanged invalidates the bucket on all other nodes, and returns once none of them can have a
+// stale cached record.
 func (b *Board) BucketChanged(ctx context.Context, bucket string) error {
 	until := time.NewTimer(b.cfg.Believed)
 	defer until.Stop()
-	missed := slices.ContainsFunc(b.others(), func(n cluster.NodeView) bool { return !n.Alive }) // it may still serve clients that reach it
+	// an unreachable node may still be serving clients
+	missed := slices.ContainsFunc(b.others(), func(n cluster.NodeView) bool { return !n.Alive })
 	if err := b.ask(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/BucketChanged", wrapperspb.String(bucket))
 		return err
@@ -103,18 +110,20 @@ func (b *Board) BucketChanged(ctx context.Context, bucket string) error {
 	}
 }
 
-// DataChanged has all other nodes forget what they remember of data: shards of it had wrong bytes. Nodes of versions without such a
-// notice remember it until they need the room.
+// DataChanged invalidates the given data on all other nodes after corrupt shards were repaired.
+// Nodes with an older release keep their cached blocks until they are evicted.
 func (b *Board) DataChanged(ctx context.Context, data []id.Data) error {
 	return b.tell(ctx, "DataChanged", data)
 }
 
-// DataDoubted tells all other nodes of data whose shards contradict each other: readers with its key can say which are wrong.
+// DataSuspect notifies all other nodes that the shards of the given data are inconsistent. A reader
+// with the encryption key can then identify the corrupt shards.
 func (b *Board) DataDoubted(ctx context.Context, data []id.Data) error {
 	return b.tell(ctx, "DataDoubted", data)
 }
 
-// tell passes data IDs to all other nodes, but for those of versions that do not know the method.
+// broadcastIDs sends data IDs to all other live nodes. It ignores nodes that do not implement the
+// method.
 func (b *Board) tell(ctx context.Context, method string, data []id.Data) error {
 	return b.ask(ctx, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		_, err := rpc.Call[emptypb.Empty](ctx, conn, "/"+service+"/"+method, wrapperspb.Bytes(join(data)))
@@ -144,7 +153,8 @@ func told(data *wrapperspb.BytesValue, take func([]id.Data)) (*emptypb.Empty, er
 	return &emptypb.Empty{}, err
 }
 
-// Reading returns those of the data IDs that a node reads for a client now. It fails if one that is alive does not say.
+// ActiveReads returns the subset of data that any node is currently reading for a client. It fails
+// if a live node does not respond.
 func (b *Board) Reading(ctx context.Context, data []id.Data) ([]id.Data, error) {
 	read := b.cfg.Reading(data)
 	question := wrapperspb.Bytes(join(data))
@@ -171,7 +181,7 @@ func (b *Board) asked(_ context.Context, data *wrapperspb.BytesValue) (*wrappers
 	return wrapperspb.Bytes(join(b.cfg.Reading(ids))), nil
 }
 
-// join has data IDs in one piece, one behind the other.
+// encodeIDs concatenates data IDs.
 func join(data []id.Data) []byte {
 	b := make([]byte, 0, len(data)*id.Size)
 	for _, d := range data {
@@ -191,7 +201,7 @@ func split(b []byte) ([]id.Data, error) {
 	return data, nil
 }
 
-// others are all nodes but this one, without those that are gone for good.
+// otherNodes returns all other nodes, except removed nodes that are no longer running.
 func (b *Board) others() (nodes []cluster.NodeView) {
 	for _, n := range b.cfg.View().Nodes {
 		if !n.Local && n.PeerAddress != "" && (n.Alive || n.State != metapb.Node_GONE) {
@@ -201,7 +211,7 @@ func (b *Board) others() (nodes []cluster.NodeView) {
 	return nodes
 }
 
-// ask calls all others that are alive, at once, and tells what went wrong.
+// callAll calls all other live nodes concurrently and returns their joined errors.
 func (b *Board) ask(ctx context.Context, call func(context.Context, grpc.ClientConnInterface) error) error {
 	nodes := b.others()
 	errs := make([]error, len(nodes))

@@ -16,13 +16,14 @@ import (
 
 const believed = 300 * time.Millisecond
 
-// simulated runs a test with a fake clock and a network in memory; see rpctest.Bubble.
+// runSimulated runs a test with a fake clock and an in-memory network; see rpctest.Bubble.
 func simulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)
 }
 
-// front is a node that takes notices.
+// newTestNode starts a node with a Broadcaster. The returned channel receives the node's
+// invalidations.
 func front(t testing.TB, view *cluster.View, reads ...id.Data) (*rpctest.Node, *notice.Board, chan string) {
 	t.Helper()
 	n, forgotten := rpctest.New(t, nil), make(chan string, 8)
@@ -85,7 +86,7 @@ func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
 	})
 }
 
-// TestAllNodesForgetDataThatChanged, also where some of them are away.
+// TestDataChangedReachesLiveNodes checks that an offline node does not make the broadcast fail.
 func TestAllNodesForgetDataThatChanged(t *testing.T) {
 	simulated(t, func(t testing.TB) {
 		view := &cluster.View{}
@@ -101,7 +102,8 @@ func TestAllNodesForgetDataThatChanged(t *testing.T) {
 	})
 }
 
-// TestAllNodesSayWhatTheyRead: and if one that is alive does not, nobody may think that it reads nothing.
+// TestActiveReadsQueriesAllNodes also checks that an unresponsive live node causes an error instead
+// of counting as idle.
 func TestAllNodesSayWhatTheyRead(t *testing.T) {
 	simulated(t, func(t testing.TB) {
 		view := &cluster.View{}

@@ -12,37 +12,39 @@ import (
 )
 
 const (
-	// tellPause is the time between two attempts to tell all nodes, and tellings how many there are: a node that is cut off longer than an
-	// hour may remember what it should not.
+	// retryInterval and maxAttempts make a broadcast retry for one hour. A node that is unreachable
+	// for longer may keep stale data.
 	tellPause = 10 * time.Second
 	tellings  = 360
-	// maxTold is how many data IDs are repeated at most.
+	// maxPendingIDs is the maximum number of data IDs that are retried. Further IDs are sent only
+	// once.
 	maxTold = 10_000
-	// perCall is how many data IDs fit in one message.
+	// maxIDsPerCall is the maximum number of data IDs in one message.
 	perCall = 1000
 )
 
-// telling tells all other nodes of data IDs until each has heard of them.
+// retryQueue broadcasts data IDs in the background until all other nodes have received them.
 type telling struct {
 	call  func(ctx context.Context, data []id.Data) error
 	board *Board
 
 	mu   sync.Mutex
 	busy bool
-	next map[id.Data]int  // what is to be told, and how often yet
-	over map[id.Data]bool // what drop has ended while it was under way
+	next map[id.Data]int  // remaining attempts by data ID
+	over map[id.Data]bool // IDs canceled during the current attempt
 }
 
-// Changed has all other nodes forget what they remember of data, as DataChanged does. It does not wait, and goes on while some do not answer.
+// QueueDataChanged is like DataChanged, but returns immediately and retries in the background until
+// all nodes have responded.
 func (b *Board) Changed(data id.Data) {
 	b.doubts.drop(data)
 	b.changes.add(data)
 }
 
-// Doubted tells all other nodes of data whose shards contradict each other, as DataDoubted does, without waiting.
+// QueueDataSuspect is like DataSuspect, but returns immediately and retries in the background.
 func (b *Board) Doubted(data id.Data) { b.doubts.add(data) }
 
-// Close ends what Changed and Doubted have begun.
+// Close stops retrying queued broadcasts.
 func (b *Board) Close() { b.closed.Do(func() { close(b.done) }) }
 
 func (t *telling) add(data id.Data) {
@@ -55,7 +57,7 @@ func (t *telling) add(data id.Data) {
 	}
 }
 
-// drop ends the repetition of what is no longer so.
+// cancel stops retrying the given IDs.
 func (t *telling) drop(all ...id.Data) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,7 +79,7 @@ func (t *telling) put(data id.Data, times int) {
 	t.next[data] = max(times, t.next[data])
 }
 
-// run ends when nothing is left to tell.
+// run sends pending IDs until none remain or the Broadcaster is closed.
 func (t *telling) run() {
 	for {
 		t.mu.Lock()
@@ -105,11 +107,12 @@ func (t *telling) run() {
 	}
 }
 
-// tell reports whether all have heard of it.
+// send broadcasts a batch once and reports whether all nodes received it.
 func (t *telling) tell(now map[id.Data]int) bool {
-	heard := !slices.ContainsFunc(t.board.others(), func(n cluster.NodeView) bool { return !n.Alive }) // one that is cut off may serve clients
+	// an unreachable node may still be serving clients
+	heard := !slices.ContainsFunc(t.board.others(), func(n cluster.NodeView) bool { return !n.Alive })
 	for some := range slices.Chunk(slices.Collect(maps.Keys(now)), perCall) {
-		heard = t.call(context.Background(), some) == nil && heard // each call has a limit
+		heard = t.call(context.Background(), some) == nil && heard // each call has its own timeout
 	}
 	return heard
 }

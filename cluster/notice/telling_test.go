@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestNodesAreToldUntilTheyHaveHeard: one that is cut off for minutes may serve what it remembers when it is back.
+// TestBroadcastIsRetriedUntilDelivered covers a node that is unreachable for minutes and would
+// otherwise serve stale data afterwards.
 func TestNodesAreToldUntilTheyHaveHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		view := &cluster.View{Nodes: []cluster.NodeView{{PeerAddress: "a"}}}
@@ -21,7 +22,7 @@ func TestNodesAreToldUntilTheyHaveHeard(t *testing.T) {
 		b.changes = telling{board: b, call: func(_ context.Context, data []id.Data) error { calls++; last = data; return refuse }}
 		b.Changed(id.Data{1})
 		time.Sleep(2 * time.Minute)
-		refuse = nil // it does not count as alive yet
+		refuse = nil // calls succeed, but the node is not marked alive yet
 		time.Sleep(2 * time.Minute)
 		if synctest.Wait(); calls < 20 || !b.changes.busy {
 			t.Errorf("in 4 minutes there were %d attempts to reach a node that is away", calls)
@@ -44,7 +45,8 @@ func TestNodesAreToldUntilTheyHaveHeard(t *testing.T) {
 	})
 }
 
-// TestWhatIsHealedIsDoubtedNoMore, though a node is away that did not hear of the doubt.
+// TestRepairCancelsSuspectBroadcast checks that retries stop after a repair, even if an offline
+// node never received the broadcast.
 func TestWhatIsHealedIsDoubtedNoMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		view := &cluster.View{Nodes: []cluster.NodeView{{PeerAddress: "a"}}}

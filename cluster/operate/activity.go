@@ -10,27 +10,28 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// Activity is what clients did in the last hour, on all nodes together.
+// Activity summarizes the client requests of the last hour across all nodes.
 type Activity struct {
-	IntervalSeconds int             `json:"interval_seconds"`
-	Points          []ActivityPoint `json:"points"`            // oldest first; none for the time before the nodes started
-	Missing         []string        `json:"missing,omitempty"` // names of nodes that did not answer
+	IntervalSeconds int `json:"interval_seconds"`
+	// oldest first; excludes the time before the nodes started
+	Points  []ActivityPoint `json:"points"`
+	Missing []string        `json:"missing,omitempty"` // names of nodes that did not respond
 }
 
-// ActivityPoint is one interval.
+// ActivityPoint holds the request totals for one interval.
 type ActivityPoint struct {
-	At       time.Time `json:"at"` // its end
+	At       time.Time `json:"at"` // end of the interval
 	Requests int64     `json:"requests"`
 	Rejected int64     `json:"rejected"` // status 4xx
 	Failed   int64     `json:"failed"`   // status 5xx
 	Received int64     `json:"received_bytes"`
 	Sent     int64     `json:"sent_bytes"`
-	// Half of the requests took no longer than Median, and 99 of 100 no longer than P99, in seconds.
+	// Median and P99 are request latency percentiles in seconds.
 	Median float64 `json:"median_seconds"`
 	P99    float64 `json:"p99_seconds"`
 }
 
-// Activity adds up the last hour of all nodes that respond.
+// Activity returns the combined request history of all nodes that respond.
 func (o *Operator) Activity(ctx context.Context) Activity {
 	a := Activity{IntervalSeconds: int(telemetry.SampleInterval / time.Second), Points: []ActivityPoint{}}
 	sums := map[int64]*telemetry.Sample{}

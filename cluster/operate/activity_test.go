@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// Any node adds up what clients did on all of them, moment by moment.
+// Every node must return the per-interval totals of the whole cluster.
 func TestActivityIsThatOfAllNodes(t *testing.T) {
 	v := newTown(t, 3)
 	at := time.Unix(1_800_000_000, 0).UTC()

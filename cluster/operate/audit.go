@@ -15,19 +15,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// auditTimeout bounds the search of a node in its files, which may have gigabytes.
+// auditTimeout is the timeout for searching one node's audit files, which may be gigabytes in size.
 const auditTimeout = 50 * time.Second
 
-// AuditPage are lines of the audit logs of all nodes, the newest first.
+// AuditPage is a page of audit log entries from all nodes, newest first.
 type AuditPage struct {
 	Lines []json.RawMessage `json:"lines"`
-	// More: there are older lines that match. Ask again with the time of the last line as "until".
+	// More is set if there are older matching entries. To fetch them, repeat the search with the
+	// time of the last entry as "until".
 	More bool `json:"more"`
-	// Complete is the time since which all logs that were asked have all lines.
+	// Complete is the earliest time from which all searched logs still have every entry.
 	Complete time.Time `json:"complete_since"`
-	// ChangesComplete is the time since which they have all changes.
+	// ChangesComplete is like Complete, but considers only entries for changes.
 	ChangesComplete time.Time `json:"changes_since,omitzero"`
-	// Missing are the names of nodes that did not answer, or have no audit log.
+	// Missing lists the nodes that did not respond or have no audit log.
 	Missing []string `json:"missing,omitempty"`
 }
 
@@ -52,7 +53,7 @@ func (o *Operator) Audit(ctx context.Context, f audit.Filter) (AuditPage, error)
 		found, err := ask[audit.Found](ctx, o, n, methodAudit, f)
 		mu.Lock()
 		defer mu.Unlock()
-		if err != nil { // it is down, older, or has no log
+		if err != nil { // the node is down, runs an older release, or has no audit log
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
 			return
 		}
@@ -78,7 +79,7 @@ func (o *Operator) nameHere() string {
 	return o.cfg.Node.String()
 }
 
-// auditHere answers another node.
+// searchLocalAudit searches this node's audit log on behalf of another node.
 func (o *Operator) auditHere(f *audit.Filter) (audit.Found, error) {
 	if o.cfg.Audit == nil {
 		return audit.Found{}, kind.New(kind.NotFound, "operate: this node has no audit log")
@@ -86,7 +87,8 @@ func (o *Operator) auditHere(f *audit.Filter) (audit.Found, error) {
 	return o.cfg.Audit.Search(*f)
 }
 
-// mergeAudit orders lines by time. Where a node has older ones that are not here, those of the others that are older yet come with the next page.
+// mergeAuditResults merges the nodes' entries, newest first. If a node's result was truncated,
+// entries older than its last one are deferred to the next page so that none are skipped.
 func mergeAudit(all []audit.Found, limit int) AuditPage {
 	type line struct {
 		at   time.Time

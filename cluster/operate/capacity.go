@@ -16,7 +16,7 @@ const (
 	largeWriteDivisor = 100
 )
 
-// Capacity returns the capacity of the cluster as this node sees it. It queries no other node.
+// Capacity returns the capacity of the cluster from this node's view, without querying other nodes.
 func (o *Operator) Capacity() Capacity {
 	p := picture{Fleet: upkeep.NewFleet(housed(o.cfg.Layout.View()))}
 	return p.capacity()
@@ -41,13 +41,14 @@ func (p *picture) capacity() (c Capacity) {
 	if s := p.View.Scheme; s.K > 0 {
 		pools, width := p.pools()
 		c.UsableFree = p.objectBytes(pools, width)
-		// The growth forecast uses the difference of the two, so it must depend on used space only.
+		// The growth forecast uses Usable minus UsableFree, which must therefore depend only on
+		// used space.
 		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
 	}
 	return c
 }
 
-// available returns the free bytes of a drive above its reserve.
+// availableBytes returns the free space of a drive above its reserve.
 func available(d *cluster.DriveView) int64 {
 	if d.Status.ReadOnly {
 		return 0
@@ -55,8 +56,9 @@ func available(d *cluster.DriveView) int64 {
 	return max(0, d.Status.FreeBytes-d.Status.ReserveBytes)
 }
 
-// pools groups the online drives that stay by file system. width is the number of shards that a
-// write places while none is full. It is less than the scheme's if too many drives are offline.
+// placementPools groups the online, non-draining drives by file system. width is the number of
+// shards that a write places while no drive is full. It is less than the scheme's shard count if
+// too many drives are offline.
 func (p *picture) pools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
 	for _, c := range p.candidates(nil) {
@@ -86,7 +88,8 @@ func (p *picture) objectBytes(pools []placement.Pool, width int) int64 {
 // full for that: a drive rejects any shard that would reach into its reserve.
 func (p *picture) spaceProblems(c Capacity) []string {
 	s, large := p.View.Scheme, min(largeWrite, c.Total/largeWriteDivisor)
-	if c.UsableFree >= large || s.K == 0 || p.writesTolerate(driveUnit) < 0 { // Reported by troubles.
+	// Unavailable drives are reported by listProblems.
+	if c.UsableFree >= large || s.K == 0 || p.writesTolerate(driveUnit) < 0 {
 		return nil
 	}
 	const advice = "Delete objects or add drives"

@@ -8,7 +8,7 @@ import (
 	"holdfast/erasure"
 )
 
-// sizedLayout overrides the sizes of a world's drives.
+// sizedLayout overrides the drive sizes of a fakeCluster.
 type sizedLayout struct {
 	*world
 	totalMiB, freeMiB []int64

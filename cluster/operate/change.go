@@ -13,19 +13,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Change is what came of a change.
+// Change is the result of an operation on a drive or node.
 type Change struct {
-	// Changed: it was not so before.
+	// Changed is false if the drive or node was already in the requested state.
 	Changed bool   `json:"changed"`
-	What    string `json:"what"`  // "drive" or "node"
-	ID      string `json:"id"`    //
-	State   string `json:"state"` // of it, now
+	What    string `json:"what"` // "drive" or "node"
+	ID      string `json:"id"`
+	State   string `json:"state"` // state after the operation
 	Message string `json:"message"`
-	// Warnings is what should be known before it is left at that.
+	// Warnings lists risks and follow-up steps for the operator.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// driveChange says what became of a drive.
+// newDriveChange returns a Change whose message is the drive's name followed by the formatted text.
 func (p *picture) driveChange(d *cluster.DriveView, changed bool, state, format string, args ...any) Change {
 	name := fmt.Sprintf("drive %s (%s:%s) ", d.ID.String()[:shortID], p.nodeName(d.Node), d.Status.Path)
 	return Change{Changed: changed, What: "drive", ID: d.ID.String(), State: state, Message: name + fmt.Sprintf(format, args...)}
@@ -35,7 +35,8 @@ func (p *picture) nodeChange(n *cluster.NodeView, changed bool, state, format st
 	return Change{Changed: changed, What: "node", ID: n.ID.String(), State: state, Message: "node " + p.nodeName(n.ID) + " " + fmt.Sprintf(format, args...)}
 }
 
-// change carries out a change that is decided by the layout of now, again if another got in between.
+// applyChange calls decide with the latest layout, and retries if it conflicts with a concurrent
+// change.
 func (o *Operator) change(ctx context.Context, decide func(p *picture) (Change, error)) (Change, error) {
 	for try := 1; ; try++ {
 		p, err := o.fresh(ctx)
@@ -53,8 +54,8 @@ func (o *Operator) change(ctx context.Context, decide func(p *picture) (Change, 
 	}
 }
 
-// seeChange has everybody look at the layout, and waits until this node's View has it: who changed something
-// and then looks should find it changed.
+// awaitLayoutChange announces a layout change to all nodes and waits until this node's View
+// includes it, so that the caller can read its own write.
 func (o *Operator) seeChange(ctx context.Context) {
 	o.cfg.Layout.Nudge()
 	ctx, cancel := context.WithTimeout(ctx, seenTimeout)
@@ -63,12 +64,13 @@ func (o *Operator) seeChange(ctx context.Context) {
 	if err == nil {
 		err = o.cfg.Layout.WaitLayout(ctx, a.GetLayout().GetVersion())
 	}
-	if err != nil { // it is done all the same, and seen a little later
+	if err != nil { // the change is committed and will become visible shortly
 		o.cfg.Logger.DebugContext(ctx, "a change of the layout is not seen here yet", "error", err)
 	}
 }
 
-// mover refuses to drain where nothing would move.
+// checkCanMoveData returns an error on a standalone server without a rebalancer, where a drain
+// would never finish.
 func (o *Operator) mover() error {
 	if o.cfg.Dial == nil && o.cfg.Rebalance == nil {
 		return refuse(CodeUnsupported, "a standalone server cannot move data between nodes: start it as a node of a cluster (--join or --expect)")
@@ -76,7 +78,8 @@ func (o *Operator) mover() error {
 	return nil
 }
 
-// enough refuses that drives leave if too few stay for a piece of data, or for a group's replicas.
+// checkEnoughDrives returns an error if the drives that remain without leaving are too few for the
+// erasure scheme or for a group's replicas.
 func (p *picture) enough(leaving map[id.Drive]bool) error {
 	before := len(p.those(func(d *cluster.DriveView) bool { return p.Fate(d.ID) == upkeep.Stays }))
 	after := len(p.those(func(d *cluster.DriveView) bool { return p.Fate(d.ID) == upkeep.Stays && !leaving[d.ID] }))
@@ -97,7 +100,7 @@ func many(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// warnings is what should be known about drives that leave.
+// drainWarnings returns warnings about draining the given drives.
 func (p *picture) warnings(leaving map[id.Drive]bool) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	for i := range p.View.Drives {
@@ -137,12 +140,12 @@ func (o *Operator) setNode(ctx context.Context, n id.Node, removed bool, to meta
 	return err
 }
 
-// stillEnough looks again after drives were told to leave: another may have had others leave at the same time.
-// Of two such, the later one sees both. undo takes the change back.
+// recheckEnoughDrives repeats checkEnoughDrives after a drain was recorded, and calls undo if the
+// check fails. Of two concurrent drains, the later one sees both.
 func (o *Operator) stillEnough(ctx context.Context, undo func() error) error {
 	p, err := o.fresh(ctx)
 	if err != nil {
-		return nil // it was enough when it was decided, and whoever else changed something looks too
+		return nil // the first check passed, and any concurrent change rechecks too
 	}
 	if err := p.enough(nil); err != nil {
 		if undone := undo(); undone != nil {

@@ -69,7 +69,7 @@ func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
 	o := w.operator(nil)
 	other := driveID(0, 1)
-	w.before = func(*metapb.Command) { // between the decision and the change
+	w.before = func(*metapb.Command) { // runs between the check and the commit
 		if _, err := o.DrainDrive(t.Context(), other.String()); err != nil {
 			t.Errorf("the first of two: %v", err)
 		}
@@ -90,7 +90,7 @@ func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
 func TestAChangeInBetweenIsSeen(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
 	o, d := w.operator(nil), driveID(1, 0)
-	w.before = func(*metapb.Command) { // it was absent for too long at that very moment
+	w.before = func(*metapb.Command) { // the drive is marked as lost at the same moment
 		if err := o.setDrive(t.Context(), d, false, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
 			t.Error(err)
 		}
@@ -111,12 +111,12 @@ func TestWhatHoldsDataIsNotRemovedWithoutForce(t *testing.T) {
 	w.name(d)
 	w.vacate(d)
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // a record names it
+	refusedFor(t, err, CodeNotEmpty) // a record references the drive
 	w = newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 1, 1, 1})
 	w.shards = 0
 	d = w.status[0].Leader
 	_, err = w.operator(nil).RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // it is in use
+	refusedFor(t, err, CodeNotEmpty) // the drive is in use
 	if s, _ := w.state(d); s != metapb.Drive_ACTIVE {
 		t.Error(s)
 	}
@@ -125,7 +125,7 @@ func TestWhatHoldsDataIsNotRemovedWithoutForce(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = o.RemoveDrive(t.Context(), d.String(), false)
-	refusedFor(t, err, CodeNotEmpty) // a replica is there
+	refusedFor(t, err, CodeNotEmpty) // the drive holds a replica
 	w.vacate(d)
 	if _, err := o.RemoveDrive(t.Context(), d.String(), false); err != nil {
 		t.Error(err)
@@ -139,7 +139,7 @@ func TestWhetherADriveIsEmptyIsNotGuessed(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.vacate(d)
-	w.status[3] = replica.GroupStatus{Group: 3} // does not say who is in it
+	w.status[3] = replica.GroupStatus{Group: 3} // the group's members are unknown
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
 	refusedFor(t, err, CodeNotEmpty)
 }
@@ -208,9 +208,10 @@ func TestForceDoesNotLoseData(t *testing.T) {
 		if err := o.setDrive(t.Context(), driveID(1, 0), false, metapb.Drive_GONE); err != nil {
 			t.Fatal(err)
 		}
-		_, err := o.RemoveDrive(t.Context(), driveID(3, 0).String(), true) // a third one
+		_, err := o.RemoveDrive(t.Context(), driveID(3, 0).String(), true) // a third missing drive
 		refusedFor(t, err, CodeWouldLoseData)
-		if _, err := o.RemoveDrive(t.Context(), driveID(2, 0).String(), true); err != nil { // which is missing anyway
+		// this drive is already missing
+		if _, err := o.RemoveDrive(t.Context(), driveID(2, 0).String(), true); err != nil {
 			t.Error(err)
 		}
 	})
@@ -257,7 +258,7 @@ func TestForceDoesNotLoseData(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
 		g := &w.status[2]
 		g.Members = g.Members[:3]
-		g.Members[1].Lost = true // of three replicas two are well
+		g.Members[1].Lost = true // two of three replicas are healthy
 		g.Leader = g.Members[0].Drive
 		_, err := w.operator(nil).RemoveDrive(t.Context(), g.Members[2].Drive.String(), true)
 		refusedFor(t, err, CodeWouldLoseMajority)
@@ -270,7 +271,8 @@ func TestForceDoesNotLoseData(t *testing.T) {
 	})
 }
 
-// TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears: each may go, but not both.
+// TestConcurrentForcedRemovalsDoNotLoseData runs two removals that are safe individually but not
+// together.
 func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
 	for name, c := range map[string]struct {
 		scheme  erasure.Scheme
@@ -291,7 +293,7 @@ func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
 			w := newWorld(t, c.scheme, c.perNode)
 			w.elect(5)
 			o := w.operator(nil)
-			w.before = func(*metapb.Command) { // between the decision and the change
+			w.before = func(*metapb.Command) { // runs between the check and the commit
 				if err := c.remove(o, c.drives[1]); err != nil {
 					t.Errorf("the first of two: %v", err)
 				}
@@ -304,7 +306,8 @@ func TestTwoForcedRemovalsAtOnceGiveUpNoMoreThanTheSchemeBears(t *testing.T) {
 	}
 }
 
-// TestADriveOfADrainedNodeDoesNotStay, although it was to be emptied by itself, too, and that is called off.
+// TestUndrainDriveRejectedOnDrainingNode covers a drive that was drained individually before its
+// node was.
 func TestADriveOfADrainedNodeDoesNotStay(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
 	o, d := w.operator(nil), driveID(3, 0).String()
@@ -328,7 +331,7 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		}
 	}
 	_, err := o.UndrainDrive(t.Context(), driveID(3, 0).String())
-	refusedFor(t, err, CodeInvalid) // the node is drained, not the drive
+	refusedFor(t, err, CodeInvalid) // the whole node is draining
 	_, err = o.RemoveNode(t.Context(), "node3", false)
 	refusedFor(t, err, CodeNotEmpty)
 	empty := func() bool {
@@ -478,7 +481,7 @@ func TestNamesAreUnderstoodOrRefused(t *testing.T) {
 	}
 	_, err = p.nodeOf("node9")
 	refusedFor(t, err, CodeUnknownNode)
-	// Two of the same name: a node that was wiped and came back.
+	// A wiped node rejoins, so two nodes have the same name.
 	fresh := id.Node{9, 9, 9}
 	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: fresh[:], Name: "node2", Storage: true}}}})
 	theirs := id.Drive{9, 9}
@@ -493,7 +496,7 @@ func TestNamesAreUnderstoodOrRefused(t *testing.T) {
 	}
 	_, err = find()
 	refusedFor(t, err, CodeAmbiguous)
-	// The old one is dead, and its drives were given up: the new one is meant.
+	// Once the old node is dead and its drives are lost, the name selects the new one.
 	for _, d := range w.View().Drives {
 		if d.Node == nodeID(2) {
 			w.dead[d.ID] = true
@@ -511,7 +514,7 @@ func TestSettingsAreChangedOneByOne(t *testing.T) {
 	if s, err := o.SetRebalanceRate(t.Context(), 64<<20); err != nil || !s.Changed {
 		t.Fatalf("%+v, %v", s, err)
 	}
-	w.before = func(*metapb.Command) { // another operator, at the same time
+	w.before = func(*metapb.Command) { // a concurrent change by another operator
 		if _, err := o.SetRepairAfter(t.Context(), time.Hour); err != nil {
 			t.Error(err)
 		}

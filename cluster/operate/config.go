@@ -20,22 +20,22 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Layout is what is known of the cluster; *cluster.Directory is one.
+// Layout provides the current view of the cluster. It is implemented by *cluster.Directory.
 type Layout interface {
 	View() *cluster.View
-	// Nudge has changes of the layout seen at once.
+	// NotifyLayoutChanged makes all nodes reload the layout immediately.
 	Nudge()
-	// WaitLayout returns when the View has a layout of at least this version.
+	// WaitLayout blocks until the View has a layout of at least the given version.
 	WaitLayout(ctx context.Context, version uint64) error
 }
 
-// Groups are all metadata groups, wherever they are led: *wire.Router, or *replica.Host where there
-// is one process.
+// Groups reports the status of all metadata groups, wherever their leaders are. It is implemented
+// by *wire.Router, and by *replica.Host in single-process mode.
 type Groups interface {
 	Status(ctx context.Context) replica.Status
 }
 
-// Repair is the repair of this node; *repair.Repairer is one.
+// Repair controls this node's repair and scrub. It is implemented by *repair.Repairer.
 type Repair interface {
 	Stats() repair.Stats
 	Idle() bool
@@ -43,44 +43,48 @@ type Repair interface {
 	Scrubbing() repair.Scrubbing
 }
 
-// Rebalance is that of this node; *rebalance.Rebalancer is one.
+// Rebalance controls this node's rebalancing. It is implemented by *rebalance.Rebalancer.
 type Rebalance interface {
 	Progress() rebalance.Progress
 	Kick()
 }
 
-// Config is what an Operator is made of.
+// Config configures an Operator.
 type Config struct {
-	// Node is this node.
+	// Node is the ID of the local node.
 	Node     id.Node
 	Metadata upkeep.Metadata
 	Layout   Layout
 	Groups   Groups
-	// Repair and Rebalance are nil on a node that does neither, such as a front.
+	// Repair and Rebalance are nil on a node that does not run them, such as a front node.
 	Repair    Repair
 	Rebalance Rebalance
-	// AddDrive takes a directory of this node into service as a drive, formats it if it is empty, and
-	// registers it. nil: this node cannot, it is a front.
+	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it. It
+	// is nil on a front node.
 	AddDrive func(ctx context.Context, path string) (id.Drive, error)
-	// Place says on which file system a directory of this node lies. nil: this node is a front.
+	// Locate describes the file system that contains a local directory. It is nil on a front node.
 	Place func(path string) (Place, error)
-	// Dial is the way to another node (rpc.Pool.Conn); nil where there is one process.
+	// Dial returns a connection to another node (see rpc.Pool.Conn). It is nil in single-process
+	// mode.
 	Dial func(address string) grpc.ClientConnInterface
-	// Secrets changes the cluster secret. nil: this node cannot.
+	// Secrets rotates the cluster secret. It is nil if this node does not support rotation.
 	Secrets Secrets
-	// Healed counts the drives of this node whose tables or log were replaced. May be nil.
+	// Healed, if not nil, returns the number of local drives whose metadata tables or Raft log were
+	// replaced.
 	Healed func() int64
-	// Condition of this node. May be nil.
+	// Condition, if not nil, returns this node's health details.
 	Condition func() Condition
-	// History is what this node did in the last hour. May be nil.
+	// History, if not nil, returns this node's request samples for the last hour.
 	History func() []telemetry.Sample
-	// Replicas is what this node has replicated to other stores since it started. May be nil.
+	// Replicas, if not nil, returns this node's bucket replication counters since startup.
 	Replicas func() []telemetry.Replicas
-	// Audit is the audit log of this node; nil: there is none.
+	// Audit is this node's audit log, or nil if it has none.
 	Audit *audit.Log
-	// RepairAfter is how long a drive may be away when the cluster's settings do not say. Default 15 min.
+	// RepairAfter is how long a drive may be offline before it is marked as lost, unless the
+	// cluster settings override it. It defaults to 15 minutes.
 	RepairAfter time.Duration
-	// Version of the program, and the protocol levels that it speaks; default release.Levels.
+	// Version is the software version, and Levels is the range of protocol levels it supports.
+	// Levels defaults to release.Levels.
 	Version string
 	Levels  release.Range
 	Now     func() time.Time
@@ -88,13 +92,15 @@ type Config struct {
 }
 
 const (
-	// nodeTimeout bounds the question to one node: the others' answers do not wait for long.
+	// nodeTimeout is the timeout for a request to one node. It is short so that a slow node does
+	// not delay the combined response.
 	nodeTimeout = 3 * time.Second
-	// seenTimeout bounds the wait for a change to be in this node's own View.
+	// layoutWaitTimeout is how long to wait for a change to appear in this node's View.
 	seenTimeout = 3 * time.Second
-	// maxAsked is how many nodes are asked at the same time.
+	// maxConcurrentCalls is the maximum number of nodes queried concurrently.
 	maxAsked = 32
-	// maxTries is how often a change is tried again after another change came first.
+	// maxAttempts is the maximum number of attempts for a change that conflicts with concurrent
+	// changes.
 	maxTries = 5
 )
 
@@ -117,15 +123,16 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Operator shows and changes a cluster. Safe for concurrent use.
+// Operator inspects and changes a cluster. It is safe for concurrent use.
 type Operator struct {
 	cfg Config
-	// replacedAlone is when the version of a process that is alone changed last, in Unix milliseconds; 0: never.
+	// standaloneUpgradedMs is when a standalone server's version last changed, in Unix
+	// milliseconds, or 0 if it never has.
 	replacedAlone atomic.Int64
 	losses        atomic.Pointer[func() bool]
 }
 
-// New makes an Operator.
+// New returns an Operator.
 func New(cfg Config) (*Operator, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -133,5 +140,6 @@ func New(cfg Config) (*Operator, error) {
 	return &Operator{cfg: cfg}, nil
 }
 
-// UseLosses has the Operator ask whether drives of this node have lost shards that no scrub has found yet. As long as that is so, redundancy is not full.
+// SetLostShardsCheck sets a function that reports whether local drives have lost shards that no
+// scrub has identified yet. While it returns true, redundancy is not reported as full.
 func (o *Operator) UseLosses(lost func() bool) { o.losses.Store(&lost) }

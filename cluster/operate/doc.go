@@ -1,22 +1,24 @@
-// Package operate is what an operator can see of a cluster and do to it, without HTTP: package
-// api/admin serves it, as api/s3 serves package object.
+// Package operate implements the administrative operations of a cluster. It is independent of HTTP:
+// package api/admin exposes it, just as api/s3 exposes package object.
 //
-//	Status     one picture of nodes, drives, groups, redundancy and the work under way
-//	Drain      have drives emptied; Undrain calls that off; Remove takes them out
-//	Rebalance  pause, resume, rate: settings of the cluster
-//	Scrub      verify everything now
-//	Secret     changes the cluster secret; says which nodes have the new one
-//	Service    what a node answers others about itself, so that any node can answer for all
+//	Status     reports nodes, drives, groups, redundancy and background work
+//	Drain      empties drives; Undrain cancels a drain; Remove takes drives out of the cluster
+//	Rebalance  pauses, resumes or rate-limits data movement, as cluster-wide settings
+//	Scrub      verifies all data now
+//	Secret     rotates the cluster secret and reports which nodes have the new one
+//	Service    reports a node's own state to its peers, so that any node can report on all
 //
-// What always holds:
+// # Invariants
 //
-//   - All that is decided is a record of the system group. An Operator keeps nothing but what makes a
-//     scrub's progress readable: any node can take over from the one that was asked first.
-//   - A change is made only if the state on which it was decided still holds. To repeat it is harmless.
-//   - What would leave too few drives for a piece of data, or a group without a majority, is refused
-//     (Refused), with the numbers and what to do instead. Two changes at the same time cannot get around that:
-//     each is checked again after it was made, and undone if need be. One that cannot be undone, such as giving up
-//     a drive, is made only if the layout has not changed since the decision.
-//   - Drives that do not respond are given up without a warning only if their number, or all records, show that no data needs them.
-//   - The figures lack the nodes that do not answer; Status names them.
+//   - Every decision is stored in the system group. An Operator holds no state except for reporting
+//     scrub progress, so any node can continue an operation that another one started.
+//   - A change is applied only if the state it was based on still holds. Changes are idempotent.
+//   - A change that would leave too few drives for the data, or a group without a quorum, fails
+//     with a RejectedError that gives the numbers and an alternative. Concurrent changes cannot
+//     bypass this check, because each is rechecked after it is applied and undone if necessary. An
+//     irreversible change, such as marking a drive as lost, is applied only if the layout is
+//     unchanged since the check.
+//   - Unreachable drives are marked as lost without a warning only if their count, or a scan of all
+//     metadata, proves that no data depends on them.
+//   - Stats exclude the nodes that do not respond. Status lists those nodes.
 package operate

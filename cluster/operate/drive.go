@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DrainDrive has a drive emptied: what it holds moves to the others, and nothing new goes to it.
+// DrainDrive starts moving all data off a drive, and stops placing new data on it.
 func (o *Operator) DrainDrive(ctx context.Context, name string) (Change, error) {
 	if err := o.mover(); err != nil {
 		return Change{}, err
@@ -46,7 +46,7 @@ func (o *Operator) DrainDrive(ctx context.Context, name string) (Change, error) 
 	})
 }
 
-// UndrainDrive has a drive that was to be emptied stay.
+// UndrainDrive cancels the drain of a drive.
 func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error) {
 	return o.change(ctx, func(p *picture) (Change, error) {
 		d, err := p.drive(name)
@@ -68,14 +68,15 @@ func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error
 	})
 }
 
-// leavesWithNode reports whether a drive is emptied because its node is, whatever is wanted of the drive alone.
+// isNodeDraining reports whether the drive's node is being drained, which overrides the drive's own
+// state.
 func (p *picture) leavesWithNode(d *cluster.DriveView) bool {
 	n := p.node(d.Node)
 	return n != nil && n.State == metapb.Node_DRAINING
 }
 
-// RemoveDrive takes a drive out of the cluster for good. One that still holds something is refused without
-// force; with it the drive is given up, and what it held is rebuilt on others.
+// RemoveDrive permanently removes a drive from the cluster. A drive that still holds data is
+// removed only if force is set. It is then marked as lost, and its data is rebuilt on other drives.
 func (o *Operator) RemoveDrive(ctx context.Context, name string, force bool) (Change, error) {
 	return o.removeDrive(ctx, name, force, o.mayGo)
 }
@@ -93,15 +94,16 @@ func (o *Operator) removeDrive(ctx context.Context, name string, force bool, may
 			return p.driveChange(d, true, StateRetired, "is removed; you can unplug it"), o.setDrive(ctx, d.ID, true, metapb.Drive_RETIRED, metapb.Drive_RETIRED)
 		case d.State == metapb.Drive_GONE && d.Removed:
 			return p.driveChange(d, false, StateGone, "is already removed; its data is being rebuilt on other drives"), nil
-		case d.State == metapb.Drive_GONE: // as lost as it can be
+		case d.State == metapb.Drive_GONE: // already lost, so no safety check is needed
 			return p.driveChange(d, true, StateGone, "is removed; its data is being rebuilt on other drives. Keep the drive until `holdfast admin status` shows full redundancy"), o.setDrive(ctx, d.ID, true, metapb.Drive_GONE, metapb.Drive_GONE)
 		}
 		empty, err := o.empty(ctx, p, d)
 		switch {
-		case empty && !force && p.Fate(d.ID) == upkeep.Stays: // something may be on its way there
+		case empty && !force && p.Fate(d.ID) == upkeep.Stays: // writes to it may be in flight
 			return Change{}, refuse(CodeNotEmpty, "this drive is still in use, although it is empty now. Drain it first: `holdfast admin drive drain %s --wait`", shell.Word(d.ID.String()[:shortID], "DRIVE"))
 		case empty && p.Fate(d.ID) == upkeep.Leaves:
-			// By the version of the layout: the drain of its node may have been called off, and the drive in use again.
+			// Conditional on the layout version, because the node's drain may have been canceled in
+			// the meantime.
 			_, err := upkeep.TakeOut(ctx, o.cfg.Metadata, o.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, p.View.Version)
 			return p.driveChange(d, true, StateRetired, "was empty and is removed; you can unplug it"), err
 		case !force:
@@ -126,11 +128,13 @@ func (p *picture) notEmpty(d *cluster.DriveView, unknown error) error {
 	return refuse(CodeNotEmpty, "this drive still holds %s. Drain it first: `holdfast admin drive drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives", holds, shell.Word(id, "DRIVE"))
 }
 
-// emptyTimeout bounds how long a command waits to learn whether a drive is empty: with very many objects it takes minutes to
-// look at all records. Who drains the drive need not wait: it is retired in the background.
+// metadataScanTimeout limits how long a command scans the metadata for references to a drive. A
+// full scan of a large cluster takes minutes. A drain is not affected, because drained drives are
+// retired in the background.
 const emptyTimeout = 10 * time.Second
 
-// empty reports whether no record names a drive and no group has a replica there.
+// isDriveEmpty reports whether no data record references the drive and no group has a replica on
+// it.
 func (o *Operator) empty(ctx context.Context, p *picture, d *cluster.DriveView) (bool, error) {
 	for i := range p.groups {
 		if len(p.groups[i].Members) == 0 {
@@ -146,7 +150,8 @@ func (o *Operator) empty(ctx context.Context, p *picture, d *cluster.DriveView) 
 	return !named && err == nil, err
 }
 
-// mayGo refuses that drives are given up if what they held could not be rebuilt.
+// checkSafeToLose returns an error if the data on the drives could not be rebuilt after they are
+// marked as lost.
 func (o *Operator) mayGo(ctx context.Context, p *picture, drives []*cluster.DriveView) (warnings []string, err error) {
 	lost := map[id.Drive]bool{}
 	for _, d := range drives {
@@ -168,8 +173,9 @@ func (o *Operator) mayGo(ctx context.Context, p *picture, drives []*cluster.Driv
 	return o.unneeded(ctx, p, lost, reports)
 }
 
-// giveUp gives drives up that may go by what p shows. If the layout is another by now that is to be judged anew: two who
-// give up a drive each at the same time could lose more than either of them sees.
+// markDrivesLost marks the drives as lost, provided that the layout has not changed since p was
+// read. Without that condition, two concurrent removals could each pass the safety check and
+// together lose data.
 func (o *Operator) giveUp(ctx context.Context, p *picture, drives []*cluster.DriveView) error {
 	version, err := p.View.Version, error(nil)
 	for _, d := range drives {
@@ -180,7 +186,7 @@ func (o *Operator) giveUp(ctx context.Context, p *picture, drives []*cluster.Dri
 	return nil
 }
 
-// AddDrive takes a directory of a node into service; of this node where none is named.
+// AddDrive adds a directory on the named node as a drive. An empty node name means this node.
 func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, error) {
 	n, p, path, err := o.holder(ctx, node, path)
 	if err != nil {
@@ -191,7 +197,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 			return p.driveChange(d, false, p.driveState(d), "is already in use"), nil
 		}
 	}
-	switch n.State { // a new drive of a node that leaves is empty, and so it would be retired at once
+	switch n.State { // an empty drive on a draining node would be retired immediately
 	case metapb.Node_DRAINING:
 		return Change{}, refuse(CodeInvalid, "this node is being drained, and a new drive would be, too. To keep the node, first run `holdfast admin node undrain %s`", shell.Word(p.nodeName(n.ID), "NODE"))
 	case metapb.Node_GONE:
@@ -216,7 +222,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	return c, nil
 }
 
-// addHere takes a directory of this node.
+// addLocalDrive adds a directory on this node as a drive.
 func (o *Operator) addHere(ctx context.Context, path string) (id.Drive, error) {
 	if o.cfg.AddDrive == nil {
 		return id.Drive{}, refuse(CodeUnsupported, "this node is a front and has no drives: set --node to the node that has the directory, or restart this one with --data %s", path)

@@ -11,22 +11,24 @@ import (
 )
 
 const (
-	// shortID is how many digits of an ID people are shown.
+	// shortIDLen is the number of hex digits of an ID shown in messages.
 	shortID = 8
-	// minPrefix is the fewest digits by which an ID is found.
+	// minIDPrefixLen is the minimum number of hex digits accepted as an ID prefix.
 	minPrefix = 4
 )
 
-// drive finds a drive by its ID, by the first digits of it, or by NODE:PATH. A path means the drive that is there now, and not one
-// that it has replaced.
+// lookupDrive finds a drive by ID, ID prefix or NODE:PATH. A path selects the drive that is in use,
+// not one that it replaced.
 func (p *picture) drive(name string) (*cluster.DriveView, error) { return p.findDrive(name, inUse) }
 
-// driveToRemove is drive for a removal, which cannot be undone: a path that a failed drive shares with its replacement means neither.
+// lookupDriveForRemoval is like lookupDrive, but treats a path shared by a failed drive and its
+// replacement as ambiguous, because removal is irreversible.
 func (p *picture) driveToRemove(name string) (*cluster.DriveView, error) {
 	return p.findDrive(name, func(d *cluster.DriveView) bool { return d.State != metapb.Drive_RETIRED || !d.Removed })
 }
 
-// findDrive finds a drive. Of several at one path, those count of which likely holds, if there are any.
+// findDrive returns the only drive that matches name. If several drives have the same path, it
+// considers only those that satisfy prefer, unless none does.
 func (p *picture) findDrive(name string, likely func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
@@ -55,13 +57,15 @@ func (p *picture) findDrive(name string, likely func(*cluster.DriveView) bool) (
 	return nil, refuse(CodeAmbiguous, "%d drives match %q: use the ID of the one that you mean, %s", len(found), name, strings.Join(all, " or "))
 }
 
-// nodeOf finds a node by its name, its ID or the first digits of it. A name means the node that is there, and not one that lost all
-// its drives before.
+// lookupNode finds a node by name, ID or ID prefix. A name selects the node that is in use, not a
+// predecessor that lost all its drives.
 func (p *picture) nodeOf(name string) (*cluster.NodeView, error) { return p.findNode(name, p.serves) }
 
-// nodeToRemove is nodeOf for a removal, which cannot be undone: a name that a dead node shares with its replacement means neither.
+// lookupNodeForRemoval is like lookupNode, but treats a name shared by a dead node and its
+// replacement as ambiguous, because removal is irreversible.
 func (p *picture) nodeToRemove(name string) (*cluster.NodeView, error) {
-	return p.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE }) // a front has a record for each start
+	// a front node has one record per start
+	return p.findNode(name, func(n *cluster.NodeView) bool { return n.Storage || n.State != metapb.Node_GONE })
 }
 
 func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*cluster.NodeView, error) {
@@ -70,7 +74,7 @@ func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*c
 		return nil, refuse(CodeInvalid, "the node is missing: use its name or ID")
 	}
 	var named, byID []*cluster.NodeView
-	var removed []string // a removed node's name is free for another
+	var removed []string // the name of a removed node can be reused
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]
 		if n.Name == name && !n.Removed {
@@ -103,7 +107,7 @@ func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*c
 	return nil, refuse(CodeAmbiguous, "%d nodes match %q: use the ID of the one that you mean, %s", len(found), name, strings.Join(all, " or "))
 }
 
-// narrowed are those of which likely holds, or all if it holds of none.
+// filterOrAll returns the elements that satisfy keep, or all elements if none does.
 func narrowed[T any](all []*T, likely func(*T) bool) []*T {
 	if some := slices.DeleteFunc(slices.Clone(all), func(one *T) bool { return !likely(one) }); len(some) > 0 {
 		return some
@@ -111,7 +115,7 @@ func narrowed[T any](all []*T, likely func(*T) bool) []*T {
 	return all
 }
 
-// choice is one of several that a name matches.
+// formatCandidate describes one of the matches of an ambiguous name.
 func choice(id fmt.Stringer, state string, alive bool) string {
 	if !alive {
 		state += ", unreachable"
@@ -119,7 +123,7 @@ func choice(id fmt.Stringer, state string, alive bool) string {
 	return fmt.Sprintf("%s (%s)", id.String()[:shortID], state)
 }
 
-// serves reports whether a node is there, or may come back with drives.
+// isNodeInUse reports whether a node is alive or still has drives in use.
 func (p *picture) serves(n *cluster.NodeView) bool {
 	return n.Alive || len(p.those(func(d *cluster.DriveView) bool { return d.Node == n.ID && inUse(d) })) > 0
 }

@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// gather queries all nodes once and combines their reports.
+// collectStatus queries all nodes once and combines their reports.
 func (o *Operator) gather(ctx context.Context) Status {
 	p := o.seen(ctx)
 	v := p.View
@@ -59,7 +59,8 @@ func (o *Operator) gather(ctx context.Context) Status {
 	return s
 }
 
-// whole reports whether everything has all that it should have, and all know it.
+// isFullyRedundant reports whether all data and metadata have full redundancy, and all nodes agree
+// on that.
 func whole(p *picture, reports []report, s *Status) bool {
 	for i := range reports {
 		r := &reports[i]
@@ -89,7 +90,7 @@ func (p *picture) nodeStatus(reports []report, groups []GroupStatus) []NodeStatu
 	all := make([]NodeStatus, 0, len(p.View.Nodes))
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]
-		if !n.Storage && n.State == metapb.Node_GONE { // a front that was removed, or an earlier life of one
+		if !n.Storage && n.State == metapb.Node_GONE { // a removed front node, or a record from an earlier run of one
 			continue
 		}
 		s := NodeStatus{
@@ -98,7 +99,7 @@ func (p *picture) nodeStatus(reports []report, groups []GroupStatus) []NodeStatu
 		}
 		s.Empty = s.Storage && n.State == metapb.Node_DRAINING
 		for _, d := range p.drivesOf(n.ID) {
-			s.Empty = s.Empty && d.State == metapb.Drive_RETIRED // what one that was given up held is being rebuilt
+			s.Empty = s.Empty && d.State == metapb.Drive_RETIRED // a lost drive's data is still being rebuilt
 			if inUse(d) {
 				s.Drives++
 			}
@@ -134,7 +135,8 @@ func nodeState(s metapb.Node_State) string {
 	return StateActive
 }
 
-// driveState is what is to become of a drive: that of its node counts.
+// driveStateName returns the state to display for a drive. All drives of a draining node are shown
+// as draining.
 func (p *picture) driveState(d *cluster.DriveView) string {
 	switch {
 	case d.State == metapb.Drive_RETIRED:
@@ -179,7 +181,7 @@ func (p *picture) driveStatus(reports []report) []DriveStatus {
 	return all
 }
 
-// replicas counts the metadata replicas of each drive.
+// replicaCounts returns the number of metadata replicas on each drive.
 func (p *picture) replicas() map[id.Drive]int {
 	n := map[id.Drive]int{}
 	for i := range p.groups {
@@ -227,7 +229,7 @@ func (p *picture) redundancy(queued int64) Redundancy {
 	return r
 }
 
-// after is how long a drive may be away.
+// repairDelay returns how long a drive may be offline before it is marked as lost.
 func (o *Operator) after(s *metapb.Settings) time.Duration {
 	if ms := s.GetRepairAfterMs(); ms > 0 {
 		return time.Duration(ms) * time.Millisecond
@@ -262,7 +264,8 @@ func (o *Operator) repairStatus(p *picture, reports []report) RepairStatus {
 	return s
 }
 
-// surveyed reports whether a node knows what is left to be moved of its part: of the groups led there.
+// hasSurveyed reports whether a node has determined what remains to be moved in the groups that it
+// leads.
 func (p *picture) surveyed(r *report) bool {
 	if r.err != nil {
 		return false
@@ -271,13 +274,13 @@ func (p *picture) surveyed(r *report) bool {
 		d := p.Drive(g.Leader)
 		return d != nil && d.Node == r.node.ID
 	})
-	// A node of an older version does not say which layout it has seen.
+	// Older releases do not report the layout version.
 	return !r.Moves || !leads || r.Rebalance.Surveyed && (r.Layout == 0 || r.Layout >= p.View.Version)
 }
 
 func (p *picture) rebalanceStatus(reports []report, drives []DriveStatus) RebalanceStatus {
 	s := RebalanceStatus{Paused: p.View.Settings.GetRebalancePaused(), LimitDefault: p.View.Settings.GetRebalanceBytesPerSecond() == 0, Surveyed: true}
-	left := int64(0) // one of each group at most, those to be drained among them
+	left := int64(0) // at most one per group, including replicas on draining drives
 	for i := range reports {
 		r := &reports[i]
 		s.Surveyed = s.Surveyed && p.surveyed(r)
@@ -327,7 +330,8 @@ func (p *picture) scrubStatus(reports []report) ScrubStatus {
 	never, working := false, p.working()
 	for i := range reports {
 		r := &reports[i]
-		if r.err != nil || !r.Works || !slices.ContainsFunc(working, func(n *cluster.NodeView) bool { return n.ID == r.node.ID }) { // fronts scrub nothing
+		// front nodes do not scrub
+		if r.err != nil || !r.Works || !slices.ContainsFunc(working, func(n *cluster.NodeView) bool { return n.ID == r.node.ID }) {
 			continue
 		}
 		n := r.Scrub
@@ -349,25 +353,26 @@ func (p *picture) scrubStatus(reports []report) ScrubStatus {
 	return s
 }
 
-// shortcomings is what keeps data from being spread as it should, if some drives are left out.
+// placementProblems describes what would prevent proper placement of data without the excluded
+// drives.
 func (p *picture) shortcomings(but map[id.Drive]bool) []string {
 	s := p.View.Scheme
 	return placement.Shortcomings(p.candidates(but), s.K, s.M, p.members(), p.nodeName)
 }
 
-// fileSystem is one of a node.
+// fileSystem identifies a file system on a node.
 type fileSystem struct {
 	node id.Node
 	name uint64
 }
 
-// shared are the file systems whose space was counted: several drives may be on one.
+// fileSystemSet tracks which file systems have been counted, because several drives may share one.
 type shared map[fileSystem]bool
 
-// before reports whether the space of a drive was counted with that of another, and notes it.
+// testAndAdd adds the drive's file system to the set and reports whether it was already present.
 func (s shared) before(d *cluster.DriveView) bool {
 	f := fileSystem{d.Node, d.Status.FileSystem}
 	known := s[f]
-	s[f] = f.name != 0 // else nobody knows
+	s[f] = f.name != 0 // an unknown file system is never treated as shared
 	return known
 }

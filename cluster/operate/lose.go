@@ -6,20 +6,23 @@ import (
 	"holdfast/cluster"
 )
 
-// judge refuses that drives are given up, or says what the operator should know if they are.
+// removalCheck decides whether drives may be marked as lost. It returns an error to reject the
+// removal, and otherwise any warnings for the operator.
 type judge func(ctx context.Context, p *picture, drives []*cluster.DriveView) (warnings []string, err error)
 
-// LoseDrive removes a drive that is gone for good although data is lost with it. confirmed is the cluster's ID, as the operator typed it.
+// RemoveDriveWithDataLoss removes a permanently failed drive even if that loses data. The operator
+// must confirm by supplying the cluster ID.
 func (o *Operator) LoseDrive(ctx context.Context, name, confirmed string) (Change, error) {
 	return o.removeDrive(ctx, name, true, o.confirmedBy(confirmed))
 }
 
-// LoseNode is LoseDrive for all drives of a node.
+// RemoveNodeWithDataLoss is like RemoveDriveWithDataLoss, but removes a node and all its drives.
 func (o *Operator) LoseNode(ctx context.Context, name, confirmed string) (Change, error) {
 	return o.removeNode(ctx, name, true, o.confirmedBy(confirmed))
 }
 
-// confirmedBy lets go what does not respond, if the operator knows which cluster loses it.
+// requireConfirmation returns a removalCheck that passes if id is the cluster's ID and none of the
+// drives is alive.
 func (o *Operator) confirmedBy(id string) judge {
 	return func(_ context.Context, p *picture, drives []*cluster.DriveView) ([]string, error) {
 		if want := p.View.Cluster.String(); id != want {

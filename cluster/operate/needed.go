@@ -13,16 +13,18 @@ import (
 
 var errNeeded = errors.New("operate: data cannot be read without these drives")
 
-// unneeded refuses that drives which do not respond are lost for good, if that takes data with it which is less well spread than harm
-// says: what was written while other drives were away.
+// checkNoDataDependsOn returns an error if losing the unreachable drives would lose data that is
+// spread less evenly than checkLossTolerance assumes. Such data was written while other drives were
+// offline.
 //
-// A large cluster has too many records to check in time. Its drives may go with a warning if the loss is one that the scheme is
-// made for, and no node knows of data that is short of shards or crowded on a node. Otherwise the operator has to confirm the risk.
+// A large cluster has too many records to check in time. In that case the removal is allowed with a
+// warning if the scheme is designed to survive the loss, and no node knows of data that is missing
+// shards or is concentrated on one node. Otherwise the operator must confirm the risk.
 func (o *Operator) unneeded(ctx context.Context, p *picture, lost map[id.Drive]bool, reports []report) (warnings []string, err error) {
 	scheme := p.View.Scheme
 	drives, nodes := p.absent(lost)
 	if unwritten := scheme.Shards() - scheme.WriteQuorum(); drives+unwritten <= scheme.M {
-		return nil, nil // no data has two shards on a drive
+		return nil, nil // a drive never holds two shards of the same data
 	}
 	limited, cancel := context.WithTimeout(ctx, emptyTimeout)
 	defer cancel()
@@ -43,7 +45,8 @@ func (o *Operator) unneeded(ctx context.Context, p *picture, lost map[id.Drive]b
 		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
 }
 
-// absent counts the drives that records may name and that are lost or do not respond, and their nodes.
+// countUnavailable returns the number of non-retired drives that are in lost or unreachable, and
+// the number of nodes they are on.
 func (p *picture) absent(lost map[id.Drive]bool) (drives, nodes int) {
 	on := map[id.Node]bool{}
 	for i := range p.View.Drives {
@@ -55,7 +58,8 @@ func (p *picture) absent(lost map[id.Drive]bool) (drives, nodes int) {
 	return drives, len(on)
 }
 
-// doubt is a reason to fear that unchecked data needs so many absent drives on so many nodes; "" if there is none.
+// dataLossRisk returns a reason why unchecked data might depend on the unavailable drives, or "" if
+// there is none.
 func (p *picture) doubt(drives, nodes int, reports []report) string {
 	beyond := drives > p.View.Scheme.M
 	if beyond && nodes > 1 {
@@ -74,8 +78,8 @@ func (p *picture) doubt(drives, nodes int, reports []report) string {
 	return ""
 }
 
-// findNeeded walks the records that name lost drives which do not respond. It returns errNeeded at the first that needs
-// them, and nil only if it has seen all.
+// scanForDependentData scans the records that reference unreachable drives in lost. It returns
+// errDrivesNeeded at the first record that depends on them, and nil only after a complete scan.
 func (o *Operator) findNeeded(ctx context.Context, p *picture, lost map[id.Drive]bool) error {
 	look := func(page []*metapb.DataRecord) error {
 		for _, d := range page {
@@ -95,7 +99,8 @@ func (o *Operator) findNeeded(ctx context.Context, p *picture, lost map[id.Drive
 	return nil
 }
 
-// needs reports whether data could be read if all of its drives were there that are not given up, and not any more without some of them.
+// dependsOn reports whether ref is unreadable without the drives that are in lost or unreachable.
+// It returns false if drives that were marked as lost earlier already make it unreadable.
 func (p *picture) needs(ref fanout.Ref, lost map[id.Drive]bool) bool {
 	gone, missing := 0, 0
 	for _, d := range ref.Drives {

@@ -15,7 +15,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// vast has more data records than a command can look at, or fails to show them.
+// unscannableMetadata makes scans of data records fail with err or, if err is nil, block until they
+// time out.
 type vast struct {
 	*world
 	err   error
@@ -26,7 +27,7 @@ func (v *vast) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 	if q.GetScanData() == nil {
 		return v.world.Ask(ctx, group, q)
 	}
-	if q.GetScanData().Limit > 1 { // else the question is whether a drive is empty
+	if q.GetScanData().Limit > 1 { // a limit of 1 is the check for an empty drive
 		v.scans++
 	}
 	if v.err != nil {
@@ -36,12 +37,13 @@ func (v *vast) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 	return nil, ctx.Err()
 }
 
-// TestUncheckedRemovalIsNeverSilent: drives go without a word only if their number proves that nothing needs them.
+// TestUncheckedRemovalWarnsOrFails checks that drives are removed without a warning only if their
+// count proves that no data depends on them.
 func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
 	const proven, warned, refused, failed = "proven", "warned", "refused", "failed"
 	node := []id.Drive{driveID(1, 0), driveID(1, 1), driveID(1, 2)}
 	for name, row := range map[string]struct {
-		dead            []id.Drive // the first is removed, or its node if all of that are dead
+		dead            []id.Drive // removes the first drive, or its node if all three are dead
 		queued, crowded int64
 		err             error
 		want            string
@@ -79,7 +81,7 @@ func TestUncheckedRemovalIsNeverSilent(t *testing.T) {
 	}
 }
 
-// allLocal has the nodes that are alive report what this one does.
+// allLocal marks all live nodes as local, so that they return this node's report.
 type allLocal struct{ *world }
 
 func (l allLocal) View() *cluster.View {

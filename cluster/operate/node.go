@@ -9,7 +9,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DrainNode has all drives of a node emptied.
+// DrainNode starts moving all data off the drives of a node.
 func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 	if err := o.mover(); err != nil {
 		return Change{}, err
@@ -42,7 +42,7 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 	})
 }
 
-// UndrainNode has a node that was to be emptied stay. Drives of it that are empty by now stay out.
+// UndrainNode cancels the drain of a node. Drives that are already retired stay retired.
 func (o *Operator) UndrainNode(ctx context.Context, name string) (Change, error) {
 	return o.change(ctx, func(p *picture) (Change, error) {
 		n, err := p.nodeOf(name)
@@ -73,8 +73,9 @@ func removedForGood() error {
 	return refuse(CodeGone, "this node is removed, which cannot be undone. To use the machine again, wait until its drives are retired, delete the content of the data directories, and start it: it joins as a new node")
 }
 
-// RemoveNode takes a node out of the cluster for good. One whose drives still hold something is refused
-// without force; with it they are given up, and what they held is rebuilt on others.
+// RemoveNode permanently removes a node from the cluster. A node whose drives still hold data is
+// removed only if force is set. Its drives are then marked as lost, and their data is rebuilt on
+// other drives.
 func (o *Operator) RemoveNode(ctx context.Context, name string, force bool) (Change, error) {
 	return o.removeNode(ctx, name, force, o.mayGo)
 }
@@ -87,7 +88,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 		}
 		var holding []*cluster.DriveView
 		var warnings []string
-		left := 0 // drives that are not retired: one that was given up may be needed until its data and replicas are rebuilt
+		left := 0 // drives not yet retired; a lost drive may be needed until it is rebuilt
 		for _, d := range p.drivesOf(n.ID) {
 			if inUse(d) {
 				holding = append(holding, d)
@@ -105,7 +106,8 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 			return Change{}, refuse(CodeStillRunning, "this front is still running. Stop it, and it leaves the cluster; or use --force")
 		case left > 0 && !force && n.State == metapb.Node_DRAINING:
 			return Change{}, refuse(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node failed for good, use --force: the cluster then rebuilds its data on other drives",
-				many(left, "drive"), shell.Word(n.ID.String()[:shortID], "NODE")) // its name may be that of its replacement
+				// use the ID, because a replacement may have the same name
+				many(left, "drive"), shell.Word(n.ID.String()[:shortID], "NODE"))
 		case len(holding) > 0 && !force:
 			return Change{}, refuse(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives",
 				many(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
@@ -114,7 +116,7 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 				return Change{}, err
 			}
 		}
-		// The drives first: interrupted in between, the node is there to be removed again.
+		// Remove the drives first, so that the command can be repeated if it is interrupted.
 		if err := o.giveUp(ctx, p, holding); err != nil {
 			return Change{}, err
 		}
@@ -130,7 +132,9 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 	})
 }
 
-// afterRemoval says what to do with a removed node. left of its drives are not retired; unchecked of them were given up without a check.
+// removalAdvice tells the operator what to do with a removed node. left is the number of its drives
+// that are not retired, and unchecked is the number that were marked as lost without a safety
+// check.
 func afterRemoval(n *cluster.NodeView, left, unchecked int) []string {
 	const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
 	switch {

@@ -20,11 +20,11 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// service is the name on the wire. Questions and answers are JSON in a BytesValue: they are rare, small
-// and full of fields that come and go.
+// service is the gRPC service name. Requests and responses are JSON wrapped in a BytesValue,
+// because they are rare and small, and their fields change often.
 const service = "holdfast.Operate"
 
-// The methods.
+// RPC method names.
 const (
 	methodProgress = "Progress"
 	methodScrub    = "ScrubStart"
@@ -37,24 +37,26 @@ const (
 	methodAudit    = "Audit"
 )
 
-// addRequest asks a node to take a directory into service.
+// addRequest identifies a directory on the receiving node.
 type addRequest struct {
 	Path string `json:"path"`
 }
 
-// addAnswer names the drive.
+// addResponse returns the ID of the added drive.
 type addAnswer struct {
 	Drive id.Drive `json:"drive"`
 }
 
-// nothing is a question or an answer without content.
+// emptyMessage is a request or response with no fields.
 type nothing struct{}
 
-// Service answers other nodes about this one. It is registered before its server serves, when there is no
-// Operator yet: groups find their leaders through the same server first.
+// Service handles administrative requests from other nodes. It must be registered before the RPC
+// server starts, which is before an Operator exists, because groups need the same server to elect
+// their leaders.
 type Service struct{ operator atomic.Pointer[Operator] }
 
-// Attach has the Service answer by an Operator.
+// Attach sets the Operator that handles requests. Until it is called, requests fail with kind
+// Unavailable.
 func (s *Service) Attach(o *Operator) { s.operator.Store(o) }
 
 // Register adds the service to a server. Any node of the cluster may call it.
@@ -88,7 +90,7 @@ func (s *Service) Register(r *rpc.Server) error {
 	return r.Handle(desc, s, roles)
 }
 
-// method describes a method that takes and answers JSON.
+// jsonMethod returns a gRPC method descriptor for a handler with a JSON request and response.
 func method[Q, A any](name string, call func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
 	return rpc.Unary(name, func(s *Service, ctx context.Context, q *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 		o := s.operator.Load()
@@ -108,7 +110,7 @@ func method[Q, A any](name string, call func(*Operator, context.Context, *Q) (A,
 	})
 }
 
-// ask asks another node.
+// callNode invokes a method on another node and decodes the JSON response.
 func ask[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name string, question any) (answer A, err error) {
 	if o.cfg.Dial == nil || n.PeerAddress == "" {
 		return answer, kind.New(kind.Unavailable, "operate: node %s has no known address", n.ID)
@@ -127,7 +129,8 @@ func ask[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name stri
 	return answer, nil
 }
 
-// each calls a function for nodes, several at a time, each with a time of its own.
+// forEachNode invokes call for every node, with limited concurrency and a timeout of nodeTimeout
+// per call.
 func each(ctx context.Context, nodes []*cluster.NodeView, call func(ctx context.Context, i int, n *cluster.NodeView)) {
 	eachWithin(ctx, nodes, nodeTimeout, call)
 }
@@ -147,17 +150,17 @@ func eachWithin(ctx context.Context, nodes []*cluster.NodeView, limit time.Durat
 	wg.Wait()
 }
 
-// report is the Progress of a node, or why there is none.
+// nodeReport holds a node's Progress, or the error that prevented fetching it.
 type report struct {
 	node *cluster.NodeView
 	Progress
 	err error
 }
 
-// reports are those of all nodes that are there, and of those that should be.
+// collectReports fetches the Progress of every node that is alive or has drives in use.
 func (o *Operator) reports(ctx context.Context, p *picture) []report {
 	nodes := p.working()
-	for i := range p.View.Nodes { // fronts, and nodes that are empty
+	for i := range p.View.Nodes { // add front nodes and drained nodes
 		if n := &p.View.Nodes[i]; (n.Alive || n.Local) && !slices.Contains(nodes, n) {
 			nodes = append(nodes, n)
 		}
@@ -176,7 +179,7 @@ func (o *Operator) reports(ctx context.Context, p *picture) []report {
 		}
 	})
 	for i := working; i < len(all); {
-		if all[i].err != nil { // nothing is missing without it
+		if all[i].err != nil { // a node without drives in use is optional
 			all = slices.Delete(all, i, i+1)
 		} else {
 			i++
@@ -185,7 +188,8 @@ func (o *Operator) reports(ctx context.Context, p *picture) []report {
 	return all
 }
 
-// working are the nodes whose part the figures must have: those with drives in use.
+// activeStorageNodes returns the nodes that have drives in use. The stats are incomplete without
+// any of them.
 func (p *picture) working() (all []*cluster.NodeView) {
 	for i := range p.View.Nodes {
 		n := &p.View.Nodes[i]

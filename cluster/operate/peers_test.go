@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// town is a cluster whose nodes talk over loopback.
+// rpcCluster is a fakeCluster whose nodes communicate over loopback RPC.
 type town struct {
 	*world
 	operators []*Operator
@@ -29,7 +29,7 @@ type town struct {
 	added     []string
 }
 
-// newTown makes nodes of two drives each, and one front at the end.
+// newRPCCluster creates storage nodes with two drives each, followed by one front node.
 func newTown(t *testing.T, nodes int) *town {
 	perNode := make([]int, nodes+1)
 	for i := range nodes {
@@ -94,13 +94,13 @@ func TestAnyNodeAnswersForAll(t *testing.T) {
 	}
 }
 
-// standpoint is the world as one node sees it.
+// nodeLayout is the Layout as seen from one node.
 type standpoint struct {
 	w    *world
 	node id.Node
 }
 
-// Nudge implements Layout.
+// NotifyLayoutChanged implements Layout.
 func (s *standpoint) Nudge() {}
 
 // WaitLayout implements Layout.
@@ -132,7 +132,7 @@ func TestANodeThatDoesNotAnswerIsNamed(t *testing.T) {
 
 func TestAScrubIsStartedOnAllNodes(t *testing.T) {
 	v := newTown(t, 3)
-	got, err := v.operators[3].StartScrub(t.Context(), true) // the front
+	got, err := v.operators[3].StartScrub(t.Context(), true) // the front node
 	if err != nil || len(got.Nodes) != 3 || len(got.Failed) > 0 {
 		t.Fatalf("%+v, %v", got, err)
 	}
@@ -171,7 +171,7 @@ func TestADriveIsAddedToTheNodeThatHasIt(t *testing.T) {
 	if !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("the reason did not come through: %v", err)
 	}
-	_, err = v.operators[0].AddDrive(t.Context(), "node3", "/mnt/x") // a front
+	_, err = v.operators[0].AddDrive(t.Context(), "node3", "/mnt/x") // a front node
 	refusedFor(t, err, CodeUnsupported)
 	_, err = v.operators[0].AddDrive(t.Context(), "node1", "mnt/x")
 	refusedFor(t, err, CodeInvalid)
@@ -223,7 +223,8 @@ func TestANonsenseQuestionIsRefused(t *testing.T) {
 	}
 }
 
-// TestNodeSaysWhyADriveIsNotOpen: no other node has heard of the drive since that node started.
+// TestStatusExplainsUnopenedDrive checks that every node reports the reason, which only the drive's
+// own node knows.
 func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
 	v := newTown(t, 3)
 	began := time.Unix(1_000_000, 0).Add(-time.Hour)
@@ -256,7 +257,7 @@ func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
 	}
 }
 
-// behind is the layout as a node has it that has not noticed yet that a drive is back.
+// staleLayout is the Layout of a node that still considers one drive unreachable.
 type behind struct {
 	Layout
 	drive id.Drive
@@ -271,7 +272,8 @@ func (b behind) View() *cluster.View {
 	return &v
 }
 
-// TestRedundancyIsFullWhenAllNodesKnowIt: else requests through one of them fail if another node is stopped at that moment.
+// TestFullRedundancyRequiresAllNodesToAgree covers a node with a stale view. Its requests would
+// fail if another node were stopped at that moment.
 func TestRedundancyIsFullWhenAllNodesKnowIt(t *testing.T) {
 	v := newTown(t, 3)
 	if s := v.operators[0].Status(t.Context()); !s.Redundancy.Full {

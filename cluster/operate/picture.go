@@ -16,14 +16,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// picture is the cluster as a decision sees it.
+// clusterState is the snapshot of the cluster on which an operation is based.
 type picture struct {
 	*upkeep.Fleet
 	groups []replica.GroupStatus
-	advice map[id.Drive]string // on drives that did not open
+	advice map[id.Drive]string // operator advice for drives that failed to open
 }
 
-// fresh is the layout of now, with what the View knows of who is alive.
+// latestState reads the current layout from the system group and combines it with the liveness
+// information in the View.
 func (o *Operator) fresh(ctx context.Context) (*picture, error) {
 	a, err := o.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
@@ -37,12 +38,13 @@ func (o *Operator) fresh(ctx context.Context) (*picture, error) {
 	return &picture{Fleet: upkeep.NewFleet(v), groups: o.cfg.Groups.Status(ctx).Groups}, nil
 }
 
-// seen is the cluster as the View has it.
+// cachedState returns the cluster state from this node's View, which may be slightly stale.
 func (o *Operator) seen(ctx context.Context) *picture {
 	return &picture{Fleet: upkeep.NewFleet(housed(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
 }
 
-// housed gives drives without a node the only one there is: a process that is alone writes no node down.
+// withStandaloneNode assigns drives that have no node to the only node in v. A standalone server
+// does not record a node in the layout.
 func housed(v *cluster.View) *cluster.View {
 	homeless := func(d cluster.DriveView) bool { return d.Node == id.Node{} }
 	if len(v.Nodes) != 1 || !slices.ContainsFunc(v.Drives, homeless) {
@@ -58,7 +60,7 @@ func housed(v *cluster.View) *cluster.View {
 	return &c
 }
 
-// overlay puts a layout into a copy of a View that may be older.
+// mergeLayout returns a copy of v, updated with a layout that may be newer.
 func overlay(v cluster.View, l *metapb.ClusterLayout) *cluster.View {
 	v.Version, v.Level = l.Version, fsm.LevelOf(l.Cluster)
 	v.Scheme = erasure.Scheme{K: int(l.Cluster.K), M: int(l.Cluster.M)}
@@ -103,7 +105,7 @@ func (p *picture) node(n id.Node) *cluster.NodeView {
 	return nil
 }
 
-// nodeName is what people call a node.
+// nodeName returns a node's display name, or its short ID if it has no name.
 func (p *picture) nodeName(n id.Node) string {
 	if v := p.node(n); v != nil && v.Name != "" {
 		return v.Name
@@ -111,7 +113,7 @@ func (p *picture) nodeName(n id.Node) string {
 	return n.String()[:shortID]
 }
 
-// drivesOf are the drives of a node.
+// drivesOf returns the drives of a node.
 func (p *picture) drivesOf(n id.Node) (all []*cluster.DriveView) {
 	for i := range p.View.Drives {
 		if d := &p.View.Drives[i]; d.Node == n {
@@ -121,7 +123,7 @@ func (p *picture) drivesOf(n id.Node) (all []*cluster.DriveView) {
 	return all
 }
 
-// those are the drives of which fit holds.
+// filterDrives returns the drives for which match returns true.
 func (p *picture) those(fit func(d *cluster.DriveView) bool) (all []*cluster.DriveView) {
 	for i := range p.View.Drives {
 		if d := &p.View.Drives[i]; fit(d) {
@@ -131,12 +133,12 @@ func (p *picture) those(fit func(d *cluster.DriveView) bool) (all []*cluster.Dri
 	return all
 }
 
-// candidates are the drives that stay, but for some.
+// candidates returns the placement candidates that are neither leaving the cluster nor excluded.
 func (p *picture) candidates(but map[id.Drive]bool) []placement.Candidate {
 	return p.Candidates(func(d id.Drive) bool { return p.Fate(d) == upkeep.Stays && !but[d] })
 }
 
-// members is the largest number of voters of a group.
+// maxVoters returns the largest number of voters in any group.
 func (p *picture) members() (n int) {
 	for i := range p.groups {
 		n = max(n, len(voters(&p.groups[i])))

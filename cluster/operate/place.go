@@ -9,19 +9,21 @@ import (
 	"holdfast/internal/id"
 )
 
-// Place is where a directory of a node lies, or would lie.
+// Location describes the file system that contains a directory, or would contain it once created.
 type Place struct {
 	Path string `json:"path"`
-	// Mount is the directory where its file system is mounted; FileSystem is the type and the device, if the system tells.
+	// Mount is the mount point. FileSystem is the file system's type and device, if the operating
+	// system reports them.
 	Mount      string `json:"mount_point"`
 	FileSystem string `json:"file_system,omitempty"`
 	Total      int64  `json:"total_bytes"`
 	Free       int64  `json:"free_bytes"`
-	// Doubts are reasons, for people, why a drive there may be a mistake.
+	// Doubts lists human-readable reasons why the directory may be unsuitable for a drive.
 	Doubts []string `json:"doubts,omitempty"`
 }
 
-// Place says where a directory of a node lies, before it becomes a drive; of this node where none is named.
+// Locate describes a directory on the named node before it is added as a drive. An empty node name
+// means this node.
 func (o *Operator) Place(ctx context.Context, node, path string) (Place, error) {
 	n, _, path, err := o.holder(ctx, node, path)
 	if err != nil {
@@ -41,7 +43,8 @@ func (o *Operator) placeHere(path string) (Place, error) {
 	return o.cfg.Place(filepath.Clean(path))
 }
 
-// holder finds the node that has a directory.
+// resolveNodePath looks up the named node, or this node if the name is empty. It also returns the
+// cluster state and the cleaned path, which must be absolute.
 func (o *Operator) holder(ctx context.Context, node, path string) (*cluster.NodeView, *picture, string, error) {
 	path = filepath.Clean(path)
 	if !filepath.IsAbs(path) {
@@ -63,15 +66,17 @@ func (o *Operator) holder(ctx context.Context, node, path string) (*cluster.Node
 	return n, p, path, nil
 }
 
-// Drain is what it would take to empty a drive or a node.
+// DrainPlan estimates the cost of draining a drive or node.
 type Drain struct {
-	// Bytes is the most that has to move: all that is on the file systems. Free is the room on the drives that would take it.
+	// Bytes is an upper bound on the data to move, taken from the used space of the file systems.
+	// Free is the space available on the target drives.
 	Bytes    int64    `json:"bytes"`
 	Free     int64    `json:"free_bytes"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// PlanDrain says what it would take to empty a drive, or if none is named a node. It fails as the drain would.
+// PlanDrain estimates the cost of draining a drive or, if drive is empty, a node. It returns an
+// error if the drain would be rejected.
 func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (Drain, error) {
 	if err := o.mover(); err != nil {
 		return Drain{}, err
@@ -101,7 +106,7 @@ func (o *Operator) PlanDrain(ctx context.Context, drive, node string) (Drain, er
 	return Drain{Bytes: used, Free: free, Warnings: p.warnings(leaving)}, nil
 }
 
-// staying are the drives of a node that a drain would empty.
+// drainableDrives returns the drives that draining the node would empty.
 func (p *picture) staying(n *cluster.NodeView) map[id.Drive]bool {
 	all := map[id.Drive]bool{}
 	for _, d := range p.drivesOf(n.ID) {
@@ -112,7 +117,8 @@ func (p *picture) staying(n *cluster.NodeView) map[id.Drive]bool {
 	return all
 }
 
-// room counts the drives that would take the data of those that leave, what is free on them, and what is used on those that leave.
+// drainSpace returns the number of drives that could receive data from the leaving drives, their
+// available space, and the used space on the leaving drives.
 func (p *picture) room(leaving map[id.Drive]bool) (takers int, free, used int64) {
 	emptied, filled := shared{}, shared{}
 	for i := range p.View.Drives {

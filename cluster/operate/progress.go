@@ -7,59 +7,64 @@ import (
 	"holdfast/cluster/repair"
 )
 
-// Progress is what one node says of its own work. It travels as JSON.
+// Progress is one node's report on its background work. It is sent between nodes as JSON.
 type Progress struct {
-	Version   string          `json:"version"`
-	Healed    int64           `json:"healed"`
-	Works     bool            `json:"works"`               // it repairs: it is no front
-	Moves     bool            `json:"moves"`               // it rebalances
-	Idle      bool            `json:"idle"`                // nothing to repair in the groups led there, no shards lost that are not known yet, and no drive corrupt
-	Losses    bool            `json:"losses,omitempty"`    // its drives have lost shards that no scrub has found yet
-	Unreached int             `json:"unreached,omitempty"` // drives in use that it considers down: each node finds that out by itself
+	Version string `json:"version"`
+	Healed  int64  `json:"healed"`
+	Works   bool   `json:"works"` // the node runs repair, so it is not a front node
+	Moves   bool   `json:"moves"` // the node runs rebalancing
+	// no pending repairs, unidentified lost shards or corrupt drives
+	Idle bool `json:"idle"`
+	// its drives have lost shards that no scrub has identified yet
+	Losses    bool            `json:"losses,omitempty"`
+	Unreached int             `json:"unreached,omitempty"` // drives in use that this node considers down
 	Repair    RepairStatus    `json:"repair"`
 	Rebalance RebalanceStatus `json:"rebalance"`
-	Layout    uint64          `json:"layout,omitempty"`  // the layout's version that rebalancing goes by
+	Layout    uint64          `json:"layout,omitempty"`  // layout version that rebalancing is using
 	Leaving   map[string]Left `json:"leaving,omitempty"` // by drive
 	Scrub     NodeScrub       `json:"scrub"`
 	Condition
 }
 
-// Condition is what an operator has to know of a node besides its drives that are open and its work.
+// Condition holds the health details of a node that are not covered by its open drives or its
+// background work.
 type Condition struct {
-	// Started is when the process started; zero from a version that does not say.
+	// Started is when the process started. It is zero for releases that do not report it.
 	Started time.Time `json:"started,omitzero"`
-	// Unopened are the data directories whose drives are not open, or closed down for want of room.
+	// Unopened lists the data directories that could not be opened, or were closed for lack of
+	// space.
 	Unopened []Unopened `json:"unopened,omitempty"`
-	// Corrupt are the drives whose metadata is corrupt, and that wait for their repair.
+	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
 	Corrupt []Corrupt `json:"corrupt,omitempty"`
-	// Problems of the node, each with what to do about it.
+	// Problems describes the node's problems and how to fix each one.
 	Problems []string `json:"problems,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the node's health.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// Unopened is a data directory whose drive is not open.
+// UnopenedDrive is a data directory whose drive is not open.
 type Unopened struct {
 	Path   string `json:"path"`
 	Reason string `json:"reason"`
-	// Advice is what to do about it; "" for what helps with a disk that fails.
+	// Advice explains how to fix the problem. If it is empty, the default advice for a failing disk
+	// applies.
 	Advice string `json:"advice,omitempty"`
 }
 
-// Corrupt is a drive that waits for the repair of its metadata.
+// CorruptDrive is a drive whose metadata is awaiting repair.
 type Corrupt struct {
 	Path   string `json:"path"`
-	Reason string `json:"reason"` // why it waits
+	Reason string `json:"reason"` // why the repair has not happened yet
 }
 
-// Left is what is still to leave a drive, of the groups led at one node.
+// DrainRemainder counts what still has to move off a drive, for the groups that one node leads.
 type Left struct {
 	Shards   int64 `json:"shards"`
 	Bytes    int64 `json:"bytes"`
 	Replicas int64 `json:"replicas"`
 }
 
-// Progress is that of this node.
+// Progress returns this node's report.
 func (o *Operator) Progress() Progress {
 	p := Progress{Version: o.cfg.Version, Unreached: unreached(o.cfg.Layout.View())}
 	if o.cfg.Condition != nil {
@@ -104,7 +109,8 @@ func unreached(v *cluster.View) (drives int) {
 	return drives
 }
 
-// scrubbing is the scrub of this node. Its share of the groups has about as many shards as its drives.
+// localScrubStatus returns the state of this node's scrub. It estimates the total from the shards
+// on the local drives, which is about the number in the node's share of the groups.
 func (o *Operator) scrubbing(st repair.Stats) NodeScrub {
 	now := o.cfg.Repair.Scrubbing()
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: st.Scrubs, Last: st.LastScrub, Resumed: st.Resumed, Incomplete: st.Incomplete,

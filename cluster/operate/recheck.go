@@ -14,8 +14,9 @@ const (
 	recheckDelay = 250 * time.Millisecond
 )
 
-// Status queries all nodes and combines their reports. Replica moves transfer leadership, which
-// leaves redundancy unknown for a moment. Status then queries again instead of reporting that.
+// Status queries all nodes and combines their reports. Moving a replica can transfer leadership,
+// which briefly leaves redundancy unknown. In that case Status retries a few times before
+// returning.
 func (o *Operator) Status(ctx context.Context) Status {
 	s := o.gather(ctx)
 	for range maxRechecks {

@@ -7,31 +7,38 @@ import (
 	"holdfast/internal/kind"
 )
 
-// The codes of refusals. Programs depend on them: they do not change. docs/reference.md has each with its comment.
+// Codes for rejected operations. They are stable, because programs depend on them.
+// docs/reference.md lists each code with its comment.
 const (
 	// CodeUnknownDrive: No drive has this ID or path. `holdfast admin status --all` lists all drives.
 	CodeUnknownDrive = "UnknownDrive"
 	// CodeUnknownNode: No node has this name or ID. `holdfast admin status --all` lists all nodes.
 	CodeUnknownNode = "UnknownNode"
-	// CodeAmbiguous: Several drives or nodes match. Use the whole ID.
+	// CodeAmbiguous: Several drives or nodes match. Use the full ID.
 	CodeAmbiguous = "AmbiguousName"
 	// CodeInvalid: An argument is invalid.
 	CodeInvalid = "InvalidArgument"
-	// CodeTooFewDrives: Too few drives would remain for the scheme or for the metadata. Add drives first.
+	// CodeTooFewDrives: Too few drives would remain for the scheme or for the metadata. Add drives
+	// first.
 	CodeTooFewDrives = "TooFewDrives"
-	// CodeWouldLoseData: Objects would be lost, because other drives are missing too. Bring those back first.
+	// CodeWouldLoseData: Objects would be lost, because other drives are missing too. Bring those
+	// drives back first.
 	CodeWouldLoseData = "WouldLoseData"
-	// CodeWouldLoseMajority: A metadata group would lose its majority, because other drives are missing too. Bring those back first.
+	// CodeWouldLoseMajority: A metadata group would lose its quorum, because other drives are
+	// missing too. Bring those drives back first.
 	CodeWouldLoseMajority = "WouldLoseMajority"
-	// CodeNotEmpty: The drive or node still holds data. Drain it first, or use `--force` if it failed for good.
+	// CodeNotEmpty: The drive or node still holds data. Drain it first, or use `--force` if it has
+	// failed permanently.
 	CodeNotEmpty = "NotEmpty"
 	// CodeGone: The drive or node is already lost or removed. This cannot be undone.
 	CodeGone = "Gone"
 	// CodeStillRunning: The node is still running. Stop it first.
 	CodeStillRunning = "StillRunning"
-	// CodeConflict: Another change happened at the same time, or an earlier one is not finished. Check the status, and try again.
+	// CodeConflict: Another change happened at the same time, or an earlier one is not finished.
+	// Check the status, and try again.
 	CodeConflict = "Conflict"
-	// CodeSecretInUse: Some nodes still use the cluster secret that would be rejected. Restart them with the other one first.
+	// CodeSecretInUse: Some nodes still use the cluster secret that would be rejected. Restart them
+	// with the other one first.
 	CodeSecretInUse = "SecretInUse"
 	// CodeNotChanging: The cluster secret is not being changed.
 	CodeNotChanging = "SecretNotChanging"
@@ -39,7 +46,7 @@ const (
 	CodeUnsupported = "Unsupported"
 )
 
-// Refused says why something was not done, and what to do instead.
+// RejectedError reports why an operation was rejected and what to do instead.
 type Refused struct {
 	Code string
 	Why  string
@@ -51,7 +58,8 @@ func refuse(code, format string, args ...any) error {
 	return &Refused{Code: code, Why: fmt.Sprintf(format, args...)}
 }
 
-// asRefused finds the refusal in an error that may have come from another node, where kinds travel.
+// asRejection converts err to a *RejectedError if its kind indicates a rejection. Errors from other
+// nodes carry only a kind, not a code.
 func asRefused(err error) error {
 	var r *Refused
 	if err == nil || errors.As(err, &r) {
@@ -68,7 +76,8 @@ func asRefused(err error) error {
 	return err
 }
 
-// overWire gives a refusal the kind by which the other side tells it from a fault.
+// toWireError converts a *RejectedError to an error with a kind, so that the calling node can
+// distinguish it from a failure.
 func overWire(err error) error {
 	var r *Refused
 	if !errors.As(err, &r) || kind.Of(err) != kind.Unknown {

@@ -11,15 +11,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// replaced has a drive given up, as when it was away for too long.
+// markLost kills a drive and marks it as lost, as happens after a long outage.
 func (w *world) replaced(d id.Drive) {
 	w.t.Helper()
 	w.kill(d)
 	w.must(&metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{Drive: &metapb.Drive{Id: d[:], State: metapb.Drive_GONE}, StateOnly: true}}})
 }
 
-// TestARemovalSparesTheReplacement: a new node may have the name of the dead one, and a new drive the path of the old one. Who gives up
-// the dead one by that name must not lose the new one.
+// TestRemovalByNameDoesNotHitReplacement covers a replacement node with the name of a dead node,
+// and a replacement drive with the path of a dead drive.
 func TestARemovalSparesTheReplacement(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
 	o := w.operator(nil)
@@ -50,15 +50,17 @@ func TestARemovalSparesTheReplacement(t *testing.T) {
 	if s, _ := w.nodeState(fresh); s != metapb.Node_ACTIVE {
 		t.Errorf("the new node is %s", s)
 	}
-	if c, err := o.DrainNode(t.Context(), "node2"); err != nil || c.ID != fresh.String() { // which can be undone
+	// a drain is reversible, so the name is accepted
+	if c, err := o.DrainNode(t.Context(), "node2"); err != nil || c.ID != fresh.String() {
 		t.Errorf("a drain: %+v, %v", c, err)
 	}
 }
 
-// TestARunningNodeIsNotGivenUpWhileDataIsUneven: what was written while another node was away can have too many shards there.
+// TestForcedRemovalRejectedWhileUnbalanced covers data written during an outage, which may have too
+// many shards on the node being removed.
 func TestARunningNodeIsNotGivenUpWhileDataIsUneven(t *testing.T) {
 	v := newTown(t, 4)
-	v.replaced(driveID(3, 0)) // one shard may be missing already
+	v.replaced(driveID(3, 0)) // one shard may already be missing
 	v.elect(3)
 	even := rebalance.Progress{Surveyed: true}
 	for name, p := range map[string]rebalance.Progress{"crowded": {Surveyed: true, Crowded: 1}, "to be moved": {Surveyed: true, LeftShards: 1}, "not known": {}} {
@@ -79,7 +81,7 @@ func TestARunningNodeIsNotGivenUpWhileDataIsUneven(t *testing.T) {
 	}
 }
 
-// TestADrainedNodeTakesNoNewDrive: the drive is empty and leaves with the node, so it would be retired at once.
+// TestAddDriveRejectedOnDrainingNode covers a new drive that would be retired immediately.
 func TestADrainedNodeTakesNoNewDrive(t *testing.T) {
 	v := newTown(t, 5)
 	o := v.operators[0]
@@ -98,7 +100,8 @@ func TestADrainedNodeTakesNoNewDrive(t *testing.T) {
 	}
 }
 
-// TestADriveWhoseDrainIsCalledOffIsNotRetired: it may have new shards by then.
+// TestConcurrentUndrainPreventsRetirement covers a drive that may have received new shards after
+// its drain was canceled.
 func TestADriveWhoseDrainIsCalledOffIsNotRetired(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2, 2})
 	o, d := w.operator(nil), driveID(3, 0)
@@ -106,7 +109,7 @@ func TestADriveWhoseDrainIsCalledOffIsNotRetired(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.vacate(d)
-	w.before = func(*metapb.Command) { // between the decision and the change
+	w.before = func(*metapb.Command) { // runs between the check and the commit
 		if _, err := o.UndrainNode(t.Context(), "node3"); err != nil {
 			t.Error(err)
 		}
@@ -118,7 +121,8 @@ func TestADriveWhoseDrainIsCalledOffIsNotRetired(t *testing.T) {
 	}
 }
 
-// TestADeadNodeIsKeptWhileDataNeedsIt: an object that was written while another node was away has three of its six shards there.
+// TestRemoveDeadNodeRejectedIfDataDependsOnIt uses an object written during an outage, with three
+// of its six shards on each of two nodes.
 func TestADeadNodeIsKeptWhileDataNeedsIt(t *testing.T) {
 	for n, needed := range []bool{false, true, true} {
 		w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{4, 4, 4})
@@ -139,8 +143,8 @@ func TestADeadNodeIsKeptWhileDataNeedsIt(t *testing.T) {
 	}
 }
 
-// TestANodeWithALostDriveIsNotEmpty: the drive was given up while the node was cut off. Until it is retired, a metadata group may have no
-// majority without it, and an object too few shards.
+// TestNodeWithLostDriveIsNotEmpty covers a drive that was marked as lost while its node was
+// unreachable. Until it is retired, a group may need it for a quorum, or an object for its shards.
 func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 	for _, c := range []struct {
 		drained, running bool
@@ -181,8 +185,8 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 	}
 }
 
-// TestARemovedNodeCountsWhileItIsNeeded: it is to be left running until its drives are retired, so no change of the secret or of the
-// protocol may lock it out.
+// TestRemovedNodeIsIncludedUntilRetired checks that neither a secret rotation nor an upgrade locks
+// out a removed node before its drives are retired.
 func TestARemovedNodeCountsWhileItIsNeeded(t *testing.T) {
 	v := newTown(t, 4)
 	restart, _, next := v.keepers(t)

@@ -8,13 +8,14 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// Replicas is what the nodes that respond have replicated since they started.
+// ReplicationStats returns the bucket replication counters of all nodes that respond. The counters
+// start at each node's startup.
 func (o *Operator) Replicas(ctx context.Context) []telemetry.Replicas {
 	all := o.replicasHere()
 	var mu sync.Mutex
 	each(ctx, o.others(), func(ctx context.Context, _ int, n *cluster.NodeView) {
 		some, err := ask[[]telemetry.Replicas](ctx, o, n, methodReplicas, nothing{})
-		if err != nil { // it is down, or older
+		if err != nil { // the node is down or runs an older release
 			return
 		}
 		mu.Lock()
@@ -31,7 +32,7 @@ func (o *Operator) replicasHere() []telemetry.Replicas {
 	return o.cfg.Replicas()
 }
 
-// others are the other nodes that are alive.
+// otherLiveNodes returns all live nodes except this one.
 func (o *Operator) others() (nodes []*cluster.NodeView) {
 	view := o.cfg.Layout.View()
 	for i := range view.Nodes {

@@ -6,7 +6,6 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// TestReplicasAreThoseOfAllNodes.
 func TestReplicasAreThoseOfAllNodes(t *testing.T) {
 	v := newTown(t, 3)
 	for n, o := range v.operators {

@@ -2,7 +2,8 @@ package operate
 
 import "slices"
 
-// scrubProgress sums up the scrubs that run, and those that have ended beside them: else the progress falls back when a node is done.
+// scrubProgress adds up the running scrubs and those that finished while they were running.
+// Including the latter keeps the progress from dropping when a node finishes.
 func scrubProgress(nodes []NodeScrub) (done, total int64) {
 	for _, n := range nodes {
 		switch {

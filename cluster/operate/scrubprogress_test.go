@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A node that has finished stays in the sum while others go on. One whose last scrub is older has no part in it.
+// A node that finished during the current scrub stays in the total. A node whose last scrub is
+// older is excluded.
 func TestScrubProgressKeepsFinishedNodes(t *testing.T) {
 	began := time.Unix(1_800_000_000, 0)
 	nodes := []NodeScrub{

@@ -16,7 +16,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Secrets changes the cluster secret; *keyring.Keeper is one.
+// Secrets rotates the cluster secret. It is implemented by *keyring.Keeper.
 type Secrets interface {
 	State(ctx context.Context) (keyring.State, error)
 	Rotate(ctx context.Context, next secret.Cluster) error
@@ -24,28 +24,30 @@ type Secrets interface {
 	Cancel(ctx context.Context, sequence uint64) error
 }
 
-// SecretStatus says who has which cluster secret. Secrets are named by their fingerprints.
+// SecretStatus reports which cluster secret each node has. Secrets are identified by their
+// fingerprints.
 type SecretStatus struct {
-	// Changing: a new secret is accepted beside the current one.
+	// Changing is set during a rotation, when both the current and the new secret are accepted.
 	Changing bool   `json:"changing"`
 	Current  string `json:"current"`
 	New      string `json:"new,omitempty"`
-	// Ready: every node has the newest secret in its settings. The former one can be dropped, or was.
+	// Ready is set if every node is configured with the newest secret, so that the old one is no
+	// longer needed.
 	Ready   bool         `json:"ready"`
-	Since   time.Time    `json:"since,omitzero"`   // of the change that is under way
-	Changed time.Time    `json:"changed,omitzero"` // when the last one was finished
+	Since   time.Time    `json:"since,omitzero"`   // when the current rotation started
+	Changed time.Time    `json:"changed,omitzero"` // when the last rotation finished
 	Nodes   []SecretNode `json:"nodes"`
 	Message string       `json:"message"`
 }
 
-// The words for the secret in a node's settings.
+// Values of SecretNode.Secret.
 const (
-	SecretNew     = "new"     // the newest that the cluster accepts
-	SecretOld     = "old"     // the one that is to be dropped, or was
-	SecretUnknown = "unknown" // the node is not reachable
+	SecretNew     = "new"     // the newest secret that the cluster accepts
+	SecretOld     = "old"     // a secret that is being or has been replaced
+	SecretUnknown = "unknown" // the node is unreachable
 )
 
-// SecretNode is a node and the secret in its settings.
+// SecretNode reports which secret a node is configured with.
 type SecretNode struct {
 	ID          string `json:"id"`
 	Name        string `json:"name"`
@@ -54,7 +56,7 @@ type SecretNode struct {
 	Error       string `json:"error,omitempty"`
 }
 
-// SecretStatus asks all nodes, each of which looks at the cluster's record first.
+// SecretStatus queries the secret of every node. Each node first refreshes its keyring record.
 func (o *Operator) SecretStatus(ctx context.Context) (SecretStatus, error) {
 	s, _, err := o.secretStatus(ctx)
 	return s, asRefused(err)
@@ -108,7 +110,7 @@ func (o *Operator) secretHere(ctx context.Context) (keyring.State, error) {
 	return o.cfg.Secrets.State(ctx)
 }
 
-// without are the names of nodes whose settings do not have a secret, with the reason.
+// nodesWithout lists the nodes whose Secret is not label, each formatted as "name (secret)".
 func (s *SecretStatus) without(word string) (names []string) {
 	for _, n := range s.Nodes {
 		if n.Secret != word {
@@ -118,7 +120,7 @@ func (s *SecretStatus) without(word string) (names []string) {
 	return names
 }
 
-// next says what is to be done.
+// nextStep returns a message that tells the operator what to do next.
 func (s *SecretStatus) next() string {
 	missing := s.without(SecretNew)
 	switch list := strings.Join(missing, ", "); {
@@ -135,7 +137,8 @@ func (s *SecretStatus) next() string {
 	}
 }
 
-// RotateSecret has a new cluster secret accepted beside the current one. The same again does no harm.
+// RotateSecret starts a rotation, after which next is accepted in addition to the current secret.
+// It is idempotent.
 func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (SecretStatus, error) {
 	if _, err := o.secretHere(ctx); err != nil {
 		return SecretStatus{}, asRefused(err)
@@ -152,22 +155,24 @@ func (o *Operator) RotateSecret(ctx context.Context, next secret.Cluster) (Secre
 	return o.SecretStatus(ctx)
 }
 
-// FinishSecret drops the former secret. Nodes that have no other are refused from then on, so it wants force for them.
-// endSessions ends sessions of clients that began before; else they last as long as they were made for.
+// FinishSecret completes a rotation by dropping the old secret. Nodes without the new secret would
+// be locked out, so it fails if there are any unless force is set. If endSessions is set, existing
+// client sessions are revoked. Otherwise they remain valid until they expire.
 func (o *Operator) FinishSecret(ctx context.Context, force, endSessions bool) (SecretStatus, error) {
 	return o.dropSecret(ctx, force, SecretNew, "holdfast admin secret finish", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Finish(ctx, sequence, endSessions)
 	})
 }
 
-// CancelSecret drops the new secret instead.
+// CancelSecret aborts a rotation by dropping the new secret.
 func (o *Operator) CancelSecret(ctx context.Context, force bool) (SecretStatus, error) {
 	return o.dropSecret(ctx, force, SecretOld, "holdfast admin secret cancel", func(ctx context.Context, sequence uint64) error {
 		return o.cfg.Secrets.Cancel(ctx, sequence)
 	})
 }
 
-// dropSecret keeps the secret that the word stands for.
+// endRotation calls drop after checking that all nodes have the secret identified by keep. force
+// skips the check.
 func (o *Operator) dropSecret(ctx context.Context, force bool, keep, command string, drop func(context.Context, uint64) error) (SecretStatus, error) {
 	s, own, err := o.secretStatus(ctx)
 	switch {

@@ -10,7 +10,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// keepers gives every node of a town a root key that its secret opens.
+// setUpKeyrings gives every node a keyring that uses the secret former. The returned function
+// restarts a node with the given secret.
 func (v *town) keepers(t *testing.T) (of func(n int, s secret.Cluster), former, next secret.Cluster) {
 	t.Helper()
 	draw := func() secret.Cluster {
@@ -28,7 +29,7 @@ func (v *town) keepers(t *testing.T) (of func(n int, s secret.Cluster), former, 
 			first = k
 			_, err = k.Settle(id.Cluster{1}, true)
 		} else if err == nil {
-			err = k.Take(first.Record()) // the newest: it has made all changes
+			err = k.Take(first.Record()) // the first Keeper made all changes, so its record is the newest
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +54,7 @@ func words(s SecretStatus) string {
 	return strings.Join(all, " ")
 }
 
-// TestSecretIsDroppedOnceNobodyNeedsIt, whichever of the two it is.
+// TestSecretIsDroppedOnlyWhenUnused covers both finishing and canceling a rotation.
 func TestSecretIsDroppedOnceNobodyNeedsIt(t *testing.T) {
 	v := newTown(t, 3)
 	restart, former, next := v.keepers(t)

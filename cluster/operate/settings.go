@@ -12,42 +12,47 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Settings are what an operator has set for the whole cluster.
+// Settings holds the cluster-wide settings that an operator can change.
 type Settings struct {
 	Changed bool `json:"changed"`
 	Paused  bool `json:"rebalance_paused"`
-	// RebalanceRate is in bytes per second and node; 0 is the default of each node.
+	// RebalanceRate is the limit per node in bytes per second. If it is 0, each node uses its
+	// default.
 	RebalanceRate int64 `json:"rebalance_bytes_per_second"`
-	// RepairAfterSeconds is 0 for the default of each node.
+	// RepairAfterSeconds is how long a drive may be offline before it is marked as lost. If it is
+	// 0, each node uses its default.
 	RepairAfterSeconds int64 `json:"repair_after_seconds"`
 }
 
 const (
-	// minRate keeps a slip of the unit from stopping everything; who wants that pauses.
+	// minRate prevents a mistyped unit from stalling all data movement. Use PauseRebalance to stop
+	// it deliberately.
 	minRate = 64 << 10
-	// maxRate is more than any node moves.
+	// maxRate is higher than any node can achieve.
 	maxRate = 1 << 40
-	// minRepairAfter: a node that restarts is away for a moment.
+	// minRepairAfter leaves a node enough time to restart.
 	minRepairAfter = 10 * time.Second
-	// maxRepairAfter is half of what the records hold.
+	// maxRepairAfter is the longest allowed repair delay.
 	maxRepairAfter = 365 * 24 * time.Hour
 )
 
-// PauseRebalance stops the moving of shards and replicas until ResumeRebalance. Repair goes on.
+// PauseRebalance stops moving shards and replicas until ResumeRebalance is called. Repair is not
+// affected.
 func (o *Operator) PauseRebalance(ctx context.Context) (Settings, error) {
 	return o.set(ctx, func(s *metapb.Settings) { s.RebalancePaused = true })
 }
 
-// ResumeRebalance lets it go on, and has all nodes look at once.
+// ResumeRebalance resumes data movement and wakes the rebalancer on all nodes.
 func (o *Operator) ResumeRebalance(ctx context.Context) (Settings, error) {
 	s, err := o.set(ctx, func(s *metapb.Settings) { s.RebalancePaused = false })
 	if err == nil {
-		_ = o.KickRebalance(ctx) // they look by themselves, a little later
+		_ = o.KickRebalance(ctx) // best effort; nodes also poll the setting
 	}
 	return s, err
 }
 
-// SetRebalanceRate bounds what each node moves, in bytes per second; 0 is the default.
+// SetRebalanceRate limits data movement on each node to rate bytes per second. A rate of 0 restores
+// the default.
 func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, error) {
 	if rate != 0 && (rate < minRate || rate > maxRate) {
 		return Settings{}, refuse(CodeInvalid, "the rate is out of range: use %d to %d bytes per second, or 0 for the default; to stop data movement, pause it", minRate, int64(maxRate))
@@ -55,7 +60,8 @@ func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, 
 	return o.set(ctx, func(s *metapb.Settings) { s.RebalanceBytesPerSecond = uint64(rate) })
 }
 
-// SetRepairAfter says how long a drive may be away before it is given up; 0 is the default.
+// SetRepairAfter sets how long a drive may be offline before it is marked as lost. A duration of 0
+// restores the default.
 func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Settings, error) {
 	if d != 0 && (d < minRepairAfter || d > maxRepairAfter) {
 		return Settings{}, refuse(CodeInvalid, "the time is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
@@ -63,7 +69,7 @@ func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Setting
 	return o.set(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
 }
 
-// set changes the settings, if nobody else changes the layout meanwhile; else again.
+// updateSettings applies edit to the cluster settings, retrying if the layout changes concurrently.
 func (o *Operator) set(ctx context.Context, edit func(*metapb.Settings)) (Settings, error) {
 	for try := 1; ; try++ {
 		a, err := o.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
@@ -92,7 +98,7 @@ func (o *Operator) set(ctx context.Context, edit func(*metapb.Settings)) (Settin
 	}
 }
 
-// KickRebalance has all nodes look at everything anew, now.
+// KickRebalance makes all nodes rescan for data to move immediately.
 func (o *Operator) KickRebalance(ctx context.Context) error {
 	_, err := o.everywhere(ctx, methodKick, nothing{}, o.kickHere)
 	return err
@@ -105,18 +111,19 @@ func (o *Operator) kickHere() error {
 	return nil
 }
 
-// Started says where something was started.
+// StartResult lists the nodes on which a task was started and those on which it failed.
 type Started struct {
-	Nodes  []string `json:"nodes"`            // names
-	Failed []string `json:"failed,omitempty"` // names, and why
+	Nodes  []string `json:"nodes"`            // node names
+	Failed []string `json:"failed,omitempty"` // node names, each with its error
 }
 
-// scrubOrder is what a scrub is to look at. Versions without deep scrubs ignore it.
+// scrubRequest holds the options for a scrub. Releases without deep scrubs ignore it.
 type scrubOrder struct {
 	Deep bool `json:"deep,omitempty"`
 }
 
-// StartScrub has all nodes read, verify and compare every shard; with deep also every object that needs no key of a client.
+// StartScrub makes all nodes read, verify and cross-check every shard. A deep scrub also reads
+// every object that does not require a client's key.
 func (o *Operator) StartScrub(ctx context.Context, deep bool) (Started, error) {
 	order := scrubOrder{Deep: deep}
 	return o.everywhere(ctx, methodScrub, order, func() error { return o.scrubHere(order) })
@@ -129,7 +136,8 @@ func (o *Operator) scrubHere(order scrubOrder) error {
 	return nil
 }
 
-// everywhere does something on all nodes with drives. It is an error if it is done on none.
+// runOnStorageNodes invokes the named method on every node with drives in use, calling local for
+// this node. It fails only if all nodes fail.
 func (o *Operator) everywhere(ctx context.Context, name string, order any, here func() error) (Started, error) {
 	p := o.seen(ctx)
 	nodes := p.working()

@@ -2,14 +2,15 @@ package operate
 
 import "time"
 
-// Status is one picture of the cluster. Its JSON is read by programs: names and meanings stay.
+// Status is a snapshot of the cluster's state. Its JSON encoding is a stable interface, so field
+// names and meanings must not change.
 type Status struct {
 	Version string    `json:"version"`
 	Cluster string    `json:"cluster"`
 	Scheme  string    `json:"scheme"` // data+parity, such as 4+2
 	Layout  uint64    `json:"layout_version"`
 	At      time.Time `json:"at"`
-	Asked   string    `json:"asked,omitempty"` // name of the node that answered
+	Asked   string    `json:"asked,omitempty"` // name of the node that produced this status
 
 	Nodes      []NodeStatus    `json:"nodes"`
 	Drives     []DriveStatus   `json:"drives"`
@@ -19,31 +20,32 @@ type Status struct {
 	Rebalance  RebalanceStatus `json:"rebalance"`
 	Scrub      ScrubStatus     `json:"scrub"`
 	Capacity   Capacity        `json:"capacity"`
-	// Placement says why data cannot be spread as it should.
+	// Placement lists the reasons why data cannot be spread as intended.
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
 	Notes []string `json:"notes,omitempty"`
-	// Healed are drives whose tables or raft log were replaced since their node started.
+	// Healed is the number of drives whose metadata tables or Raft log were replaced since their
+	// node started.
 	Healed int64 `json:"healed"`
-	// Trouble is what is not as it should be, for people, and what to do about it.
+	// Trouble describes the cluster's problems and how to fix them, in human-readable form.
 	Trouble []string `json:"trouble,omitempty"`
-	// harm is what of Trouble touches data.
+	// dataProblems is the subset of Trouble that affects stored data.
 	harm []string
-	// repaired: nothing is left that the cluster would repair by itself. Objects may still be damaged.
+	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool
 	// moving is set if only the move of a metadata replica keeps repaired false.
 	moving bool
 }
 
-// The states of nodes and drives.
+// States of nodes and drives.
 const (
 	StateActive   = "active"
-	StateDraining = "draining" // to be emptied
-	StateGone     = "gone"     // given up: what it held is rebuilt elsewhere
-	StateRetired  = "retired"  // nothing is on it any more
+	StateDraining = "draining" // being emptied
+	StateGone     = "gone"     // marked as lost; its data is being rebuilt elsewhere
+	StateRetired  = "retired"  // no longer holds any data
 )
 
-// NodeStatus is one node.
+// NodeStatus describes one node.
 type NodeStatus struct {
 	ID      string    `json:"id"`
 	Name    string    `json:"name,omitempty"`
@@ -51,198 +53,213 @@ type NodeStatus struct {
 	Peer    string    `json:"peer,omitempty"`
 	S3      string    `json:"s3,omitempty"`
 	State   string    `json:"state"`
-	Removed bool      `json:"removed,omitempty"` // by an operator
+	Removed bool      `json:"removed,omitempty"` // removed by an operator
 	Alive   bool      `json:"alive"`
-	Since   time.Time `json:"since,omitzero"` // of alive, as seen by the node that was asked
-	Storage bool      `json:"storage"`        // else it is a front
-	Drives  int       `json:"drives"`         // in use
-	Empty   bool      `json:"empty"`          // a node that was drained holds nothing any more: it can be stopped
-	Leads   int       `json:"leads"`          // metadata groups
+	Since   time.Time `json:"since,omitzero"` // when the reporting node last saw Alive change
+	Storage bool      `json:"storage"`        // false for a front node
+	Drives  int       `json:"drives"`         // number of drives in use
+	Empty   bool      `json:"empty"`          // the drain has finished and the node can be stopped
+	Leads   int       `json:"leads"`          // number of metadata groups that it leads
 	Version string    `json:"version,omitempty"`
-	// Started is when its process started; absent if it did not answer, or runs a version that does not say.
+	// Started is when the node's process started. It is omitted if the node did not respond or its
+	// release does not report it.
 	Started time.Time `json:"started,omitzero"`
-	// Answered: the figures below have its part in them.
+	// Answered is set if the node responded, so that the cluster-wide stats include it.
 	Answered bool `json:"answered"`
 }
 
-// DriveStatus is one drive.
+// DriveStatus describes one drive.
 type DriveStatus struct {
 	ID       string    `json:"id"`
 	Node     string    `json:"node"`
 	NodeName string    `json:"node_name,omitempty"`
 	Zone     string    `json:"zone,omitempty"`
 	Path     string    `json:"path"`
-	State    string    `json:"state"` // of a drive on a node that is drained: draining
+	State    string    `json:"state"` // also "draining" if the whole node is draining
 	Removed  bool      `json:"removed,omitempty"`
 	Alive    bool      `json:"alive"`
 	Since    time.Time `json:"since,omitzero"`
-	Out      bool      `json:"out,omitempty"` // an error took it out
+	Out      bool      `json:"out,omitempty"` // taken offline after an error
 	Reason   string    `json:"reason,omitempty"`
-	ReadOnly bool      `json:"read_only,omitempty"` // down to its reserve
+	ReadOnly bool      `json:"read_only,omitempty"` // only reserved space is left
 	Total    int64     `json:"total_bytes"`
 	Free     int64     `json:"free_bytes"`
-	Shards   int64     `json:"shards"` // when it last answered
+	Shards   int64     `json:"shards"` // as of the drive's last report
 	Replicas int       `json:"replicas"`
-	// What is still to leave a drive that is drained; absent until it was counted.
+	// ShardsLeft, BytesLeft and ReplicasLeft count what still has to move off a draining drive.
+	// They are omitted until known.
 	ShardsLeft   *int64 `json:"shards_left,omitempty"`
 	BytesLeft    *int64 `json:"bytes_left,omitempty"`
 	ReplicasLeft *int64 `json:"replicas_left,omitempty"`
 }
 
-// GroupStatus is one metadata group.
+// GroupStatus describes one metadata group.
 type GroupStatus struct {
 	Number     uint32   `json:"number"` // 0 is the system group
 	Leader     string   `json:"leader,omitempty"`
-	LeaderNode string   `json:"leader_node,omitempty"` // its name
+	LeaderNode string   `json:"leader_node,omitempty"` // name of the leader's node
 	Term       uint64   `json:"term"`
-	Members    int      `json:"members"`         // that vote
-	Healthy    int      `json:"healthy"`         // of them
-	Replicas   int      `json:"replicas"`        // on drives that answer
-	Joint      bool     `json:"joint,omitempty"` // between two configurations
+	Members    int      `json:"members"`         // number of voters
+	Healthy    int      `json:"healthy"`         // number of healthy voters
+	Replicas   int      `json:"replicas"`        // number of replicas on reachable drives
+	Joint      bool     `json:"joint,omitempty"` // a membership change is in progress
 	Trouble    []string `json:"trouble,omitempty"`
 }
 
-// Redundancy is how much may still be lost.
+// Redundancy describes the cluster's current redundancy and fault tolerance.
 type Redundancy struct {
-	// Full: everything is whole, as far as all nodes know, and all of them answered.
+	// Full is set if all nodes responded and none knows of missing or corrupt data.
 	Full bool `json:"full"`
-	// Below are the pieces of data that wait for repair. A large object has one or more.
+	// Below is the number of objects or parts that are waiting for repair.
 	Below int64 `json:"below"`
-	// AwayDrives do not answer and are waited for; AwayShards were on them.
+	// AwayDrives is the number of drives that are unreachable but not yet marked as lost.
+	// AwayShards is the number of shards on them.
 	AwayDrives int   `json:"away_drives"`
 	AwayShards int64 `json:"away_shards"`
-	// LostDrives were given up, and not all that they held is rebuilt.
+	// LostDrives is the number of drives marked as lost whose data is not fully rebuilt.
 	LostDrives int     `json:"lost_drives"`
 	MayFail    MayFail `json:"may_fail"`
 }
 
-// MayFail is how many more may be lost at the same time, whichever they are. Nodes and Zones are
-// absent where there is one.
+// MayFail gives the number of additional simultaneous failures that the cluster tolerates in the
+// worst case. Nodes and Zones are nil if there is only one node or zone.
 type MayFail struct {
 	Drives Tolerance  `json:"drives"`
 	Nodes  *Tolerance `json:"nodes,omitempty"`
 	Zones  *Tolerance `json:"zones,omitempty"`
 }
 
-// Tolerance is a number of losses with which reads, and writes, go on. -1: they may not even now.
+// Tolerance is the number of failures that reads and writes can survive. A value of -1 means that
+// they may already be failing.
 type Tolerance struct {
 	Reads  int `json:"reads"`
 	Writes int `json:"writes"`
 }
 
-// RepairStatus is the repair of all nodes together. Counters begin at each node's start.
+// RepairStatus combines the repair stats of all nodes. Each node's counters start at zero when it
+// starts.
 type RepairStatus struct {
-	FullRedundancy bool    `json:"full_redundancy"`
-	Queued         int64   `json:"queued"`                  // pieces of data
-	LostData       int64   `json:"lost_data,omitempty"`     // pieces with too few shards left, queued or given up
-	DisputedData   int64   `json:"disputed_data,omitempty"` // of it, what waits because its shards contradict each other
-	Rebuilt        int64   `json:"rebuilt_shards"`
-	Failed         int64   `json:"failed_rebuilds"` // tried again later
-	Garbage        int64   `json:"garbage_data"`    // deleted, its shards not yet
-	Reclaimed      int64   `json:"reclaimed_data"`
-	Orphans        int64   `json:"orphan_shards"`
-	AfterSeconds   int64   `json:"repair_after_seconds"`
-	Waiting        []Away  `json:"waiting,omitempty"` // drives that are waited for
-	Lost           []Given `json:"lost,omitempty"`    // drives that are being rebuilt elsewhere
+	FullRedundancy bool  `json:"full_redundancy"`
+	Queued         int64 `json:"queued"` // objects or parts waiting for repair
+	// objects or parts with too few shards left, queued or abandoned
+	LostData     int64   `json:"lost_data,omitempty"`
+	DisputedData int64   `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
+	Rebuilt      int64   `json:"rebuilt_shards"`
+	Failed       int64   `json:"failed_rebuilds"` // failed rebuilds are retried later
+	Garbage      int64   `json:"garbage_data"`    // deleted data whose shards still exist
+	Reclaimed    int64   `json:"reclaimed_data"`
+	Orphans      int64   `json:"orphan_shards"`
+	AfterSeconds int64   `json:"repair_after_seconds"`
+	Waiting      []Away  `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
+	Lost         []Given `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
 }
 
-// Away is a drive that does not answer.
+// OfflineDrive describes an unreachable drive that has not been marked as lost yet.
 type Away struct {
 	Drive   string    `json:"drive"`
-	Since   time.Time `json:"since"`                    // as seen by the node that was asked
-	GivenUp time.Time `json:"given_up_at"`              // when it would be, by the same clock
-	Stays   bool      `json:"too_few_drives,omitempty"` // it is not given up, because too few others are left for its shards
-	Shards  int64     `json:"shards"`                   // that it had
-	Node    string    `json:"node,omitempty"`           // name
-	Path    string    `json:"path,omitempty"`           //
-	Error   string    `json:"error,omitempty"`          // that took it out
+	Since   time.Time `json:"since"`       // as seen by the reporting node
+	GivenUp time.Time `json:"given_up_at"` // when it will be marked as lost, by that node's clock
+	// it will not be marked as lost, because too few other drives remain
+	Stays  bool   `json:"too_few_drives,omitempty"`
+	Shards int64  `json:"shards"`         // last known shard count
+	Node   string `json:"node,omitempty"` // node name
+	Path   string `json:"path,omitempty"`
+	Error  string `json:"error,omitempty"` // the error that took it offline
 }
 
-// Given is a drive that was given up.
+// LostDrive describes a drive that was marked as lost.
 type Given struct {
 	Drive   string `json:"drive"`
 	Node    string `json:"node,omitempty"`
 	Path    string `json:"path,omitempty"`
-	Removed bool   `json:"removed,omitempty"` // by an operator
+	Removed bool   `json:"removed,omitempty"` // removed by an operator
 }
 
-// RebalanceStatus is that of all nodes together.
+// RebalanceStatus combines the rebalancing stats of all nodes.
 type RebalanceStatus struct {
 	Paused bool `json:"paused"`
-	// LimitPerNode is in bytes per second; LimitDefault: nobody has set it.
+	// LimitPerNode is the rate limit in bytes per second. LimitDefault is set if no operator has
+	// changed it.
 	LimitPerNode int64 `json:"limit_bytes_per_second"`
 	LimitDefault bool  `json:"limit_is_default,omitempty"`
-	// Surveyed: all nodes have looked at all their records and replicas, so that what is left is known.
+	// Surveyed is set once all nodes have scanned their records and replicas, so that the remaining
+	// work is known.
 	Surveyed      bool  `json:"surveyed"`
 	Scanned       int64 `json:"scanned_records"`
 	MovedShards   int64 `json:"moved_shards"`
 	MovedBytes    int64 `json:"moved_bytes"`
-	LeastBytes    int64 `json:"least_bytes"` // what the present change takes at the least
+	LeastBytes    int64 `json:"least_bytes"` // minimum that the current layout change must move
 	LeftShards    int64 `json:"left_shards"`
 	LeftBytes     int64 `json:"left_bytes"`
-	WaitingShards int64 `json:"waiting_shards"` // of those left: no drive takes them now
-	// CrowdedData is how many pieces of data have so many shards on one node that they cannot be read without it.
+	WaitingShards int64 `json:"waiting_shards"` // remaining shards that no drive can accept now
+	// CrowdedData is the number of objects or parts that have so many shards on one node that they
+	// cannot be read without it.
 	CrowdedData    int64 `json:"crowded_data,omitempty"`
-	MovedReplicas  int64 `json:"moved_replicas"` // since each node's start
-	LeftReplicas   int64 `json:"left_replicas"`  // on drives that are drained, or next to move in each group
+	MovedReplicas  int64 `json:"moved_replicas"` // since each node started
+	LeftReplicas   int64 `json:"left_replicas"`  // on draining drives, or next to move in their group
 	BytesPerSecond int64 `json:"bytes_per_second"`
 	EtaSeconds     int64 `json:"eta_seconds,omitempty"`
 }
 
-// ScrubStatus is that of all nodes.
+// ScrubStatus combines the scrub state of all nodes.
 type ScrubStatus struct {
 	Running bool  `json:"running"`
-	Done    int64 `json:"done_shards"`  // of the scrubs under way, and of those that ended beside them
-	Total   int64 `json:"total_shards"` // of the same nodes
+	Done    int64 `json:"done_shards"`  // in running scrubs and those that finished alongside them
+	Total   int64 `json:"total_shards"` // total for the same scrubs
 	ScrubFound
-	// Incomplete: the last scrub of some node ended without having read everything.
+	// Incomplete is set if the last scrub of any node could not read everything.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Oldest is the time before which no node's last complete scrub ended; absent while a node has had none.
+	// Oldest is the earliest of the times at which each node last completed a scrub. It is omitted
+	// if any node has never completed one.
 	Oldest time.Time   `json:"last_complete,omitzero"`
 	Nodes  []NodeScrub `json:"nodes,omitempty"`
 }
 
-// ScrubFound is what scrubs have found: verified, damaged and wrong shards since each node's start, all else in the last scrub.
+// ScrubFindings holds scrub results. Verified, Damaged and Wrong count shards since each node
+// started. The other fields refer to the last scrub.
 type ScrubFound struct {
-	Verified  int64 `json:"verified_shards"`
-	Damaged   int64 `json:"damaged_shards"`
-	Wrong     int64 `json:"wrong_shards,omitempty"`   // stored with wrong bytes, seen by the others of their objects; also counted as damaged
-	Undecided int64 `json:"undecided_data,omitempty"` // objects or parts whose shards contradict each other, when too few are right to tell which are wrong
-	Unread    int64 `json:"unread_shards,omitempty"`  // their drives did not answer
-	// Of a deep scrub: objects that were read and right, whose bytes are not those of their checksum, that only a client's key opens, and
-	// that could not be read.
+	Verified int64 `json:"verified_shards"`
+	Damaged  int64 `json:"damaged_shards"`
+	// silently corrupted, detected by comparing shards; also counted in Damaged
+	Wrong int64 `json:"wrong_shards,omitempty"`
+	// objects or parts with inconsistent shards, where the corrupt shard cannot be identified
+	Undecided int64 `json:"undecided_data,omitempty"`
+	Unread    int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
+	// Deep scrub results: the objects that were intact, failed their checksum, require a client's
+	// key, or could not be read.
 	ReadObjects    int64 `json:"read_objects,omitempty"`
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	ClosedObjects  int64 `json:"client_key_objects,omitempty"`
 	UnreadObjects  int64 `json:"unread_objects,omitempty"`
 }
 
-// NodeScrub is the scrub of a node's share of the metadata groups.
+// NodeScrub describes one node's scrub of its share of the metadata groups.
 type NodeScrub struct {
 	Node    string    `json:"node"`
 	Name    string    `json:"name,omitempty"`
 	Running bool      `json:"running"`
-	Deep    bool      `json:"deep,omitempty"` // it reads objects as well
+	Deep    bool      `json:"deep,omitempty"` // the scrub also reads whole objects
 	Began   time.Time `json:"began,omitzero"`
 	Done    int64     `json:"done_shards"`
 	Total   int64     `json:"total_shards"`
 	ScrubFound
-	Complete int64 `json:"complete"` // scrubs
-	// Incomplete: the last one ended without having read everything.
+	Complete int64 `json:"complete"` // number of completed scrubs
+	// Incomplete is set if the last scrub could not read everything.
 	Incomplete bool      `json:"incomplete,omitempty"`
 	Last       time.Time `json:"last,omitzero"`
-	// Resumed: the last complete one began before the node's start.
+	// Resumed is set if the last completed scrub began before the node was restarted.
 	Resumed bool `json:"resumed,omitempty"`
 }
 
-// Capacity is in bytes, of all drives in use.
+// Capacity holds the combined size of all drives in use, in bytes.
 type Capacity struct {
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`
-	// Away is the size of the drives that do not answer, of which the free space is unknown.
+	// Away is the size of the unreachable drives, whose free space is unknown.
 	Away int64 `json:"away_bytes"`
-	// UsableFree estimates how many more bytes of objects can be stored with all shards, given
-	// placement and reserves. Usable adds the bytes of objects that the rest of Total corresponds to.
+	// UsableFree estimates how many more bytes of objects can be stored at full redundancy, given
+	// placement and reserves. Usable is UsableFree plus the rest of Total, converted to object
+	// bytes.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
 }

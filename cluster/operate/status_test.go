@@ -14,7 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// alone is an operator of a cluster of one node with drives.
+// newSingleNode returns a one-node cluster with the given number of drives, and its worker and
+// Operator.
 func alone(t *testing.T, scheme erasure.Scheme, drives int) (*world, *worker, *Operator) {
 	w, k := newWorld(t, scheme, []int{drives}), &worker{}
 	return w, k, w.operator(func(c *Config) { c.Repair, c.Rebalance, c.Healed = k, k, func() int64 { return 3 } })
@@ -57,7 +58,6 @@ func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
 	}
 }
 
-// TestAStoppedReplicaThatWasReplacedIsNoLoss: its group has another one elsewhere.
 func TestAStoppedReplicaThatWasReplacedIsNoLoss(t *testing.T) {
 	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.status[0].Replicas = []replica.ReplicaStatus{{Drive: driveID(9, 9), Failed: "disk"}}
@@ -66,7 +66,7 @@ func TestAStoppedReplicaThatWasReplacedIsNoLoss(t *testing.T) {
 	}
 }
 
-// addNode puts a node with drives into the layout that does not answer.
+// addNode adds an unreachable node with the given number of drives to the layout.
 func (w *world) addNode(n, drives int) {
 	name := nodeID(n)
 	w.must(&metapb.Command{Op: &metapb.Command_PutNode{PutNode: &metapb.PutNode{Node: &metapb.Node{Id: name[:], Name: "late", Storage: true}}}})
@@ -170,7 +170,8 @@ func TestDrivesThatAreAwaySayWhenTheyAreGivenUp(t *testing.T) {
 	}
 }
 
-// TestADriveThatCannotBeRebuiltElsewhereSaysSo: with as many drives as shards there is nowhere to rebuild, and waiting does not help.
+// TestStatusReportsUnrebuildableDrive covers a cluster with only as many drives as shards, where
+// there is no spare drive to rebuild on.
 func TestADriveThatCannotBeRebuiltElsewhereSaysSo(t *testing.T) {
 	for drives, stays := range map[int]bool{6: true, 7: false} {
 		w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, drives)
@@ -186,7 +187,8 @@ func TestADriveThatCannotBeRebuiltElsewhereSaysSo(t *testing.T) {
 	}
 }
 
-// TestANewLeaderIsNoMissingDrive: it has not heard of the others yet, or there is none for a moment.
+// TestElectionIsNotReportedAsMissingDrive covers a group without a leader, and a new leader that
+// has not heard from its followers yet.
 func TestANewLeaderIsNoMissingDrive(t *testing.T) {
 	w, _, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
 	w.elect(5)
@@ -212,7 +214,7 @@ func TestManyTroublesOfOneCauseAreToldOnce(t *testing.T) {
 	if len(got) != 3 || !strings.Contains(got[0], "not back within 15m") || !strings.Contains(got[2], "5 of 5 metadata groups") {
 		t.Errorf("%q", got)
 	}
-	w.dead = map[id.Drive]bool{} // the drives are back, and the replicas not
+	w.dead = map[id.Drive]bool{} // the drives are back, but their replicas are still inactive
 	if got = o.Status(t.Context()).Trouble; len(got) != maxGroupLines+1 || !strings.Contains(got[maxGroupLines], "more problems of metadata groups") {
 		t.Errorf("%q", got)
 	}
@@ -229,7 +231,7 @@ func TestANodeThatLeadsNothingHasNothingToCount(t *testing.T) {
 	if !v.operators[0].Status(t.Context()).Rebalance.Surveyed {
 		t.Error("a node that leads nothing is waited for")
 	}
-	for _, g := range []int{0, 1} { // the system group has no data, but replicas
+	for _, g := range []int{0, 1} { // the system group has no shards, but it has replicas to move
 		was := v.status[g].Leader
 		v.status[g].Leader = driveID(2, 0)
 		if v.operators[0].Status(t.Context()).Rebalance.Surveyed {
@@ -270,7 +272,7 @@ func TestCapacityIsThatOfDrivesThatStay(t *testing.T) {
 
 func TestSharedFileSystemCountsOnce(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, []int{3, 3})
-	w.disk = 7 // of either node
+	w.disk = 7 // on each node, all drives share one file system
 	w.kill(driveID(0, 0))
 	k := &worker{}
 	c := w.operator(func(c *Config) { c.Repair, c.Rebalance = k, k }).Status(t.Context()).Capacity
@@ -289,7 +291,7 @@ func TestAFrontIsNoPartOfTheFigures(t *testing.T) {
 	}
 }
 
-// TestEarlierLivesOfFrontsAreNotShown: each start of a front adds one.
+// TestStatusHidesStaleFrontNodes covers the records left by earlier runs of a front node.
 func TestEarlierLivesOfFrontsAreNotShown(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 1}, []int{1, 1, 1, 0})
 	shown := func() int { return len(w.operator(nil).Status(t.Context()).Nodes) }
@@ -332,7 +334,8 @@ func TestAScrubIsSeenByItsCounters(t *testing.T) {
 	}
 }
 
-// TestWrongBytesAreNoFullRedundancy, and the status says what to do. No wait would change that, so an upgrade goes on.
+// TestCorruptionPreventsFullRedundancy also checks that the status recommends a deep scrub.
+// Corruption that waiting cannot fix must not block an upgrade.
 func TestWrongBytesAreNoFullRedundancy(t *testing.T) {
 	for _, stats := range []repair.Stats{{Undecided: 2}, {Objects: repair.Objects{Damaged: 2}}, {Queued: 2, Disputed: 2}} {
 		_, k, o := alone(t, erasure.Scheme{K: 4, M: 2}, 6)

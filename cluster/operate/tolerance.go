@@ -11,13 +11,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// How much may still be lost is computed from what placement makes of the drives, not by looking at
-// each piece of data: of no piece are more shards on a node, or in a zone, than dealing evenly puts
-// there. What is away or lost counts as if one piece had a shard on each of it. While shards are being
-// moved to where they should be, a piece may be less well spread than this says: what was written while a
-// node was away is on fewer others.
+// Fault tolerance is derived from the placement rules, without inspecting individual objects. It
+// assumes that no object has more shards on a node or in a zone than an even distribution would put
+// there, and that one object had a shard on every offline or lost drive. Until rebalancing
+// finishes, the result may be optimistic, because data written while a node was offline is spread
+// over fewer nodes.
 
-// unit is what fails as one: a drive, a node or a zone.
+// failureDomain maps a drive to the unit that fails together with it: the drive itself, its node or
+// its zone.
 type unit func(d *cluster.DriveView) string
 
 func driveUnit(d *cluster.DriveView) string { return d.ID.String() }
@@ -28,7 +29,8 @@ func inUse(d *cluster.DriveView) bool {
 	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
 }
 
-// mayFail is how many more units may fail. queued says that data waits for repair.
+// faultTolerance returns how many more drives, nodes and zones may fail. queued indicates that some
+// data is waiting for repair.
 func (p *picture) mayFail(queued bool) MayFail {
 	f := MayFail{Drives: p.tolerance(driveUnit, queued)}
 	nodes, zones := map[string]bool{}, map[string]bool{}
@@ -51,14 +53,14 @@ func (p *picture) tolerance(of unit, queued bool) Tolerance {
 	return Tolerance{Reads: min(groups, p.dataTolerates(of, queued)), Writes: min(groups, p.writesTolerate(of))}
 }
 
-// dataTolerates is how many units may fail with every piece of data readable.
+// readTolerance returns how many failure domains may fail with all data still readable.
 func (p *picture) dataTolerates(of unit, queued bool) int {
 	spread := p.spread()
 	missing, onNode := p.missing(spread, nil)
 	if queued {
 		missing = max(missing, 1)
 	}
-	held, inZone := map[string]int{}, map[string]int{} // shards of one piece
+	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
 	for _, d := range p.those(inUse) {
 		if !p.Alive(d.ID) || onNode[d.Node] >= max(1, spread.OnNode) || inZone[d.Zone] >= max(1, spread.InZone) {
 			continue
@@ -70,8 +72,8 @@ func (p *picture) dataTolerates(of unit, queued bool) int {
 	return worst(held, p.View.Scheme.M-missing)
 }
 
-// missing is how many shards of one piece may be missing already, if some drives go too, and on which
-// nodes they were.
+// maxMissingShards returns how many shards of one object could be missing, in total and per node,
+// if the drives in alsoLost failed too.
 func (p *picture) missing(spread placement.Spread, too map[id.Drive]bool) (n int, onNode map[id.Node]int) {
 	onNode = map[id.Node]int{}
 	for i := range p.View.Drives {
@@ -87,13 +89,14 @@ func (p *picture) missing(spread placement.Spread, too map[id.Drive]bool) (n int
 	return n + max(0, p.View.Scheme.Shards()-spread.Placed), onNode
 }
 
-// spread is how placement deals a piece's shards to all drives that hold some, alive or not.
+// shardSpread returns how placement distributes an object's shards over the active drives, whether
+// or not they are reachable.
 func (p *picture) spread() placement.Spread {
 	all := p.Candidates(func(d id.Drive) bool { return p.Fate(d) == upkeep.Stays })
 	return placement.SpreadOf(all, p.View.Scheme.Shards(), p.View.Scheme.M)
 }
 
-// writesTolerate is how many units may fail with enough drives left for new data.
+// writeTolerance returns how many failure domains may fail with enough drives left for writes.
 func (p *picture) writesTolerate(of unit) int {
 	usable, total := map[string]int{}, 0
 	for _, d := range p.those(func(d *cluster.DriveView) bool { return p.Takes(d.ID) }) {
@@ -103,7 +106,7 @@ func (p *picture) writesTolerate(of unit) int {
 	return worst(usable, total-p.View.Scheme.WriteQuorum())
 }
 
-// groupsTolerate is how many units may fail with a majority left in every group.
+// metadataTolerance returns how many failure domains may fail with every group keeping its quorum.
 func (p *picture) groupsTolerate(of unit) int {
 	if len(p.groups) == 0 {
 		return -1
@@ -126,7 +129,8 @@ func (p *picture) groupTolerates(g *replica.GroupStatus, of unit) int {
 	all := voters(g)
 	for i := range all {
 		if m := all[i]; !m.Well() {
-			// A new leader has heard of nobody yet: that costs nothing now, but nobody may fail until it has.
+			// A new leader has not heard from its followers yet. The group is available, but no
+			// failure tolerance can be assumed.
 			if m.Uninformed = false; m.Well() {
 				unheard++
 			}
@@ -146,8 +150,8 @@ func (p *picture) groupTolerates(g *replica.GroupStatus, of unit) int {
 	return worst(well, total-quorum)
 }
 
-// worst is how many units may go, the largest first, with no more than spare pieces lost; -1 if there
-// is less than nothing to spare.
+// worstCaseFailures returns how many domains may fail, largest first, before their total size
+// exceeds spare. It returns -1 if spare is negative.
 func worst(units map[string]int, spare int) (n int) {
 	if spare < 0 {
 		return -1
@@ -167,8 +171,10 @@ func worst(units map[string]int, spare int) (n int) {
 	return n
 }
 
-// harm refuses that some drives are lost for good if that, with what is missing already, is more than data or groups bear.
-// queued is how much data waits for repair; unknown says that a node did not tell. even: all data is known to be where it should be.
+// checkLossTolerance returns an error if losing the given drives, in addition to those already
+// missing, would lose data or a group's quorum. queued is the amount of data waiting for repair.
+// reportsMissing indicates that a node did not report its repair queue, and balanced that all data
+// is known to be placed correctly.
 func (p *picture) harm(lost map[id.Drive]bool, queued int64, unknown, even bool) error {
 	m, alive, instead := p.View.Scheme.M, false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
 	for d := range lost {
@@ -177,11 +183,14 @@ func (p *picture) harm(lost map[id.Drive]bool, queued int64, unknown, even bool)
 		}
 	}
 	spread := p.spread()
-	if alive && !even { // a node may have more shards of a piece than placement deals there. Those of a dead one are missing anyway
+	// a live node may hold more than its share of an object's shards; a dead node's are already
+	// missing
+	if alive && !even {
 		spread.OnNode = p.View.Scheme.Shards()
 	}
 	after, _ := p.missing(spread, lost)
-	if alive && (queued > 0 || unknown) { // what waits was written to drives that answered: giving up others takes nothing from it
+	// queued data is on drives that responded, so removing dead drives does not affect it
+	if alive && (queued > 0 || unknown) {
 		after++
 	}
 	if after > m {

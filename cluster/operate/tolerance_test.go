@@ -70,15 +70,16 @@ func TestAGroupWithoutALeaderToleratesNothing(t *testing.T) {
 	}
 }
 
-// TestWhatMayFailReallyMay kills every set of that many drives, nodes and zones of random clusters, and looks
-// whether every piece of data that placement would make has k shards, and every group a majority.
+// TestFaultToleranceHoldsForAllFailureSets fails every set of drives, nodes and zones within the
+// reported tolerance of random clusters. All sampled data must keep k shards, and every group its
+// quorum.
 func TestWhatMayFailReallyMay(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			w, all := randomWorld(t, rng)
 			placed := sample(w, 60)
-			for range rng.IntN(3) { // some are away already
+			for range rng.IntN(3) { // start with some drives offline
 				w.kill(all[rng.IntN(len(all))])
 			}
 			may := tolerances(t, w, false)
@@ -124,7 +125,7 @@ func randomWorld(t *testing.T, rng *rand.Rand) (*world, []id.Drive) {
 	return w, all
 }
 
-// sample is where placement puts pieces of data while all drives are there.
+// samplePlacements returns the drives that placement chooses for a number of data IDs.
 func sample(w *world, pieces int) (all [][]id.Drive) {
 	v := w.View()
 	for n := range pieces {
@@ -136,7 +137,7 @@ func sample(w *world, pieces int) (all [][]id.Drive) {
 	return all
 }
 
-// checkSets kills sets of units.
+// checkFailureSets verifies the tolerance against every subset of failure domains.
 func checkSets(t *testing.T, p *picture, placed [][]id.Drive, what string, of unit, may Tolerance) {
 	t.Helper()
 	units := map[string][]id.Drive{}

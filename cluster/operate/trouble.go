@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// groupTroubles is what a group has not that it should have.
+// groupProblems describes the problems of one metadata group.
 func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if g.Leader.IsZero() {
@@ -39,7 +39,7 @@ func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 		}
 	}
 	for _, r := range g.Replicas {
-		// One that was replaced by another elsewhere before its log was found damaged is nobody's loss.
+		// A failed replica does not matter if it has already been replaced.
 		needed := len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == r.Drive })
 		if r.Failed != "" && needed {
 			say("the replica on drive %s has failed: %s", r.Drive.String()[:shortID], r.Failed)
@@ -67,10 +67,12 @@ func (p *picture) groupsWithoutQuorum() (n int) {
 	return n
 }
 
-// maxGroupLines bounds what is told of single groups: what troubles one usually troubles many.
+// maxGroupLines limits the number of per-group messages, because one cause usually affects many
+// groups.
 const maxGroupLines = 6
 
-// groupLines is what troubles groups besides that drives are away, which is told of the drives.
+// summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are only
+// counted, because those drives are reported separately.
 func (p *picture) groupLines() (lines []string) {
 	short, more := 0, 0
 	for i := range p.groups {
@@ -97,7 +99,7 @@ func (p *picture) groupLines() (lines []string) {
 	return lines
 }
 
-// plain is a time without what is zero in it.
+// formatDuration formats d without trailing zero units, for example "15m" instead of "15m0s".
 func plain(d time.Duration) string {
 	text := d.Round(time.Second).String()
 	if strings.HasSuffix(text, "m0s") {
@@ -109,7 +111,7 @@ func plain(d time.Duration) string {
 	return text
 }
 
-// because is a reason in brackets, where there is one.
+// formatReason returns reason in parentheses with a leading space, or "" if reason is empty.
 func because(reason string) string {
 	if reason == "" {
 		return ""
@@ -117,10 +119,11 @@ func because(reason string) string {
 	return " (" + reason + ")"
 }
 
-// diskAdvice is what to do about a drive that failed.
+// diskAdvice is the default advice for a failed drive.
 const diskAdvice = "Check the disk, then replace it or restart the node"
 
-// troubles is what is not as it should be, for people, with what to do about it: the worst first.
+// listProblems returns human-readable descriptions of the cluster's problems and their remedies,
+// most severe first.
 func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []string) {
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if n := p.groupsWithoutQuorum(); n > 0 {

@@ -14,10 +14,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// explain puts into the picture why drives are not open, by the word of their nodes: nobody else has heard of such a drive
-// since its node started. It returns the same of data directories that are no drive of the layout, and the nodes' other problems.
+// applyNodeConditions records in p why drives are not open. Only a drive's own node knows the
+// reason, because such a drive does not appear in polls. It returns messages for unopened
+// directories that are not in the layout, and for the nodes' other problems.
 func (p *picture) explain(reports []report) (rest []string) {
-	v := *p.View // others read it
+	v := *p.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
 	p.advice = map[id.Drive]string{}
 	for i := range reports {
@@ -39,21 +40,22 @@ func (p *picture) explain(reports []report) (rest []string) {
 	return rest
 }
 
-// missingAt finds the drive that a directory of a node had, unless nothing is left of it.
+// findOfflineDrive returns the offline, non-retired drive at path on node n, or nil if there is
+// none.
 func missingAt(drives []cluster.DriveView, n id.Node, path string) (found *cluster.DriveView) {
 	for i := range drives {
 		d := &drives[i]
 		if d.Node != n || d.Alive || d.State == metapb.Drive_RETIRED || filepath.Clean(d.Status.Path) != filepath.Clean(path) {
 			continue
 		}
-		if found == nil || found.State == metapb.Drive_GONE { // it was replaced there
+		if found == nil || found.State == metapb.Drive_GONE { // prefer the replacement of a lost drive
 			found = d
 		}
 	}
 	return found
 }
 
-// versions says which versions run, if there are several.
+// versionMismatch returns a message listing each node's version if the versions differ.
 func versions(p *picture, reports []report) []string {
 	names := map[string][]string{}
 	for i := range reports {

@@ -13,49 +13,51 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Upgrade is where the cluster stands on its way from one version to the next.
+// Upgrade describes the progress of a rolling upgrade.
 type Upgrade struct {
-	// Level is the protocol level at which the cluster works. Common is the highest that all nodes speak: above Level,
-	// the upgrade can be finished.
+	// Level is the cluster's active protocol level, and Common is the highest level that all nodes
+	// support. If Common exceeds Level, the upgrade can be finished.
 	Level  uint32 `json:"level"`
 	Common uint32 `json:"common_level"`
 	Step   string `json:"step"`
-	Advice string `json:"advice"` // the same for people
-	// MayStop: one node, whichever, may be stopped now and started with another version.
+	Advice string `json:"advice"` // human-readable description of Step
+	// MayStop is set if any one node can safely be stopped now and restarted with another version.
 	MayStop bool `json:"may_stop"`
-	// WritesPause: the drives of all other nodes are too few for writes, so writes wait until the node is back.
+	// WritesPause is set if stopping a node would leave too few drives for writes, which would then
+	// block until it is back.
 	WritesPause bool     `json:"writes_pause"`
-	Wait        []string `json:"wait,omitempty"` // why no node may be stopped now
-	// FinishesAt is when the upgrade is finished without a command; absent unless Step is StepFinish.
+	Wait        []string `json:"wait,omitempty"` // reasons why no node may be stopped now
+	// FinishesAt is when the upgrade will be finished automatically. It is set only if Step is
+	// StepFinish.
 	FinishesAt time.Time       `json:"finishes_at,omitzero"`
 	Nodes      []ProgramStatus `json:"nodes"`
 }
 
-// The steps of an upgrade.
+// Values of Upgrade.Step.
 const (
-	StepNone    = "none"     // all nodes run one version, and all that it can do is in use
+	StepNone    = "none"     // all nodes run the same version, with all its features enabled
 	StepReplace = "replace"  // nodes run different versions
-	StepFinish  = "finish"   // all nodes are replaced; until the upgrade is finished they can go back
-	StepStopAll = "stop_all" // a node runs 0.1.0, which cannot work with later versions
+	StepFinish  = "finish"   // all nodes are upgraded, but can still be rolled back
+	StepStopAll = "stop_all" // a node runs 0.1.0, which is incompatible with later versions
 )
 
-// ProgramStatus is the version of one node.
+// ProgramStatus describes the software version of one node.
 type ProgramStatus struct {
 	ID       string    `json:"id"`
 	Name     string    `json:"name"`
 	Storage  bool      `json:"storage"`
 	Alive    bool      `json:"alive"`
-	Version  string    `json:"version,omitempty"` // that it was last seen with
+	Version  string    `json:"version,omitempty"` // last known version
 	MinLevel uint32    `json:"min_level"`
 	MaxLevel uint32    `json:"max_level"`
-	Replaced time.Time `json:"replaced,omitzero"` // when the version changed last
+	Replaced time.Time `json:"replaced,omitzero"` // when the version last changed
 }
 
-// goBack is how long after the last node was replaced an upgrade is finished by itself: time to notice that the new
-// version does harm, and to go back.
+// rollbackWindow is the time between upgrading the last node and finishing the upgrade
+// automatically. It gives operators time to notice problems and roll back.
 const goBack = 24 * time.Hour
 
-// Upgrade says which version each node runs, and what the next step is.
+// Upgrade reports the version of each node and the next step of the upgrade.
 func (o *Operator) Upgrade(ctx context.Context) Upgrade {
 	u := o.levels(housed(o.cfg.Layout.View()))
 	s := o.Status(ctx)
@@ -63,7 +65,7 @@ func (o *Operator) Upgrade(ctx context.Context) Upgrade {
 	return u
 }
 
-// levels is what the layout and gossip say of versions.
+// upgradeState derives the nodes' versions and the next step from v.
 func (o *Operator) levels(v *cluster.View) Upgrade {
 	u := Upgrade{Level: uint32(v.Level), Nodes: []ProgramStatus{}}
 	common, latest := o.cfg.Levels.Max, time.UnixMilli(o.replacedAlone.Load())
@@ -91,10 +93,12 @@ func (o *Operator) levels(v *cluster.View) Upgrade {
 	return u
 }
 
-// decide finds the next step.
+// setNextStep sets u.Step and u.Advice, given the target version and the time of the latest version
+// change.
 func (u *Upgrade) decide(newest cluster.Program, latest time.Time) {
 	target := newest.Version
-	old := slices.IndexFunc(u.Nodes, func(n ProgramStatus) bool { // builds without a commit's name can have one version
+	// builds without a commit hash may share a version string
+	old := slices.IndexFunc(u.Nodes, func(n ProgramStatus) bool {
 		return n.Version != target || n.MaxLevel < uint32(newest.Levels.Max)
 	})
 	switch {
@@ -115,7 +119,8 @@ func (u *Upgrade) decide(newest cluster.Program, latest time.Time) {
 	}
 }
 
-// newestProgram is the version that the others should get: of the highest level, and of those the one that came last.
+// newestProgram returns the upgrade target, which is the version with the highest protocol level.
+// Ties go to the most recently installed version.
 func newestProgram(all []cluster.Program, own string) cluster.Program {
 	newest := cluster.Program{Version: own}
 	for _, p := range all {
@@ -126,7 +131,8 @@ func newestProgram(all []cluster.Program, own string) cluster.Program {
 	return newest
 }
 
-// stops says whether one more node may be away now.
+// checkMayStop sets u.MayStop, u.Wait and u.WritesPause according to whether one more node can be
+// offline now.
 func (u *Upgrade) stops(s *Status) {
 	nodes := s.Redundancy.MayFail.Nodes
 	switch {
@@ -134,7 +140,7 @@ func (u *Upgrade) stops(s *Status) {
 		u.Wait = []string{"there is only one node with drives: the cluster is down while it is stopped"}
 	case s.moving:
 		u.Wait = []string{"a metadata replica is being moved"}
-	case !s.repaired: // what 0.2.0 stored wrong is healed after the upgrade
+	case !s.repaired: // data corrupted by 0.2.0 can be repaired only after the upgrade
 		u.Wait = append(s.harm, "redundancy is not full yet: data written while a node was down is still being repaired")
 		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.runs("0.2.0") {
 			u.Wait = append(u.Wait, "0.2.0 may have stored objects wrong, which it cannot repair. If the number in `holdfast admin repair status` does not fall for 15 minutes, go on with the upgrade; `holdfast admin scrub --deep` repairs them after it")
@@ -160,14 +166,14 @@ func (u *Upgrade) runs(version string) bool {
 	return slices.ContainsFunc(u.Nodes, func(n ProgramStatus) bool { return strings.HasPrefix(n.Version, version) })
 }
 
-// Finished is the answer of FinishUpgrade.
+// FinishResult is the result of FinishUpgrade.
 type Finished struct {
 	Changed bool   `json:"changed"`
 	Level   uint32 `json:"level"`
 }
 
-// FinishUpgrade raises the protocol level of the cluster to the highest that all nodes speak. No node can go back to an
-// older version afterwards.
+// FinishUpgrade raises the cluster's protocol level to the highest level that all nodes support. No
+// node can be rolled back afterwards.
 func (o *Operator) FinishUpgrade(ctx context.Context) (Finished, error) {
 	p, err := o.fresh(ctx)
 	if err != nil {
@@ -178,7 +184,7 @@ func (o *Operator) FinishUpgrade(ctx context.Context) (Finished, error) {
 	case u.Step == StepStopAll, u.Step == StepReplace && u.Common <= u.Level:
 		return Finished{}, refuse(CodeConflict, "not all nodes run the same version yet: %s", u.Advice)
 	case u.Common <= u.Level:
-		o.seeChange(ctx) // another node may just have done it
+		o.seeChange(ctx) // another node may have just finished the upgrade
 		return Finished{Level: u.Level}, nil
 	}
 	if err := o.raise(ctx, u.Level, u.Common); err != nil {
@@ -193,16 +199,17 @@ func (o *Operator) raise(ctx context.Context, from, to uint32) error {
 		Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: from, Level: to}}})
 	if err == nil {
 		o.cfg.Logger.Info("the cluster uses a new protocol level; nodes with older versions can no longer join", "level", to)
-		o.cfg.Layout.Nudge() // what the level enables is used at once
+		o.cfg.Layout.Nudge() // enable the new level's features immediately
 	}
 	return err
 }
 
-// levelInterval is the time between looks at whether an upgrade is to be finished.
+// upgradeCheckInterval is the time between checks for an upgrade that is due to be finished.
 const levelInterval = 5 * time.Second
 
-// KeepLevel finishes upgrades a day after the last node was replaced, until ctx ends. A cluster whose nodes never ran
-// another version has nothing to go back to, and gets its level at once.
+// AutoFinishUpgrades runs until ctx is done, and finishes each upgrade rollbackWindow after its
+// last node was upgraded. If the nodes have never run another version, there is nothing to roll
+// back to and the level is raised immediately.
 func (o *Operator) KeepLevel(ctx context.Context) {
 	for noted := o.cfg.Dial != nil; ; {
 		var err error

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// run registers that a node runs a version.
+// setVersion records the version and protocol levels of node n.
 func (w *world) run(n int, version string, low, high uint32, now time.Time) {
 	w.t.Helper()
 	name := nodeID(n)
@@ -19,7 +19,7 @@ func (w *world) run(n int, version string, low, high uint32, now time.Time) {
 		Id: name[:], Name: "node" + string('0'+rune(n)), Storage: true, Version: version, MinLevel: low, MaxLevel: high}}}})
 }
 
-// TestUpgradeNodeByNode: what the status says before and after each step, to the end.
+// TestUpgradeNodeByNode checks the status at each step of a rolling upgrade.
 func TestUpgradeNodeByNode(t *testing.T) {
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{2, 2, 2})
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -58,7 +58,8 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 }
 
-// TestNoNodeStopsWhileOneIsAway: a script that upgrades asks this before each node.
+// TestMayStopRequiresHealthyCluster covers the check that upgrade scripts make before stopping each
+// node.
 func TestNoNodeStopsWhileOneIsAway(t *testing.T) {
 	v := newTown(t, 4)
 	survey := func(p rebalance.Progress) Upgrade {
@@ -70,7 +71,7 @@ func TestNoNodeStopsWhileOneIsAway(t *testing.T) {
 	if u := survey(rebalance.Progress{Surveyed: true}); !u.MayStop || u.WritesPause {
 		t.Errorf("while all are there: %+v", u)
 	}
-	// Another node was away, and what was written then is on too few.
+	// Data written during an earlier outage may be on too few nodes.
 	if u := survey(rebalance.Progress{}); u.MayStop {
 		t.Errorf("before anybody has looked: %+v", u)
 	}
@@ -87,7 +88,8 @@ func TestNoNodeStopsWhileOneIsAway(t *testing.T) {
 	}
 }
 
-// TestWhatTheLastReleaseCannotRepairDoesNotEndAnUpgrade: shards that it stored wrong are on its repair queue for good.
+// TestUpgradeAdviceForUnrepairableShards covers shards corrupted by 0.2.0, which stay in its repair
+// queue indefinitely.
 func TestWhatTheLastReleaseCannotRepairDoesNotEndAnUpgrade(t *testing.T) {
 	for version, says := range map[string]bool{"0.2.0": true, "0.3.0": false} {
 		u := Upgrade{Nodes: []ProgramStatus{{Version: "0.3.0"}, {Version: version}}}

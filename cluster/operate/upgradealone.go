@@ -11,23 +11,25 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A process that is alone has no record of a node. When its version changed last is a document of the system group.
+// A standalone server has no node record, so its version and the time it last changed are stored in
+// this document of the system group.
 const (
 	programCollection = "program"
 	programName       = "alone"
 )
 
-// program is that document.
+// versionRecord is the content of the standalone version document.
 type program struct {
 	Version    string `json:"version"`
 	ReplacedMs int64  `json:"replaced_ms,omitempty"`
 }
 
-// youngCluster is for how long after its forming a cluster without that document was formed by this version, and not
-// taken over from 0.1.0, which wrote none.
+// newClusterAge is the age below which a cluster without a versionRecord is assumed to be newly
+// created. An older one is assumed to be upgraded from 0.1.0, which wrote no such record.
 const youngCluster = 10 * time.Minute
 
-// noteProgram finds out when the version of a process that is alone changed last, and writes it down if that is now.
+// recordStandaloneVersion loads the time at which a standalone server's version last changed, and
+// updates the stored record if the running version differs.
 func (o *Operator) noteProgram(ctx context.Context) error {
 	stored, _, err := documents.List(ctx, o.cfg.Metadata, programCollection, 0)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"holdfast/erasure"
 )
 
-// TestServerAloneRemembersItsVersion: a restart finds the record of the first start, and only another version changes it.
+// TestStandaloneServerRecordsVersion checks that the record survives restarts and changes only with
+// the version.
 func TestServerAloneRemembersItsVersion(t *testing.T) {
 	w, _, _ := alone(t, erasure.Scheme{K: 4, M: 2}, 6)
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

@@ -23,31 +23,32 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// objectGroups is how many groups a world has besides the system group.
+// objectGroups is the number of groups in a fakeCluster, excluding the system group.
 const objectGroups = 4
 
-// world is a cluster without processes: real state machines, a View made of what they say, and
-// whatever a test says of who is alive.
+// fakeCluster simulates a cluster with real state machines but no processes. Its View is built from
+// the stored layout, and the test controls which drives are alive.
 type world struct {
 	store *metatest.Groups
 	t     *testing.T
 
 	mu     sync.Mutex
-	before func(cmd *metapb.Command) // a change that gets in between
+	before func(cmd *metapb.Command) // runs once before the next command, to inject a concurrent change
 	dead   map[id.Drive]bool
 	local  id.Node
 	shards int64
-	disk   uint64 // file system of all drives of a node; 0: each has its own
+	disk   uint64 // file system ID shared by a node's drives, or 0 if they do not share one
 	status []replica.GroupStatus
 	peers  map[id.Node]string
 	nudged int
-	waited uint64 // for this version of the layout
+	waited uint64 // last version passed to WaitLayout
 }
 
 func nodeID(n int) id.Node      { return id.Node{0xA0 + byte(n), 1, 2, 3} }
 func driveID(n, d int) id.Drive { return id.Drive{0xA0 + byte(n), 0xD0 + byte(d), 3, 4} }
 
-// newWorld makes nodes with so many drives each. zones, if any, are dealt to the nodes in turn.
+// newFakeCluster creates one node per entry of perNode, with that many drives. Zones, if given, are
+// assigned round-robin.
 func newWorld(t *testing.T, scheme erasure.Scheme, perNode []int, zones ...string) *world {
 	t.Helper()
 	w := &world{store: metatest.New(objectGroups), t: t, dead: map[id.Drive]bool{}, shards: 100, local: nodeID(0), peers: map[id.Node]string{}}
@@ -82,7 +83,7 @@ func (w *world) must(cmd *metapb.Command) {
 	}
 }
 
-// Apply lets a test get in between.
+// Apply runs the before hook, if set, and then applies cmd.
 func (w *world) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	w.mu.Lock()
 	before := w.before
@@ -102,7 +103,7 @@ func (w *world) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb
 // Groups implements upkeep.Metadata.
 func (w *world) Groups() uint32 { return objectGroups }
 
-// elect gives every group so many replicas, where placement wants them.
+// assignReplicas gives every group factor replicas, on the drives that placement chooses.
 func (w *world) elect(factor int) {
 	v := w.View()
 	w.status = nil
@@ -118,7 +119,7 @@ func (w *world) elect(factor int) {
 	}
 }
 
-// kill has drives not answer any more, and their replicas not be heard of.
+// kill makes the drives unreachable and marks their replicas inactive.
 func (w *world) kill(drives ...id.Drive) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -134,7 +135,7 @@ func (w *world) kill(drives ...id.Drive) {
 	}
 }
 
-// vacate takes the replicas off a drive.
+// removeReplicas removes all metadata replicas from a drive.
 func (w *world) vacate(d id.Drive) {
 	for i := range w.status {
 		g := &w.status[i]
@@ -156,7 +157,7 @@ func (w *world) Status(context.Context) replica.Status {
 	return replica.Status{Groups: all}
 }
 
-// Nudge implements Layout.
+// NotifyLayoutChanged implements Layout.
 func (w *world) Nudge() { w.nudged++ }
 
 // WaitLayout implements Layout.
@@ -213,7 +214,7 @@ func (w *world) nodeState(n id.Node) (metapb.Node_State, bool) {
 	return 0, false
 }
 
-// name puts a record into a group that names drives.
+// putObjectOn stores an object whose data record references the given drives.
 func (w *world) name(drives ...id.Drive) {
 	w.t.Helper()
 	scheme := w.View().Scheme
@@ -233,7 +234,8 @@ func (w *world) name(drives ...id.Drive) {
 	}
 }
 
-// operator makes an Operator over the world; edit may be nil.
+// newOperator returns an Operator for the cluster. If edit is not nil, it adjusts the
+// configuration.
 func (w *world) operator(edit func(*Config)) *Operator {
 	w.t.Helper()
 	cfg := Config{Rebalance: &worker{}, Node: w.local, Metadata: w, Layout: w, Groups: w, Version: "test", Now: func() time.Time { return time.Unix(1_000_060, 0) }}
@@ -247,7 +249,7 @@ func (w *world) operator(edit func(*Config)) *Operator {
 	return o
 }
 
-// refusedFor fails unless err refuses with a code.
+// wantRejection fails the test unless err is a *RejectedError with the given code.
 func refusedFor(t *testing.T, err error, code string) {
 	t.Helper()
 	var r *Refused
@@ -256,7 +258,7 @@ func refusedFor(t *testing.T, err error, code string) {
 	}
 }
 
-// worker is the repair and rebalancing of a node.
+// fakeWorker implements Repair and Rebalance.
 type worker struct {
 	mu       sync.Mutex
 	stats    repair.Stats

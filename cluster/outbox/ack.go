@@ -9,18 +9,18 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// news is what became known of a target since it was last stored.
+// targetUpdate holds a target's delivery results that have not been stored yet.
 type news struct {
 	successMs, errorMs int64
 	reason             string
 }
 
-// hurry has what was delivered acknowledged at once.
+// requestAck triggers an acknowledgment without waiting for the next interval.
 func (g *group) hurry() {
 	beat.Poke(g.full)
 }
 
-// acknowledge removes delivered events from the outboxes, and notes how the targets do.
+// acknowledge removes delivered events from the outboxes and stores the state of their targets.
 func (g *group) acknowledge(ctx context.Context) {
 	for {
 		ack, boxes, more := g.delivered()
@@ -38,7 +38,8 @@ func (g *group) acknowledge(ctx context.Context) {
 	}
 }
 
-// delivered collects what is to be acknowledged, as much as one command takes.
+// buildAck collects as many pending acknowledgments as fit in one command. more reports whether any
+// remain.
 func (g *group) delivered() (ack *metapb.AckEvents, boxes []*box, more bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,7 +70,8 @@ func (g *group) delivered() (ack *metapb.AckEvents, boxes []*box, more bool) {
 	return ack, boxes, more
 }
 
-// settle notes what was acknowledged. An outbox that is empty is forgotten.
+// markAcked records a committed acknowledgment, and drops the in-memory state of outboxes that are
+// now empty.
 func (g *group) settle(ack *metapb.AckEvents, boxes []*box) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,7 +87,7 @@ func (g *group) settle(ack *metapb.AckEvents, boxes []*box) {
 	}
 }
 
-// maxReason bounds the reason of a failure that is stored, in bytes.
+// maxErrorBytes is the maximum length of a stored error message.
 const maxReason = 500
 
 // tell notes how a delivery went. denied is an ErrDenied or nil. mu is held.

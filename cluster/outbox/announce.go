@@ -7,14 +7,17 @@ import (
 )
 
 const (
-	// Keep is how many events an outbox holds in one group. With 16 groups that makes 320,000 events of a bucket for a target, or some 150 MB.
+	// MaxEventsPerOutbox is the capacity of an outbox in one group. With 16 groups, a bucket can
+	// queue 320,000 events per target, or about 150 MB.
 	Keep = 20_000
-	// KeepAll is the same for all outboxes of a group together, in equal shares: some 500 MB in its tables.
+	// MaxEventsPerGroup is the combined capacity of a group's outboxes, about 500 MB. It is divided
+	// equally among them.
 	KeepAll = 1_000_000
 )
 
-// Outgoing names the target that a bucket's rules have for what happens to a key: event, or marker if the command may make a delete
-// marker instead. nil: no rule matches.
+// MatchSubscribers returns the subscribers that a bucket's notification rules define for a change
+// to key, or nil if no rule matches. event is the event name, and marker is the name to use if the
+// command creates a delete marker instead.
 func Outgoing(rules *notification.Config, key, event, marker string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
 	if r := rules.Match(event, key); r != nil {
@@ -29,7 +32,8 @@ func Outgoing(rules *notification.Config, key, event, marker string) *metapb.Out
 	return &metapb.Outgoing{Subscribers: to, Keep: Keep, KeepAll: KeepAll}
 }
 
-// Attach has a command carry events.
+// Attach adds the subscribers in o to cmd, so that applying cmd queues their events. It does
+// nothing if o is nil.
 func Attach(cmd *metapb.Command, o *metapb.Outgoing) {
 	if o != nil {
 		cmd.Outgoing, cmd.Needs = o, max(cmd.Needs, uint32(release.Outbox))

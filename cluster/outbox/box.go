@@ -13,24 +13,25 @@ type boxName struct {
 	target string
 }
 
-// box is what is known of an outbox. The group's mutex guards it.
+// outboxState is the in-memory state of one outbox. It is guarded by the group's mutex.
 type box struct {
 	boxName
-	next  uint64          // position of the next event to deliver; 0: the group has to be asked
-	acked uint64          // positions below are acknowledged
-	tail  uint64          // position behind the newest known event
-	ahead []*metapb.Event // from next on, without a gap; the rest is in the group's tables
-	since int64           // Unix milliseconds: time of the oldest event that is not delivered; 0: unknown
-	lost  uint64          // events that the group has dropped, as it last said
+	next  uint64          // position of the next event to deliver, or 0 if it must be read from the group
+	acked uint64          // all earlier positions are acknowledged
+	tail  uint64          // position after the newest known event
+	ahead []*metapb.Event // consecutive events starting at next; the rest are only in the group's tables
+	since int64           // Unix milliseconds of the oldest undelivered event, or 0 if unknown
+	lost  uint64          // last known count of events dropped by the group
 
-	waiting bool          // on its courier's row
-	pause   time.Duration // since the target refused the bucket; 0: it did not
-	resting bool          // for this pause
+	waiting bool          // in its worker's queue
+	pause   time.Duration // current delay after the target rejected the bucket, or 0
+	resting bool          // waiting for the backoff to end
 }
 
-// take notes an event that was applied. room is whether it may stay in memory. It returns by how many events that has more.
+// addEvent records a newly applied event, and buffers it if canBuffer is set and the event is next
+// in sequence. It returns the change in the number of buffered events.
 func (b *box) take(e *metapb.Event, room bool) (more int) {
-	if fsm.First(e) { // the outbox was empty before: all earlier events are done
+	if fsm.First(e) { // the outbox was empty, so all earlier events are done
 		more = -b.forget()
 		b.next, b.acked = e.Position, e.Position
 	}
@@ -45,10 +46,11 @@ func (b *box) take(e *metapb.Event, room bool) (more int) {
 	return more + 1
 }
 
-// page is the next events, as far as they are in memory.
+// bufferedPage returns up to one page of buffered events.
 func (b *box) page() []*metapb.Event { return b.ahead[:min(len(b.ahead), pageEvents)] }
 
-// arrived notes that all events below a position are delivered. It returns how many left the memory.
+// advanceTo marks all events before position next as delivered. It returns the number of events
+// released from the buffer.
 func (b *box) arrived(next uint64) (freed int) {
 	b.next = max(b.next, next)
 	b.tail = max(b.tail, b.next)
@@ -64,14 +66,15 @@ func (b *box) arrived(next uint64) (freed int) {
 	return freed
 }
 
-// forget has the next page read from the group's tables.
+// clearBuffer discards the buffered events, so that the next page is read from the group's tables.
+// It returns their number.
 func (b *box) forget() (freed int) {
 	freed = len(b.ahead)
 	b.ahead = nil
 	return freed
 }
 
-// backlog is how many events are not delivered, as far as is known.
+// backlog returns the number of events that are known to be undelivered.
 func (b *box) backlog() uint64 {
 	if b.next == 0 {
 		return 0

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// InOrder calls send for n events: for those with the same key in order, for others at the same time. It returns how many of the first
-// events have arrived, and the error of the one after them.
+// SendInKeyOrder calls send for n events. Events with the same key are sent in order, and others
+// concurrently. It returns the number of leading events that were delivered, and the error of the
+// first one that failed.
 func InOrder(n, rows int, key func(int) string, send func(int) error) (int, error) {
 	places := make([][]int, rows)
 	for i := range n {
@@ -18,7 +19,7 @@ func InOrder(n, rows int, key func(int) string, send func(int) error) (int, erro
 	var (
 		mu     sync.Mutex
 		failed error
-		first  = n // that did not arrive
+		first  = n // index of the first failed event
 		all    sync.WaitGroup
 	)
 	for _, row := range places {
@@ -27,7 +28,7 @@ func InOrder(n, rows int, key func(int) string, send func(int) error) (int, erro
 				mu.Lock()
 				late := first < i
 				mu.Unlock()
-				if late { // it would be sent again
+				if late { // events after a failure are resent anyway
 					return
 				}
 				if err := send(i); err != nil {

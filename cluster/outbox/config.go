@@ -9,44 +9,48 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Metadata is what is needed of the metadata groups.
+// Metadata is the interface through which this package accesses the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 	Groups() uint32
 }
 
-// Groups says which groups are led here.
+// Groups reports which groups this node leads.
 type Groups interface {
-	// Term is that in which a group is led here; 0: it is not.
+	// Term returns the group's Raft term if this node is its leader, and 0 otherwise.
 	Term(group uint32) uint64
 }
 
 // Receiver sends events to targets.
 type Receiver interface {
-	// Deliver sends events of one bucket, oldest first, and returns how many arrived; the others come again. The error is
-	// ErrNoTarget if the target was removed: then its events are dropped.
+	// Deliver sends events of one bucket, oldest first, and returns the number delivered. The rest
+	// are retried later. If the target was removed, it returns ErrNoTarget and the events are
+	// dropped.
 	Deliver(ctx context.Context, target string, events []*metapb.Event) (arrived int, err error)
 }
 
 // ErrNoTarget means that a target was removed.
 var ErrNoTarget = errors.New("the target was removed")
 
-// ErrBucket means that a target works, but takes no events of this bucket. Those of others go on.
+// ErrBucketRejected means that a target is working but rejects the events of one bucket. Delivery
+// for other buckets continues.
 var ErrBucket = errors.New("the target refuses the bucket")
 
 // ErrDenied means that some events were discarded for lack of permission. They count as arrived and
 // are not retried, but the error is stored as the target's last error.
 var ErrDenied = errors.New("permission denied")
 
-// Config is what a Runner is made of.
+// Config configures a Runner.
 type Config struct {
 	Metadata Metadata
 	Groups   Groups
 	Receiver Receiver
-	// AckEvery is the time between two acknowledgements of a group. After a crash, the events of this time arrive again. Default 1 s.
+	// AckInterval is the time between acknowledgments in a group (default 1 s). After a crash, the
+	// events of the last interval are delivered again.
 	AckEvery time.Duration
-	// FirstPause and LongestPause are between two attempts while a target fails. Default 500 ms and 15 s.
+	// MinBackoff and MaxBackoff limit the delay between retries while a target is failing. They
+	// default to 500 ms and 15 s.
 	FirstPause, LongestPause time.Duration
 	Now                      func() time.Time
 	Logger                   *slog.Logger
@@ -74,20 +78,20 @@ func (c *Config) validate() error {
 }
 
 const (
-	// pageEvents is how many events a target gets at a time.
+	// pageEvents is the maximum number of events per call to Deliver.
 	pageEvents = 256
-	// maxAhead bounds the events of an outbox that are kept in memory, and maxAheadAll those of a group: some 5 MB. The rest is read
-	// from the group's tables.
+	// maxBufferedPerOutbox and maxBufferedPerGroup limit the events kept in memory, to about 5 MB
+	// per group. Further events are read from the group's tables.
 	maxAhead    = 1024
 	maxAheadAll = 8192
-	// maxAcked, maxAckedBoxes and maxStates are below the bounds of one AckEvents.
+	// maxAcked, maxAckedBoxes and maxStates keep an AckEvents command within its size limits.
 	maxAcked      = 2000
 	maxAckedBoxes = 500
 	maxStates     = 50
-	// forgetAfter is how long an outbox tells that it has dropped events.
+	// dropCountRetention is how long an empty outbox keeps its count of dropped events.
 	forgetAfter = 7 * 24 * time.Hour
-	// listPage is how many outboxes are asked for at a time.
+	// listPageSize is the number of outboxes listed per query.
 	listPage = 1000
-	// lastAck bounds the acknowledgement when a group is led elsewhere, or the server stops.
+	// finalAckTimeout is the timeout for the last acknowledgment when delivery for a group stops.
 	lastAck = 2 * time.Second
 )

@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// Counts is what this node knows of a target, since its start and for the groups that are led here.
+// TargetStats holds this node's delivery counters for one target since startup. It covers only the
+// groups that this node leads.
 type Counts struct {
-	Delivered uint64        // events that arrived
-	Failed    uint64        // attempts that failed
-	Dropped   uint64        // events that were never delivered
-	Backlog   uint64        // events that wait
-	Behind    time.Duration // age of the oldest of them
+	Delivered uint64        // events delivered
+	Failed    uint64        // failed attempts
+	Dropped   uint64        // events discarded without delivery
+	Backlog   uint64        // events waiting for delivery
+	Behind    time.Duration // age of the oldest waiting event
 }
 
 type counts struct {
@@ -20,7 +21,7 @@ type counts struct {
 	failing map[string]bool
 }
 
-// note counts an attempt, and logs when a target begins to fail and when it works again.
+// recordAttempt counts a delivery attempt, and logs when a target starts failing or recovers.
 func (r *Runner) note(target string, arrived int, err error) {
 	r.counts.of(target, func(c *Counts) {
 		c.Delivered += uint64(arrived)
@@ -50,7 +51,7 @@ func (c *counts) of(target string, change func(*Counts)) {
 	change(t)
 }
 
-// Counts returns the counters by target.
+// Stats returns the delivery counters of each target.
 func (r *Runner) Counts() map[string]Counts {
 	out := map[string]Counts{}
 	r.counts.mu.Lock()

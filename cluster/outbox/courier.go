@@ -9,14 +9,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// courier delivers the outboxes of a group for one target, in turn. The group's mutex guards it.
+// targetWorker delivers one group's outboxes to one target, round-robin. It is guarded by the
+// group's mutex.
 type courier struct {
 	target  string
 	waiting []*box
 	running bool
 }
 
-// enqueue has an outbox delivered. mu is held.
+// enqueue schedules an outbox for delivery, starting a worker if necessary. g.mu must be held.
 func (g *group) enqueue(b *box) {
 	if b.waiting || b.resting || g.ctx.Err() != nil {
 		return
@@ -34,7 +35,8 @@ func (g *group) enqueue(b *box) {
 	}
 }
 
-// next takes an outbox off the row of a courier, nil at its end.
+// dequeue returns the worker's next outbox. If there is none, it removes the worker and returns
+// nil.
 func (g *group) next(l *courier) *box {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -49,7 +51,7 @@ func (g *group) next(l *courier) *box {
 	return b
 }
 
-// drain delivers until nothing is left.
+// runWorker delivers events until the worker's queue is empty.
 func (g *group) drain(l *courier) {
 	var pause time.Duration
 	for b := g.next(l); b != nil; b = g.next(l) {
@@ -76,12 +78,12 @@ func (g *group) drain(l *courier) {
 	}
 }
 
-// longer is the pause after another failure.
+// nextBackoff doubles backoff, within the configured limits.
 func (g *group) longer(pause time.Duration) time.Duration {
 	return min(g.r.cfg.LongestPause, max(g.r.cfg.FirstPause, 2*pause))
 }
 
-// restAlone leaves an outbox alone for a while. mu is held.
+// backOffOutbox delays one outbox without blocking the target's other outboxes. g.mu must be held.
 func (g *group) restAlone(b *box) {
 	b.resting, b.pause = true, g.longer(b.pause)
 	time.AfterFunc(b.pause, func() {
@@ -92,7 +94,8 @@ func (g *group) restAlone(b *box) {
 	})
 }
 
-// deliver sends one page of an outbox. more is whether others follow.
+// deliverPage sends one page of an outbox's events. more reports whether further events are
+// waiting.
 func (g *group) deliver(b *box) (arrived int, more bool, err error) {
 	if !g.led() {
 		return 0, false, nil
@@ -120,13 +123,14 @@ func (g *group) deliver(b *box) (arrived int, more bool, err error) {
 		}
 	}
 	if err != nil {
-		g.ahead -= b.forget() // the target may be away for long
+		g.ahead -= b.forget() // free the memory, because the outage may be long
 	}
 	g.tell(b.target, arrived, err, denied)
 	return arrived, b.backlog() > 0, err
 }
 
-// page is the next events of an outbox: from memory, or from the group.
+// nextPage returns the next events of an outbox, from the buffer if possible and otherwise from the
+// group.
 func (g *group) page(b *box) ([]*metapb.Event, error) {
 	g.mu.Lock()
 	page, from, tail := b.page(), b.next, b.tail
@@ -160,12 +164,13 @@ func (g *group) page(b *box) ([]*metapb.Event, error) {
 	return a.Events, nil
 }
 
-// noteDropped logs that an outbox was full: once, until it is empty again.
+// recordOverflow counts the events that a full outbox has dropped. It logs a warning only once
+// until the outbox is empty again.
 func (g *group) noteDropped(b *box, o *metapb.Outbox, left []*metapb.Event) {
 	if o.Dropped <= b.lost {
 		return
 	}
-	if len(left) == 0 || o.DroppedMs < left[0].TimeMs { // it was empty since
+	if len(left) == 0 || o.DroppedMs < left[0].TimeMs { // the drops predate the current backlog
 		b.lost = o.Dropped
 		return
 	}
@@ -176,11 +181,11 @@ func (g *group) noteDropped(b *box, o *metapb.Outbox, left []*metapb.Event) {
 	b.lost = o.Dropped
 }
 
-// giveUp drops events whose target was removed.
+// dropEvents discards a page of events whose target was removed.
 func (g *group) giveUp(b *box, page []*metapb.Event) (more bool, err error) {
 	end := page[len(page)-1].Position + 1
 	ack := &metapb.AckEvents{Acked: []*metapb.Acked{
-		{Bucket: b.bucket[:], Target: b.target, Next: page[0].Position}, // these arrived before
+		{Bucket: b.bucket[:], Target: b.target, Next: page[0].Position}, // earlier events were delivered
 		{Bucket: b.bucket[:], Target: b.target, Next: end, Dropped: true}}}
 	if err := g.apply(g.ctx, ack); err != nil {
 		return false, err

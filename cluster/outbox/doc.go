@@ -1,17 +1,21 @@
-// Package outbox delivers events.
+// Package outbox delivers bucket events to their targets.
 //
-//	event    something that happened to an object, as apply wrote it with the change itself
-//	outbox   the queue of the events of one bucket for one target, in the tables of a group (see meta/fsm)
-//	target   a receiver that the operator has defined, for example a webhook
-//	courier  the goroutine that delivers the outboxes of one group for one target
+//	event    a change to an object, written in the same transaction as the change itself
+//	outbox   the queue of one bucket's events for one target, stored in a group (see meta/fsm)
+//	target   a receiver defined by the operator, such as a webhook
+//	worker   the goroutine that delivers one group's outboxes to one target
 //
-// The node that leads a group delivers its events and acknowledges them about once a second. What always holds:
+// The leader of a group delivers its events, and acknowledges them about once a second. The
+// guarantees are:
 //
-//  1. Each event arrives at least once, unless its outbox was full or its target was removed. Both are counted.
-//  2. Events of a key arrive in order: a key belongs to one group, and an event is sent after all earlier ones of its key have
-//     arrived. An event that arrives twice can be recognised by its sequencer.
-//  3. A target that is unreachable holds up its own couriers alone, and never a write.
+//  1. Every event is delivered at least once, unless its outbox overflowed or its target was
+//     removed. Dropped events are counted.
+//  2. Events for the same key are delivered in order. A key belongs to one group, and an event is
+//     sent only after all earlier events for its key were delivered. Receivers can detect
+//     duplicates by the sequencer.
+//  3. An unreachable target delays only its own workers, and never blocks a write.
 //
-// There is no state besides the outboxes. A new leader reads them and continues. In the usual case nothing is read at all: the replica
-// hands each event over when it has applied it (Posted).
+// The outboxes are the only persistent state, and a new leader resumes by reading them. In normal
+// operation no reads are needed, because the replica passes each event to Runner.Posted as it is
+// applied.
 package outbox

@@ -11,28 +11,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// group is the outboxes of a group during one term in which it is led here.
+// group holds the delivery state of one metadata group for a single term in which this node is the
+// leader.
 type group struct {
 	r      *Runner
 	number uint32
 	term   uint64
 	ctx    context.Context //nolint:containedctx // a term ends as a request does, and lanes begin and end within it
 	cancel context.CancelFunc
-	all    sync.WaitGroup // lanes
-	full   chan struct{}  // there is enough to acknowledge
+	all    sync.WaitGroup // running workers
+	full   chan struct{}  // signals that enough events are waiting for acknowledgment
 
 	mu       sync.Mutex
 	boxes    map[boxName]*box
 	couriers map[string]*courier
 	ahead    int              // events in memory
-	unsaid   int              // events that were delivered and not acknowledged
-	news     map[string]*news // of targets, to be stored with the next acknowledgement
+	unsaid   int              // events delivered but not yet acknowledged
+	news     map[string]*news // stored with the next acknowledgment
 }
 
-// run tends the group until it is led elsewhere, or ctx ends.
+// run delivers the group's events until this node loses leadership or ctx is done.
 func (g *group) run(ctx context.Context) {
 	defer func() {
-		g.mu.Lock() // no courier begins from here on
+		g.mu.Lock() // prevents new workers from starting
 		g.cancel()
 		g.mu.Unlock()
 		g.all.Wait()
@@ -57,7 +58,8 @@ func (g *group) run(ctx context.Context) {
 	}
 }
 
-// rest is the time between two acknowledgements. It returns false when ctx ended.
+// waitForNextAck blocks until the next acknowledgment is due. It returns false if the group's
+// context is done.
 func (g *group) rest() bool {
 	t := time.NewTimer(beat.In(g.r.cfg.AckEvery))
 	defer t.Stop()
@@ -71,7 +73,7 @@ func (g *group) rest() bool {
 
 func (g *group) led() bool { return g.r.cfg.Groups.Term(g.number) == g.term }
 
-// list finds the outboxes that have events.
+// loadOutboxes lists the group's outboxes and schedules the non-empty ones for delivery.
 func (g *group) list(ctx context.Context) error {
 	q := &metapb.ListOutboxes{Limit: listPage}
 	var all []*metapb.Outbox
@@ -103,7 +105,8 @@ func (g *group) list(ctx context.Context) error {
 	return nil
 }
 
-// forgetOld ends the memory of outboxes that have dropped events long ago.
+// expireDropCounts deletes empty outboxes that last dropped events more than dropCountRetention
+// ago.
 func (g *group) forgetOld(ctx context.Context, all []*metapb.Outbox) {
 	ack := &metapb.AckEvents{}
 	before := g.r.cfg.Now().Add(-forgetAfter).UnixMilli()
@@ -113,11 +116,11 @@ func (g *group) forgetOld(ctx context.Context, all []*metapb.Outbox) {
 		}
 	}
 	if len(ack.Acked) > 0 {
-		_ = g.apply(ctx, ack) // the next leader does it otherwise
+		_ = g.apply(ctx, ack) // best effort; the next leader retries
 	}
 }
 
-// take notes events that were applied, and has them delivered.
+// addEvents records newly applied events and schedules them for delivery.
 func (g *group) take(events []fsm.Posted) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -133,7 +136,7 @@ func (g *group) take(events []fsm.Posted) {
 	}
 }
 
-// box finds or makes what is known of an outbox. mu is held.
+// getOrCreateOutbox returns the state of an outbox, creating it if necessary. g.mu must be held.
 func (g *group) box(bucket id.Bucket, target string) *box {
 	name := boxName{bucket, target}
 	b := g.boxes[name]

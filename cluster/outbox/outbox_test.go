@@ -18,29 +18,30 @@ import (
 
 const groupCount = 3
 
-type groups = *metatest.Groups // embedded under a name that is not that of its method
+type groups = *metatest.Groups // the alias keeps the embedded field from colliding with the Groups method
 
-// world is some groups that nodes lead in turn, and a target that keeps a ledger.
+// testCluster simulates metadata groups with a changing leader, and a target that records every
+// delivery.
 type world struct {
 	groups
 	t *testing.T
 
 	mu       sync.Mutex
 	leader   int    // the node that leads all groups
-	term     uint64 // its term
+	term     uint64 // the leader's term
 	nodes    []*node
-	fails    func() error      // asked before each event
-	refuses  string            // key whose bucket the target does not take
-	hangs    string            // target that does not answer
-	targets  []string          // that get the events of each key
-	sequence map[string]int    // by key: the highest number that has arrived
-	arrived  map[string]int    // by key and number: how often
-	missed   []string          // events that overtook an earlier one of their key
-	sent     map[string]int    // by key: how many events there are
+	fails    func() error      // called before each event to inject failures
+	refuses  string            // the target rejects this key's bucket
+	hangs    string            // target that never responds
+	targets  []string          // targets that subscribe to every key
+	sequence map[string]int    // highest event number delivered, by key
+	arrived  map[string]int    // delivery count by key and event number
+	missed   []string          // events delivered out of order
+	sent     map[string]int    // number of events created, by key
 	gone     map[string]string // targets that were removed
 }
 
-// node is a Runner as it sees the groups.
+// testNode runs a Runner and implements its Groups and Receiver.
 type node struct {
 	w      *world
 	n      int
@@ -63,11 +64,11 @@ func (n *node) Term(uint32) uint64 {
 func (n *node) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
 	w := n.w
 	if target == w.hangs {
-		time.Sleep(time.Minute) // the limit of a sender
+		time.Sleep(time.Minute) // a real sender's timeout
 		return 0, context.DeadlineExceeded
 	}
 	for i, e := range events {
-		time.Sleep(time.Millisecond) // the way to the target
+		time.Sleep(time.Millisecond) // network latency
 		if ctx.Err() != nil {
 			return i, ctx.Err()
 		}
@@ -125,13 +126,13 @@ func (w *world) start(i int) {
 	go func() { defer close(n.done); r.Run(ctx) }()
 }
 
-// stop ends a node.
+// stop stops node i and waits for it to exit.
 func (w *world) stop(i int) {
 	w.nodes[i].cancel()
 	<-w.nodes[i].done
 }
 
-// lead has a node lead all groups in a new term.
+// setLeader makes node i the leader of all groups in a new term.
 func (w *world) lead(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,7 +141,7 @@ func (w *world) lead(i int) {
 
 func bucket(n int) []byte { return append(make([]byte, 15), byte(n)) }
 
-// put changes an object, whose size is the number of the change.
+// put writes a new version of an object. The size carries the event's sequence number.
 func (w *world) put(key int, keep uint32) {
 	name := fmt.Sprint("key", key)
 	w.sent[name]++
@@ -157,7 +158,7 @@ func (w *world) put(key int, keep uint32) {
 	}
 }
 
-// outboxes are those that have a record.
+// outboxes returns the stored outboxes and target states of all groups.
 func (w *world) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) {
 	for g := range uint32(groupCount) {
 		a, err := w.Ask(w.t.Context(), g+1, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
@@ -169,14 +170,14 @@ func (w *world) outboxes() (all []*metapb.Outbox, states []*metapb.TargetState) 
 	return all, states
 }
 
-// times is how often an event of the first key has arrived.
+// deliveryCount returns how many times the given event of key0 was delivered.
 func (w *world) times(number int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.arrived[fmt.Sprint("key0 ", number)]
 }
 
-// complete checks that each event has arrived, in the order of its key.
+// checkAllDelivered verifies that every event was delivered, in order for each key.
 func (w *world) complete() {
 	w.t.Helper()
 	w.mu.Lock()
@@ -197,7 +198,8 @@ func (w *world) complete() {
 	w.t.Logf("%d events, %d arrived more than once", total, again)
 }
 
-// TestEventsArriveWhateverFails: each event arrives, in the order of its key, although the target fails, and leaders change, stop and die.
+// TestDeliverySurvivesRandomFailures checks completeness and ordering while the target fails,
+// leadership changes and nodes restart.
 func TestEventsArriveWhateverFails(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(8) {
@@ -237,7 +239,8 @@ func TestEventsArriveWhateverFails(t *testing.T) {
 	}
 }
 
-// TestFullOutboxDropsTheOldest: a target that is away for long misses the oldest events, and that is counted.
+// TestFullOutboxDropsOldestEvents checks that a long outage of the target drops the oldest events
+// and counts them.
 func TestFullOutboxDropsTheOldest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
@@ -245,7 +248,7 @@ func TestFullOutboxDropsTheOldest(t *testing.T) {
 		w.mu.Lock()
 		w.fails = func() error { return away }
 		w.mu.Unlock()
-		time.Sleep(2 * pollEvery) // the groups are tended
+		time.Sleep(2 * pollEvery) // wait for delivery to start
 		for range 50 {
 			w.put(0, 10)
 		}
@@ -279,7 +282,6 @@ func TestFullOutboxDropsTheOldest(t *testing.T) {
 	})
 }
 
-// TestEventsOfARemovedTargetAreDropped: nobody waits for them.
 func TestEventsOfARemovedTargetAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
@@ -303,7 +305,8 @@ func TestEventsOfARemovedTargetAreDropped(t *testing.T) {
 	})
 }
 
-// TestRefusedBucketHoldsUpNoOther: events of other buckets arrive at once, and those of the refused one when it is put right.
+// TestRejectedBucketDoesNotBlockOthers also checks that the rejected bucket's events are delivered
+// once the target accepts them.
 func TestRefusedBucketHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
@@ -314,7 +317,7 @@ func TestRefusedBucketHoldsUpNoOther(t *testing.T) {
 		time.Sleep(time.Minute)
 		for range 50 {
 			w.put(0, Keep)
-			w.put(groupCount, Keep) // of the same group and another bucket
+			w.put(groupCount, Keep) // same group, different bucket
 			time.Sleep(10 * time.Millisecond)
 		}
 		w.mu.Lock()

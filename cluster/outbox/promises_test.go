@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// TestHangingTargetHoldsUpNoOther: the other target of the same buckets has every event within seconds.
+// TestHungTargetDoesNotBlockOthers checks that a second target of the same buckets receives all
+// events within seconds.
 func TestHangingTargetHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		w.hangs, w.targets = "away", []string{"away", "hook"}
-		time.Sleep(2 * pollEvery) // the groups are tended
+		time.Sleep(2 * pollEvery) // wait for delivery to start
 		for n := range 60 {
 			w.put(n%6, Keep)
 		}
@@ -28,15 +29,16 @@ func TestHangingTargetHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// TestOrderlyStopRepeatsNoEvent: who updates a node does not want its events twice.
+// TestGracefulStopCausesNoDuplicates checks that restarting a node, as in an upgrade, does not
+// redeliver events.
 func TestOrderlyStopRepeatsNoEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		time.Sleep(2 * pollEvery) // the groups are tended
+		time.Sleep(2 * pollEvery) // wait for delivery to start
 		for n := range 60 {
 			w.put(n%6, Keep)
 		}
-		time.Sleep(100 * time.Millisecond) // they arrive, and most are not acknowledged yet
+		time.Sleep(100 * time.Millisecond) // the events are delivered, but most are not acknowledged yet
 		w.stop(0)
 		w.lead(1)
 		time.Sleep(time.Minute)
@@ -50,7 +52,8 @@ func TestOrderlyStopRepeatsNoEvent(t *testing.T) {
 	})
 }
 
-// TestRowsKeepTheOrderOfKeys, whichever events fail: what counts as arrived has arrived, and nothing overtakes an event of its key.
+// TestSendInKeyOrder injects random failures. Every event reported as delivered must have been
+// sent, and each key's events must stay in order.
 func TestRowsKeepTheOrderOfKeys(t *testing.T) {
 	const events, keys, rows = 60, 7, 4
 	for seed := range uint64(50) {

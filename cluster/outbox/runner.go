@@ -10,16 +10,16 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// Runner delivers the events of the groups that are led here.
+// Runner delivers the events of the groups that this node leads.
 type Runner struct {
 	cfg Config
 
 	mu     sync.RWMutex
-	groups map[uint32]*group // those that are tended
+	groups map[uint32]*group // groups with delivery running
 	counts counts
 }
 
-// New makes a Runner; Run starts it.
+// New returns a Runner. Call Run to start it.
 func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -27,20 +27,20 @@ func New(cfg Config) (*Runner, error) {
 	return &Runner{cfg: cfg, groups: map[uint32]*group{}, counts: counts{targets: map[string]*Counts{}, failing: map[string]bool{}}}, nil
 }
 
-// Posted takes in events that were just applied by a group that is led here. It does not block.
+// Posted accepts events that were just applied by a group that this node leads. It does not block.
 func (r *Runner) Posted(number uint32, events []fsm.Posted) {
 	r.mu.RLock()
 	g := r.groups[number]
 	r.mu.RUnlock()
-	if g != nil { // else they are found in the outboxes
+	if g != nil { // otherwise loadOutboxes finds them later
 		g.take(events)
 	}
 }
 
-// pollEvery is how often is looked which groups are led here.
+// leaderPollInterval is the time between checks of which groups this node leads.
 const pollEvery = time.Second
 
-// Run works until ctx ends.
+// Run delivers events until ctx is done.
 func (r *Runner) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -61,7 +61,8 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 }
 
-// begin makes what tends a group, if that is led here and nothing tends it yet.
+// claimGroup creates the delivery state for a group. It returns nil if this node is not the leader
+// or delivery is already running.
 func (r *Runner) begin(ctx context.Context, number uint32) *group {
 	term := r.cfg.Groups.Term(number)
 	r.mu.Lock()

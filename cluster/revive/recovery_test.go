@@ -16,7 +16,8 @@ import (
 
 var errFlush = errors.New("flush failed")
 
-// failingFlush has one group. GoOn takes effect immediately, but its first calls fail.
+// failingFlush simulates one group in which forcing a quorum takes effect immediately, but the
+// first calls return an error.
 type failingFlush struct {
 	groups
 	failures int

@@ -12,12 +12,13 @@ import (
 	"holdfast/meta/replica"
 )
 
-// An interrupted attempt has left a replica that votes for the lost members in memory only.
+// An interrupted attempt has left a replica whose decision to vote for the lost members is not yet
+// durable.
 func TestRepeatedReviveFlushesEarlierDecision(t *testing.T) {
 	const never = 0
 	for _, tc := range []struct {
 		name      string
-		electedAt int  // the status query from which the replica leads
+		electedAt int  // number of the status query at which the replica becomes leader
 		otherLost bool // another group has no replica left
 	}{
 		{"still electing", 6, false},

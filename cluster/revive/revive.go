@@ -1,4 +1,5 @@
-// Package revive lets metadata groups go on that have lost most of their replicas for good, if an operator says so.
+// Package revive recovers metadata groups that have permanently lost their quorum. Recovery can
+// lose data, so it requires an operator's confirmation.
 package revive
 
 import (
@@ -23,87 +24,93 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Groups are the cluster's metadata groups, wherever their replicas are.
+// Groups provides access to the cluster's metadata groups, wherever their replicas are.
 type Groups interface {
 	Status(ctx context.Context) replica.Status
 	GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
 }
 
-// Config is what a Reviver is made of.
+// Config configures a Reviver.
 type Config struct {
 	Cluster id.Cluster
 	Groups  Groups
-	// View is the cluster as far as it is known.
+	// View returns the current view of the cluster, which may be incomplete.
 	View func() *cluster.View
-	// Forgive has the system group take in drives that remember more than it does.
+	// ResetStartTokens makes the system group accept drives that are newer than its recovered
+	// state.
 	Forgive func(ctx context.Context) error
 	Logger  *slog.Logger
 }
 
-// Reviver finds out which groups have lost their majority, and lets them go on.
+// Reviver detects groups that have lost their quorum and recovers them.
 type Reviver struct {
 	cfg Config
 
 	mu      sync.Mutex
 	asked   time.Time
-	missing string // as of then
+	missing string // summary cached at checkedAt
 }
 
-// New makes a Reviver.
+// New returns a Reviver.
 func New(cfg Config) *Reviver { return &Reviver{cfg: cfg} }
 
-// Losses is what the metadata lacks.
+// LossReport describes the metadata groups that have lost their quorum.
 type Losses struct {
 	Cluster id.Cluster `json:"cluster"`
-	// Groups is how many there are, Leaderless how many have no leader now, and Lost those of them that cannot elect one.
+	// Groups is the total number of groups, and Leaderless the number without a leader. Lost lists
+	// the groups that cannot elect one.
 	Groups     int     `json:"groups"`
 	Leaderless int     `json:"leaderless"`
 	Lost       []Group `json:"lost"`
-	// Drives is how many are here, Missing those that are not and had replicas of the lost groups.
+	// Drives is the number of online drives. Missing lists the absent drives that held replicas of
+	// the lost groups.
 	Drives  int     `json:"drives"`
 	Missing []Drive `json:"missing_drives"`
-	// Code confirms exactly these losses; "" if there are none.
+	// Code is the confirmation code for exactly these losses. It is empty if no group is lost.
 	Code string `json:"code,omitempty"`
 
-	// forced lists the replicas that already vote for lost members. Their status does not show
-	// whether that decision is durable. forcedLeaders lists those of them that lead their group,
-	// and forcedCandidates those whose group is electing a leader.
+	// forced lists the replicas that already vote on behalf of lost members. Their status does not
+	// show whether that decision is durable. forcedLeaders is the subset that leads its group, and
+	// forcedCandidates the subset whose group is electing a leader.
 	forced, forcedLeaders, forcedCandidates []Group
 }
 
-// Group is one that has lost most of its replicas.
+// LostGroup describes a group that has lost its quorum.
 type Group struct {
 	Number   uint32 `json:"group"`
-	Replicas int    `json:"replicas"` // how many it had
-	Left     int    `json:"left"`     // and how many of them are here with their state
-	// From is the drive from which it can go on; zero: none is left.
+	Replicas int    `json:"replicas"` // number of voters before the loss
+	Left     int    `json:"left"`     // voters that are online with intact state
+	// From is the drive whose replica the group will be recovered from. It is zero if no replica
+	// survives.
 	From id.Drive `json:"from,omitzero"`
-	// Gone are the drives whose replicas it does without.
+	// Gone lists the drives whose replicas will be abandoned.
 	Gone []id.Drive `json:"gone"`
 }
 
-// Drive is one that is not here.
+// MissingDrive identifies a drive that is not online.
 type Drive struct {
 	ID   id.Drive `json:"id"`
-	Node string   `json:"node,omitempty"` // as far as it is known
+	Node string   `json:"node,omitempty"` // empty if unknown
 	Path string   `json:"path,omitempty"`
 }
 
 const (
-	// electionTime is how long a group may look for a leader by itself, and reviveTime how long one that goes on may take to have one.
+	// electionTimeout is how long a group is given to elect a leader on its own. reviveTimeout is
+	// how long a recovered group may take to elect one.
 	electionTime, reviveTime = 10 * time.Second, 30 * time.Second
 	pollTime                 = 500 * time.Millisecond
-	// believed is for how long Missing repeats itself.
+	// summaryCacheTTL is how long MissingDrivesSummary caches its result.
 	believed = 2 * time.Second
 )
 
-// Losses looks which groups cannot elect a leader with the replicas that are here.
+// FindLosses reports which groups cannot elect a leader with the replicas that are online.
 func (r *Reviver) Losses(ctx context.Context) (*Losses, error) {
 	l := r.look(ctx)
 	return l, ctx.Err()
 }
 
-// Missing says in a sentence which drives keep the metadata from a majority; "" if it has one, or looks for it.
+// MissingDrivesSummary returns a sentence that lists the drives whose absence prevents a quorum. It
+// returns "" if every group has a leader or can elect one.
 func (r *Reviver) Missing() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,7 +176,8 @@ func (r *Reviver) look(ctx context.Context) *Losses {
 	return l
 }
 
-// lossOf reports whether a group cannot elect a leader: too few of its replicas vote.
+// detectQuorumLoss reports whether a group has too few voters to elect a leader and, if so, how it
+// would be recovered.
 func lossOf(g *replica.GroupStatus) (Group, bool) {
 	if !g.Leader.IsZero() {
 		return Group{}, false
@@ -178,17 +186,18 @@ func lossOf(g *replica.GroupStatus) (Group, bool) {
 	var vote []id.Drive
 	left := 0
 	for _, one := range g.Replicas {
-		if one.Able() && len(one.Voters) == 0 { // 0.2.0 does not say
+		if one.Able() && len(one.Voters) == 0 { // release 0.2.0 does not report its voters
 			return Group{}, false
 		}
-		if one.Failed == "" { // also without its state
+		if one.Failed == "" { // a replica can vote even without its state
 			vote = append(append(vote, one.Drive), one.VotesFor...)
 		}
 		if !one.Able() || !slices.Contains(one.Voters, one.Drive) {
 			continue
 		}
 		left++
-		if one.Newer(&best) || !best.Newer(&one) && bytes.Compare(one.Drive[:], best.Drive[:]) < 0 { // always the same one
+		// break ties deterministically
+		if one.Newer(&best) || !best.Newer(&one) && bytes.Compare(one.Drive[:], best.Drive[:]) < 0 {
 			best = one
 		}
 	}
@@ -196,8 +205,8 @@ func lossOf(g *replica.GroupStatus) (Group, bool) {
 		return Group{}, false
 	}
 	gone := slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return slices.Contains(vote, d) })
-	// Other replicas with a gap may deny their votes. If the election needs those, the replicas
-	// are abandoned too, and rebuilt from best.
+	// Other replicas with a gap in their log may withhold their votes. If the election needs those
+	// votes, the replicas are abandoned too, and rebuilt from best.
 	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
 	if !replica.HasMajority(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
 		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
@@ -205,8 +214,8 @@ func lossOf(g *replica.GroupStatus) (Group, bool) {
 	return Group{Number: g.Group, Replicas: len(best.Voters), Left: left, From: best.Drive, Gone: gone}, true
 }
 
-// codeOf follows from the cluster and from what each group would do without: an operator confirms what he was shown, and nothing that has
-// gone since.
+// confirmationCode derives a code from the cluster ID and each lost group's recovery plan. The
+// operator thus confirms exactly the losses that were shown, and none that occurred later.
 func codeOf(l *Losses) string {
 	h := sha256.New()
 	for _, g := range l.Lost {
@@ -215,17 +224,17 @@ func codeOf(l *Losses) string {
 	return l.Cluster.String() + "-" + hex.EncodeToString(h.Sum(nil)[:codeBytes])
 }
 
-// terms say how a group would go on.
+// planKey returns a canonical string for the group's recovery plan.
 func (g *Group) terms() string {
 	gone := slices.Clone(g.Gone)
 	slices.SortFunc(gone, func(a, b id.Drive) int { return bytes.Compare(a[:], b[:]) })
 	return fmt.Sprintln(g.Number, g.From, gone)
 }
 
-// codeBytes is how much of a hash is in a code.
+// codeBytes is the number of hash bytes in a confirmation code.
 const codeBytes = 4
 
-// named is what is known of a drive.
+// describeDrive returns the drive's path and node name, if they are known.
 func (r *Reviver) named(d id.Drive) Drive {
 	v := r.cfg.View()
 	out := Drive{ID: d}
@@ -243,8 +252,8 @@ func (r *Reviver) named(d id.Drive) Drive {
 	return out
 }
 
-// Revive lets all lost groups go on that have a replica left, and waits until they have leaders. code is that of the losses, as the operator
-// typed it.
+// Revive recovers every lost group that has a surviving replica, and waits until these groups have
+// leaders. code must match the confirmation code of the current LossReport.
 func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	lost := r.look(ctx)
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
@@ -253,7 +262,8 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*Losses, error) {
 	if code == "" || code != lost.Code {
 		return nil, errOthers
 	}
-	if err := beat.Pause(ctx, electionTime); err != nil { // a group may just be looking for a leader, or a node for the others
+	// an election may be in progress, or a node may still be connecting
+	if err := beat.Pause(ctx, electionTime); err != nil {
 		return nil, err
 	}
 	confirmed, err := confirm(lost.Lost, r.look(ctx).Lost)
@@ -293,8 +303,8 @@ var errNoElection = errors.New("their elections have not ended")
 
 var errOthers = kind.New(kind.InvalidArgument, "this gives up what only the missing drives have, and they are not those that you confirmed: look at them again, without --confirm")
 
-// confirm returns the groups that are still lost. It refuses if one would go on otherwise than the operator was shown: a drive that
-// has come back since may know more than the others.
+// verifyPlanUnchanged returns the groups that are still lost. It fails if any recovery plan differs
+// from the one shown to the operator, because a drive that has since returned may have newer data.
 func confirm(shown, now []Group) ([]Group, error) {
 	for i := range now {
 		if !slices.ContainsFunc(shown, func(g Group) bool { return g.terms() == now[i].terms() }) {
@@ -304,12 +314,13 @@ func confirm(shown, now []Group) ([]Group, error) {
 	return now, nil
 }
 
-// order has the best replica of each group that is still lost speak for those that the operator gave up. able is false if there is none.
-// It also repeats a call that took effect but failed, because the decision may not be durable.
-// stored holds the groups whose last call succeeded.
+// forceQuorums makes the best replica of each group that is still lost vote on behalf of the
+// abandoned replicas. pending reports whether any group still needed work. A call that took effect
+// but returned an error is repeated, because the decision may not be durable. stored holds the
+// groups whose last call succeeded.
 //
-// The decision of an earlier attempt is repeated only once its replica leads, because the call then
-// does nothing but flush. Until then, able is true.
+// A decision from an earlier attempt is repeated only once its replica is the leader, because the
+// call then does nothing but flush. Until then, pending is true.
 func (r *Reviver) order(ctx context.Context, confirmed []Group, now *Losses, stored map[uint32]bool) (able bool, failed error) {
 	able = slices.ContainsFunc(now.forcedCandidates, func(g Group) bool { return !stored[g.Number] })
 	earlier := slices.DeleteFunc(slices.Clone(now.forcedLeaders), func(g Group) bool {

@@ -12,12 +12,12 @@ import (
 	"holdfast/meta/replica"
 )
 
-// groups are those of a test. GoOn gives one a leader.
+// fakeGroups implements Groups. A group gets a leader after its quorum has been forced three times.
 type groups struct {
 	status replica.Status
 	told   map[uint32][]id.Drive
 	looks  int
-	change func(look int) // what happens before a look; may be nil
+	change func(look int) // optional hook that runs before each Status call
 }
 
 func (g *groups) Status(context.Context) replica.Status {
@@ -29,13 +29,14 @@ func (g *groups) Status(context.Context) replica.Status {
 
 func (g *groups) GoOn(_ context.Context, group uint32, drive id.Drive, _ []id.Drive) error {
 	g.told[group] = append(g.told[group], drive)
-	if len(g.told[group]) > 2 { // it takes a while
+	if len(g.told[group]) > 2 { // simulate a slow election
 		g.status.Groups[group].Leader = drive
 	}
 	return nil
 }
 
-// TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica: of two that speak for the lost ones, both would lead.
+// TestReviveUsesOneReplicaPerLostGroup checks that only lost groups are recovered, each from a
+// single replica. Forcing two replicas would produce two leaders.
 func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 	a, b, c, gone, away := id.Drive{1}, id.Drive{2}, id.Drive{3}, id.Drive{8}, id.Drive{9}
 	has := func(d id.Drive, last uint64, voters ...id.Drive) replica.ReplicaStatus {
@@ -45,10 +46,14 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 		Drives: []replica.DriveStatus{{Drive: a}, {Drive: b}, {Drive: c}, {Drive: away, Out: "an I/O error"}},
 		Groups: []replica.GroupStatus{
 			{Group: 0, Leader: a},
-			{Group: 1, Replicas: []replica.ReplicaStatus{has(a, 5, a, b, gone), has(b, 5, a, b, gone)}},                                       // looks for a leader
-			{Group: 2, Replicas: []replica.ReplicaStatus{has(b, 9, a, gone, away), has(a, 7, a, gone, away)}},                                 // b only learns
-			{Group: 3, Replicas: []replica.ReplicaStatus{has(b, 7, b, c, gone, away, id.Drive{7}), has(c, 7, b, c, gone, away, id.Drive{7})}}, // equal
-			{Group: 4, Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 5}}},                                                     // of 0.2.0
+			// election in progress
+			{Group: 1, Replicas: []replica.ReplicaStatus{has(a, 5, a, b, gone), has(b, 5, a, b, gone)}},
+			// b is a learner
+			{Group: 2, Replicas: []replica.ReplicaStatus{has(b, 9, a, gone, away), has(a, 7, a, gone, away)}},
+			// equally up to date
+			{Group: 3, Replicas: []replica.ReplicaStatus{has(b, 7, b, c, gone, away, id.Drive{7}), has(c, 7, b, c, gone, away, id.Drive{7})}},
+			// runs release 0.2.0
+			{Group: 4, Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 5}}},
 			{Group: 5},
 		},
 	}}
@@ -58,7 +63,7 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 		if err != nil || len(l.Lost) != 3 || l.Lost[0].Number != 2 || l.Lost[1].Number != 3 || l.Lost[2].Number != 5 || len(l.Missing) != 3 {
 			t.Errorf("%+v, %v", l, err)
 		}
-		g.status.Groups[3].Replicas = g.status.Groups[3].Replicas[:1] // another one is silent now
+		g.status.Groups[3].Replicas = g.status.Groups[3].Replicas[:1] // another drive goes offline
 		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.told) > 0 {
 			t.Errorf("another drive is missing than the operator has seen: %v, %v", err, g.told)
 		}
@@ -85,7 +90,8 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 	})
 }
 
-// TestADriveThatComesBackIsNotOverridden: it may know more than the one from which the group was to go on.
+// TestReviveAbortsIfDriveReturns covers a returning drive that has newer data than the replica
+// chosen for recovery.
 func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 	a, b := id.Drive{1}, id.Drive{2}
 	has := func(d id.Drive, last uint64) replica.ReplicaStatus {
@@ -96,7 +102,7 @@ func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 		Groups: []replica.GroupStatus{{Group: 0, Replicas: []replica.ReplicaStatus{has(a, 5)}}},
 	}}
 	g.change = func(look int) {
-		if look == 3 { // the first was for the code, the second compared it
+		if look == 3 { // call 1 generated the code, and call 2 verified it
 			g.status.Drives = append(g.status.Drives, replica.DriveStatus{Drive: b})
 			g.status.Groups[0].Replicas = append(g.status.Groups[0].Replicas, has(b, 9))
 		}
@@ -119,7 +125,8 @@ func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 	})
 }
 
-// TestATimeoutNamesItsCause also if all groups go on, and the system group does not take the drives in.
+// TestReviveTimeoutIncludesCause covers the case where all groups recover but ResetStartTokens
+// keeps failing.
 func TestATimeoutNamesItsCause(t *testing.T) {
 	a := id.Drive{1}
 	g := &groups{told: map[uint32][]id.Drive{}, status: replica.Status{
