@@ -314,9 +314,9 @@ func (s *state) route(next *snapshot, nodes map[id.Node]*NodeView, claims map[id
 		st := s.last[drive]
 		st.ID = drive
 		if c, claimed := claims[drive]; !claimed {
-			st.Out, st.Reason = true, "no node says that it has the drive"
+			st.Out, st.Reason = true, "no node reports this drive"
 		} else if n := nodes[c.node]; n == nil || !n.Alive {
-			st.Out, st.Reason = true, "its node is not alive"
+			st.Out, st.Reason = true, "its node is unreachable"
 		}
 		r.drive.SetStatus(st)
 		if !ok {

@@ -95,7 +95,7 @@ func (s *started) heard(known string) started {
 type ErrMixedCopies struct{ Paths []string }
 
 func (e *ErrMixedCopies) Error() string {
-	return fmt.Sprintf("%s and the metadata of the cluster are of different ages: copies from different times were mixed. "+
+	return fmt.Sprintf("%s and the cluster metadata are from different points in time, because different backups were mixed. "+
 		"Stop all nodes and restore all data directories from the same backup. If only this one was restored and the other nodes are up to date, empty the directory instead: the cluster rebuilds its data",
 		strings.Join(e.Paths, ", "))
 }
@@ -213,7 +213,7 @@ func (c *Copies) write(dir string, s started) bool {
 		err = vfs.ReplaceFile(c.FS, dir, startFile, text)
 	}
 	if err != nil {
-		c.Logger.Warn("cannot note the start of a drive", "path", dir, "error", err)
+		c.Logger.Warn("cannot write the start token to a drive", "path", dir, "error", err)
 	}
 	return err == nil
 }

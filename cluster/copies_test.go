@@ -81,7 +81,7 @@ func (s *site) refused(err error, paths ...string) {
 	s.t.Helper()
 	var mixed *ErrMixedCopies
 	if !errors.As(err, &mixed) || len(mixed.Paths) != len(paths) || mixed.Paths[0] != paths[0] {
-		s.t.Errorf("%v, want a refusal of %v", err, paths)
+		s.t.Errorf("got %v, want a mismatch for %v", err, paths)
 	}
 }
 
@@ -101,12 +101,12 @@ func TestMixedCopiesAreRefused(t *testing.T) {
 	s.ok(s.start())
 	later := s.tokens()
 	if maps.Equal(known, later) {
-		t.Fatal("a second start has the tokens of the first")
+		t.Fatal("the second start reused the tokens of the first")
 	}
 	back(s.drives[0])
 	s.refused(s.start(), s.drives[0].Path)
 	if !maps.Equal(later, s.tokens()) {
-		t.Error("a refused start changes something")
+		t.Error("a rejected start modified the tokens")
 	}
 	s.ok(s.start(s.drives[1]))
 	s.restore(known)

@@ -87,10 +87,10 @@ const (
 
 func (c *DirectoryConfig) validate() error {
 	if c.Self.ID == (id.Node{}) || c.Routes == nil {
-		return errors.New("cluster: a Directory needs the node's ID and Routes")
+		return errors.New("cluster: DirectoryConfig requires Self.ID and Routes")
 	}
 	if c.Gossip != nil && (c.Ask == nil || c.Remote == nil) {
-		return errors.New("cluster: a Directory with Gossip needs Ask and Remote")
+		return errors.New("cluster: DirectoryConfig requires Poll and Remote when Gossip is set")
 	}
 	if c.Now == nil {
 		c.Now = time.Now

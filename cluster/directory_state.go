@@ -294,7 +294,7 @@ func (d *Directory) watch(ctx context.Context, metadata Metadata, layouts chan<-
 		a, err := metadata.Ask(inner, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{KnownVersion: known}}})
 		cancel()
 		if err != nil {
-			d.cfg.Logger.Debug("the layout cannot be read now", "error", err)
+			d.cfg.Logger.Debug("cannot read the cluster layout", "error", err)
 		} else if l := a.GetLayout(); l != nil && l.Version >= known {
 			known = l.Version
 			select {

@@ -74,7 +74,7 @@ func TestViewJoinsTheLayoutWithWhoIsThere(t *testing.T) {
 			}
 			address, ok := r.NodeOf(d.ID)
 			if ok == n.Local || ok && address != name+":9001" {
-				t.Errorf("the way to the drive of %s is %q", name, address)
+				t.Errorf("the address for the drive of %s is %q", name, address)
 			}
 			way, ok := r.routes.Drive(d.ID)
 			if f, remote := way.(*far); !ok || remote == n.Local || remote && f.address != name+":9001" || way.Status().Out {
@@ -100,7 +100,7 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(600 * time.Millisecond):
-			t.Fatal("nobody was told")
+			t.Fatal("no change was signaled")
 		}
 		synctest.Wait()
 		if d := r.found(t, "drive-c"); d.Alive || time.Since(d.Since) != 0 || d.Status.FreeBytes != 50 || d.State != metapb.Drive_ACTIVE {
@@ -112,7 +112,7 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 		}
 		way, ok := r.routes.Drive(driveID("drive-c"))
 		if !ok || !way.Status().Out {
-			t.Fatal("the route to a dead node's drive does not say that it is out")
+			t.Fatal("the route to a dead node's drive is not marked offline")
 		}
 		pass(time.Minute)
 		since := r.found(t, "drive-c").Since
@@ -129,7 +129,7 @@ func TestDeadNodeTakesNoShards(t *testing.T) {
 		}
 		way, _ = r.routes.Drive(driveID("drive-c"))
 		if address, _ := r.NodeOf(driveID("drive-c")); address != "elsewhere:1" || way.(*far).address != address || way.Status().Out {
-			t.Fatalf("the way leads to %q and %v", address, way)
+			t.Fatalf("got address %q and route %v", address, way)
 		}
 	})
 }
@@ -142,7 +142,7 @@ func TestNodeThatHangsIsNotAlive(t *testing.T) {
 		r.village.quietly("b:9001", func(h *home) { h.silent = true })
 		took := within(t, 5*time.Second, "b is not alive", func() bool { return !r.node(t, "b").Alive })
 		if took < pollAgain {
-			t.Errorf("one answer that did not come was enough, after %s", took)
+			t.Errorf("the node was marked dead after a single failed poll (%s)", took)
 		}
 		if d := r.found(t, "drive-b"); d.Alive || !r.found(t, "drive-c").Alive {
 			t.Errorf("%+v", d)
@@ -182,11 +182,11 @@ func TestGossipAloneKillsNobody(t *testing.T) {
 		})
 		synctest.Wait()
 		if r.node(t, "c").Alive || r.found(t, "drive-c").Alive {
-			t.Error("a node that goes is counted on")
+			t.Error("a leaving node is still considered alive")
 		}
 		pass(5 * time.Second)
 		if r.node(t, "c").Alive {
-			t.Error("a node that goes is counted on")
+			t.Error("a leaving node is still considered alive")
 		}
 	})
 }
@@ -283,7 +283,7 @@ func TestDrainingTakesNoShards(t *testing.T) {
 			t.Fatalf("%+v", d)
 		}
 		if len(r.View().Candidates()) != 4 {
-			t.Fatal("a draining drive is still there")
+			t.Fatal("a draining drive is missing from the candidates")
 		}
 	})
 }
@@ -304,7 +304,7 @@ func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 		asked := r.group.asks()
 		pass(time.Minute)
 		if n := r.group.asks() - asked; n > 13 {
-			t.Errorf("%d questions in a minute", n)
+			t.Errorf("%d queries in a minute", n)
 		}
 		version := set(metapb.Drive_ACTIVE)
 		began := time.Now()
@@ -313,14 +313,14 @@ func TestChangeOfLayoutIsSeenWithinTheInterval(t *testing.T) {
 			t.Errorf("a nudged change took %s: %v", time.Since(began), err)
 		}
 		if r.village.told() == 0 {
-			t.Error("the other nodes were not told")
+			t.Error("the other nodes were not notified")
 		}
 		r.group.setDown(true)
 		set(metapb.Drive_DRAINING)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := r.WaitLayout(ctx, r.group.index); err == nil {
-			t.Error("a layout that nobody answered is known")
+			t.Error("WaitLayout succeeded while the system group was down")
 		}
 		r.group.setDown(false)
 		within(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.found(t, "drive-b").State == metapb.Drive_DRAINING })
@@ -341,7 +341,7 @@ func TestWaysNeedNoLayout(t *testing.T) {
 		v.settle(front)
 		synctest.Wait()
 		if address, ok := r.NodeOf(driveID("drive-b2")); !ok || address != "b:9001" {
-			t.Fatalf("the way is %q", address)
+			t.Fatalf("address = %q", address)
 		}
 		if _, ok := r.routes.Drive(driveID("drive-b2")); !ok || len(r.Nodes()) != 1 || !r.Nodes()[0].Alive {
 			t.Fatalf("no route; peers: %v", r.Nodes())
@@ -400,7 +400,7 @@ func TestFreeSpaceIsNoChange(t *testing.T) {
 			t.Error("free space is not kept up to date")
 		}
 		if way, _ := r.routes.Drive(driveID("drive-b")); way.Status().FreeBytes != 7 {
-			t.Error("the route's is not")
+			t.Error("the route has stale free space")
 		}
 		select {
 		case <-changed:

@@ -68,19 +68,19 @@ type DriveChange struct {
 func DriveChanges() []DriveChange {
 	return []DriveChange{
 		{[]DriveState{DriveUnknown}, DriveActive, "its node registers it"},
-		{[]DriveState{DriveActive}, DriveFull, "its file system has no more than the reserve free"},
-		{[]DriveState{DriveFull}, DriveActive, "there is a quarter more than the reserve free"},
-		{[]DriveState{DriveActive, DriveFull, DriveDraining}, DriveDown, "an I/O error, a disk that hangs, a full file system, a directory that is not in place, or an unreachable node"},
-		{[]DriveState{DriveDown}, DriveActive, "it serves again"},
-		{[]DriveState{DriveDown}, DriveDraining, "it serves again, and was being emptied"},
+		{[]DriveState{DriveActive}, DriveFull, "free space on its file system falls to the reserve"},
+		{[]DriveState{DriveFull}, DriveActive, "free space exceeds the reserve by 25%"},
+		{[]DriveState{DriveActive, DriveFull, DriveDraining}, DriveDown, "an I/O error, a hung disk, a full file system, a missing directory, or an unreachable node"},
+		{[]DriveState{DriveDown}, DriveActive, "it comes back online"},
+		{[]DriveState{DriveDown}, DriveDraining, "it comes back online and was draining before"},
 		{[]DriveState{DriveActive, DriveFull, DriveDown}, DriveDraining, "an operator drains it or its node"},
-		{[]DriveState{DriveDraining}, DriveActive, "an operator ends that"},
-		{[]DriveState{DriveActive, DriveFull, DriveDown, DriveDraining}, DriveRetired, "it is drained, or removed by an operator, and empty"},
-		{[]DriveState{DriveDown}, DriveLost, "it is down for longer than `--repair-after`, or an empty directory is in its place"},
-		{[]DriveState{DriveActive, DriveFull, DriveDown, DriveDraining}, DriveLost, "an operator removes it with data on it"},
-		{[]DriveState{DriveLost}, DriveRetired, "all that it held is rebuilt"},
-		{[]DriveState{DriveRetired}, DriveLost, "a record names it after all"},
-		{[]DriveState{DriveLost, DriveRetired}, DriveActive, "its node has it again, and no operator removed it"},
+		{[]DriveState{DriveDraining}, DriveActive, "an operator cancels the drain"},
+		{[]DriveState{DriveActive, DriveFull, DriveDown, DriveDraining}, DriveRetired, "it is empty after being drained or removed by an operator"},
+		{[]DriveState{DriveDown}, DriveLost, "it is down for longer than `--repair-after`, or is replaced by an empty directory"},
+		{[]DriveState{DriveActive, DriveFull, DriveDown, DriveDraining}, DriveLost, "an operator removes it while it still holds data"},
+		{[]DriveState{DriveLost}, DriveRetired, "all of its data has been rebuilt"},
+		{[]DriveState{DriveRetired}, DriveLost, "metadata that still references it is found"},
+		{[]DriveState{DriveLost, DriveRetired}, DriveActive, "it reappears on its node and was not removed by an operator"},
 	}
 }
 
@@ -93,7 +93,7 @@ func CheckDriveChange(from, to metapb.Drive_State) error {
 			return nil
 		}
 	}
-	return kind.New(kind.InvalidArgument, "cluster: nothing leads a drive from %s to %s", from, to)
+	return kind.New(kind.InvalidArgument, "cluster: invalid drive state transition from %s to %s", from, to)
 }
 
 // EffectiveDriveState returns the lifecycle state of d. nodeDraining indicates that the drive's

@@ -77,6 +77,6 @@ func TestDriveChangesAreDocumented(t *testing.T) {
 		want.WriteString("| " + strings.Join(from, ", ") + " | " + c.To.String() + " | " + c.When + " |\n")
 	}
 	if want.WriteString("\n"); !strings.Contains(string(page), want.String()) {
-		t.Errorf("docs/cluster.md has another table of drive states; it should be\n%s", want.String())
+		t.Errorf("the drive state table in docs/cluster.md is out of date; want\n%s", want.String())
 	}
 }

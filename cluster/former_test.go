@@ -29,9 +29,9 @@ func TestANodeAtTheAddressOfAnotherDoesNotAnswerForIt(t *testing.T) {
 	}
 	all := s.targets()
 	if _, ok := all[other.ID]; !ok || len(all) != 2 {
-		t.Errorf("asked are %v", all)
+		t.Errorf("poll targets = %v", all)
 	}
 	if _, ok := all[away.ID]; !ok {
-		t.Error("a node that gossip has lost is not asked any more")
+		t.Error("a node missing from gossip is no longer polled")
 	}
 }

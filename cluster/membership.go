@@ -173,7 +173,7 @@ func (m Membership) putDrive(ctx context.Context, st *State, s node.Status, old 
 	}
 	if m.Directory != nil {
 		if other, ok := m.Directory.elsewhere(s.ID); ok {
-			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s: was its directory copied? A drive can be moved, but not be in two places", s.ID, s.Path, other)
+			return false, fmt.Errorf("cluster: drive %s (%s) is in use by node %s; was its directory copied? A drive can be moved, but two nodes cannot use it at the same time", s.ID, s.Path, other)
 		}
 	}
 	if old != nil {
@@ -287,13 +287,13 @@ func (m Membership) cluster(ctx context.Context) (erasure.Scheme, error) {
 	}
 	if c := a.GetCluster(); c != nil {
 		if string(c.Id) != string(m.Cluster[:]) {
-			return erasure.Scheme{}, kind.New(kind.Damaged, "the drives say cluster %s, their metadata says %x", m.Cluster, c.Id)
+			return erasure.Scheme{}, kind.New(kind.Damaged, "cluster ID mismatch: the drives belong to %s, but their metadata belongs to %x", m.Cluster, c.Id)
 		}
 		s := erasure.Scheme{K: int(c.K), M: int(c.M)}
 		return s, s.Validate()
 	}
 	if m.Scheme == (erasure.Scheme{}) { // only the founding nodes know the scheme
-		return erasure.Scheme{}, kind.New(kind.Unavailable, "the nodes that form the cluster have not written its record yet")
+		return erasure.Scheme{}, kind.New(kind.Unavailable, "the founding nodes have not written the cluster record yet")
 	}
 	return m.Scheme, m.apply(ctx, &State{}, &metapb.Command{Op: &metapb.Command_InitCluster{
 		InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: m.Cluster[:], Groups: m.Metadata.Groups(),
@@ -305,7 +305,7 @@ func byID(drives []*metapb.Drive) (map[id.Drive]*metapb.Drive, error) {
 	for _, d := range drives {
 		name, err := id.FromBytes[id.Drive](d.Id)
 		if err != nil {
-			return nil, fmt.Errorf("cluster: a drive's record: %w", err)
+			return nil, fmt.Errorf("cluster: invalid drive record: %w", err)
 		}
 		known[name] = d
 	}

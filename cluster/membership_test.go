@@ -58,7 +58,7 @@ func TestJoinRegistersNodeAndDrivesOnce(t *testing.T) {
 	}
 	// Callers wait for this version before writing, so it must include the drives.
 	if st.Version != index || again.Version != index {
-		t.Errorf("the layout that has the drives is said to be %d, and at the second start %d; want %d", st.Version, again.Version, index)
+		t.Errorf("layout version = %d, then %d after a restart; want %d", st.Version, again.Version, index)
 	}
 	other := member(g, aNode("b", "z"), newLocal("three"))
 	other.Cluster = clusterID("D")
@@ -98,7 +98,7 @@ func TestAFrontThatStartsAgainEndsItsEarlierLife(t *testing.T) {
 		join(t, member(g, n))
 	}
 	if names := listed(t, g); !slices.Equal(names, []string{"elsewhere", "second"}) {
-		t.Errorf("listed are %q", names)
+		t.Errorf("nodes = %q", names)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestAFrontThatStopsIsNotWaitedFor(t *testing.T) {
 		}
 	}
 	if names := listed(t, g); !slices.Equal(names, []string{"storage"}) {
-		t.Errorf("listed are %q", names)
+		t.Errorf("nodes = %q", names)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestMovedDriveKeepsItsState(t *testing.T) {
 		t.Fatalf("%v", rec)
 	}
 	if st := join(t, member(g, aNode("a", "za"), newLocal("two"))); len(st.Absent)+len(st.Lost) != 0 {
-		t.Fatalf("the node that it left misses it: %+v", st)
+		t.Fatalf("the previous node reports the moved drive as missing: %+v", st)
 	}
 }
 

@@ -115,17 +115,17 @@ const (
 func (c *Config) validate() error {
 	switch {
 	case c.Self.ID == (id.Node{}) || c.Self.PeerAddress == "":
-		return errors.New("forming: Config needs the node's ID and its address")
+		return errors.New("forming: Config requires a node ID and a peer address")
 	case c.Caller == nil:
-		return errors.New("forming: Config needs a Caller")
+		return errors.New("forming: Config requires a Caller")
 	case c.Expect < 0 || c.Expect > maxExpect || len(c.Self.Paths) > maxPaths:
 		return errors.New("forming: --expect or the number of drives is out of range")
 	case c.Expect > 0 && len(c.Self.Paths) == 0:
-		return errors.New("forming: --expect counts storage nodes; a node without drives only joins")
+		return errors.New("forming: --expect cannot be used on a node without drives, which can only join a cluster")
 	case c.Cluster.IsZero() && len(c.Self.Paths) > 0 && c.Store == nil:
-		return errors.New("forming: Config needs a Store")
+		return errors.New("forming: Config requires a Store")
 	case c.Expect > 0 && c.Design == nil:
-		return errors.New("forming: Config needs a Design")
+		return errors.New("forming: Config requires ChooseParams")
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader

@@ -80,7 +80,7 @@ func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 			continue
 		}
 		if err := vfs.ReplaceFile(fsys, dir, nodeFileName, append(text, '\n')); err != nil && votes[best] == 0 {
-			return id.Node{}, fmt.Errorf("forming: write %s of %s: %w", nodeFileName, dir, err)
+			return id.Node{}, fmt.Errorf("forming: write %s in %s: %w", nodeFileName, dir, err)
 		}
 	}
 	return best, nil
@@ -89,21 +89,21 @@ func NodeID(fsys vfs.FS, dirs []string, rand io.Reader) (id.Node, error) {
 func readNode(fsys vfs.FS, dir string) (id.Node, error) {
 	b, err := vfs.ReadFile(fsys, filepath.Join(dir, nodeFileName), maxFile)
 	if err != nil {
-		return id.Node{}, fmt.Errorf("%w %s of %s: %w", errUnread, nodeFileName, dir, err)
+		return id.Node{}, fmt.Errorf("%w %s in %s: %w", errUnread, nodeFileName, dir, err)
 	}
 	var f nodeFile
 	if err := json.Unmarshal(b, &f); err != nil {
-		return id.Node{}, fmt.Errorf("forming: %s of %s: %w", nodeFileName, dir, err)
+		return id.Node{}, fmt.Errorf("forming: parse %s in %s: %w", nodeFileName, dir, err)
 	}
 	if f.Format < 1 || f.Format > formatVersion {
-		return id.Node{}, fmt.Errorf("forming: %s of %s has format %d, this program knows up to %d", nodeFileName, dir, f.Format, formatVersion)
+		return id.Node{}, fmt.Errorf("forming: %s in %s has unsupported format %d (newest supported: %d)", nodeFileName, dir, f.Format, formatVersion)
 	}
 	n, err := id.Parse[id.Node](f.Node)
 	if err == nil && n == (id.Node{}) {
 		err = id.ErrInvalid
 	}
 	if err != nil {
-		return id.Node{}, fmt.Errorf("forming: the ID in %s of %s: %w", nodeFileName, dir, err)
+		return id.Node{}, fmt.Errorf("forming: invalid node ID in %s in %s: %w", nodeFileName, dir, err)
 	}
 	return n, nil
 }
@@ -150,14 +150,14 @@ func (f Files) Load() (*formpb.Saved, error) {
 func (f Files) read(dir string) (*formpb.Saved, error) {
 	b, err := vfs.ReadFile(f.FS, filepath.Join(dir, formingName), maxFile)
 	if err != nil {
-		return nil, fmt.Errorf("%w %s of %s: %w", errUnread, formingName, dir, err)
+		return nil, fmt.Errorf("%w %s in %s: %w", errUnread, formingName, dir, err)
 	}
 	s := &formpb.Saved{}
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, s); err != nil {
-		return nil, fmt.Errorf("forming: %s of %s: %w", formingName, dir, err)
+		return nil, fmt.Errorf("forming: parse %s in %s: %w", formingName, dir, err)
 	}
 	if s.Format < 1 || s.Format > formatVersion {
-		return nil, fmt.Errorf("forming: %s of %s has format %d, this program knows up to %d", formingName, dir, s.Format, formatVersion)
+		return nil, fmt.Errorf("forming: %s in %s has unsupported format %d (newest supported: %d)", formingName, dir, s.Format, formatVersion)
 	}
 	return s, nil
 }
@@ -174,7 +174,7 @@ func (f Files) save(s *formpb.Saved, dirs []string) error {
 	}
 	for _, dir := range dirs {
 		if err := vfs.ReplaceFile(f.FS, dir, formingName, append(b, '\n')); err != nil {
-			return fmt.Errorf("forming: write %s of %s: %w", formingName, dir, err)
+			return fmt.Errorf("forming: write %s in %s: %w", formingName, dir, err)
 		}
 	}
 	return nil

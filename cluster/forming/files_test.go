@@ -30,7 +30,7 @@ func TestNodeIDStays(t *testing.T) {
 	mem := vfs.NewMem()
 	a := nodeIDOf(t, mem, 1, "/d1", "/d2", "/d3")
 	if a == (id.Node{}) || nodeIDOf(t, mem, 2, "/d3", "/d2", "/d1") != a {
-		t.Fatal("it changed at the second start")
+		t.Fatal("the ID changed on the second start")
 	}
 	// Simulate a power failure right after the ID was returned.
 	for seed := range uint64(20) {
@@ -39,10 +39,10 @@ func TestNodeIDStays(t *testing.T) {
 		}
 	}
 	if nodeIDOf(t, mem, 4, "/d1", "/new", "/new2") != a { // the other two directories were replaced
-		t.Fatal("it left with two of three directories")
+		t.Fatal("the ID changed after two of three directories were replaced")
 	}
 	if b := nodeIDOf(t, mem, 5, "/wiped"); b == a {
-		t.Fatal("a wiped node is the same one")
+		t.Fatal("a wiped node kept its ID")
 	}
 }
 
@@ -55,10 +55,10 @@ func TestMostDirectoriesNameTheNode(t *testing.T) {
 		t.Fatalf("%s, a is %s, b is %s", got, a, b)
 	}
 	if got := nodeIDOf(t, mem, 3, "/b3"); got != a {
-		t.Fatal("the moved directory still names the node that it left")
+		t.Fatal("the moved directory still has the ID of its previous node")
 	}
 	if got := nodeIDOf(t, mem, 4, "/b1", "/a1"); got == a || got == b {
-		t.Fatal("it took an ID that another node may have: as many directories name either")
+		t.Fatal("an existing ID was reused after a tie")
 	}
 }
 
@@ -72,7 +72,7 @@ func TestUnreadableDirectory(t *testing.T) {
 		t.Fatal("a failed drive changes the node")
 	}
 	if n, err := NodeID(broken, []string{"/new", "/d2"}, random(3)); err == nil {
-		t.Fatalf("a new ID %s while the old one may stand where nothing can be read", n)
+		t.Fatalf("generated new ID %s although a directory is unreadable", n)
 	}
 	f := Files{broken, []string{"/d1", "/d2"}}
 	if err := f.Save(&formpb.Saved{Sequence: 1}); err == nil {
@@ -82,7 +82,7 @@ func TestUnreadableDirectory(t *testing.T) {
 		t.Error(s, err)
 	}
 	if _, err := (Files{broken, []string{"/d2"}}).Load(); err == nil {
-		t.Error("nothing can be read, and nothing is said")
+		t.Error("Load succeeded although no directory is readable")
 	}
 	if err := vfs.ReplaceFile(mem, "/d3", formingName, []byte(`{"format":2}`)); err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestSaveSurvivesAPowerCut(t *testing.T) {
 			for i := range dirs { // any single directory must be enough
 				again := Files{after.Crash(rand.New(rand.NewPCG(seed, 1))), dirs[i : i+1]}
 				if s, err := again.Load(); err != nil || !proto.Equal(s, got) {
-					t.Fatalf("after %d calls, directory %d says %v, not %v: %v", calls, i, s, got, err)
+					t.Fatalf("after %d calls, directory %d has %v, want %v: %v", calls, i, s, got, err)
 				}
 			}
 			if done && seed == 7 {

@@ -82,7 +82,7 @@ func (f *Former) resume() error {
 	}
 	plan, err := planOf(p)
 	if err != nil {
-		return fmt.Errorf("forming: the plan that was written down: %w", err)
+		return fmt.Errorf("forming: invalid saved plan: %w", err)
 	}
 	if f.saved.Phase == formpb.Phase_COMMITTED && plan.Cluster == f.member {
 		f.member = id.Cluster{} // the drives are formatted, but MarkJoined was not called
@@ -203,7 +203,7 @@ func (f *Former) judge(planID, cluster []byte) formpb.Hello_Verdict {
 func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 	n, err := id.FromBytes[id.Node](h.GetSelf().GetId())
 	if err != nil || len(h.Self.Paths) > maxPaths || len(h.Known) > maxAddresses {
-		return n, fmt.Errorf("forming: a greeting that makes no sense")
+		return n, fmt.Errorf("forming: invalid Hello message")
 	}
 	if n == f.cfg.Self.ID {
 		return n, nil
@@ -225,7 +225,7 @@ func (f *Former) hear(h *formpb.Hello) (id.Node, error) {
 func (f *Former) write(phase formpb.Phase, plan *formpb.Plan) error {
 	next := &formpb.Saved{Sequence: f.saved.Sequence + 1, Phase: phase, Plan: plan}
 	if err := f.cfg.Store.Save(proto.CloneOf(next)); err != nil {
-		return fmt.Errorf("forming: write down the plan: %w", err)
+		return fmt.Errorf("forming: save plan: %w", err)
 	}
 	f.saved = next
 	if phase == formpb.Phase_ACCEPTED {

@@ -147,7 +147,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 			h.boot()
 			p.within(time.Minute, "it knows it", h.formed)
 			if again := h.result.Plan != nil; again == after || again && !reflect.DeepEqual(h.result.Plan, plan) {
-				t.Fatalf("after a crash in Settle: %+v", h.result)
+				t.Fatalf("after a crash in MarkJoined: %+v", h.result)
 			}
 			err = h.former.Settle(plan.Cluster)
 			if err != nil {
@@ -158,7 +158,7 @@ func crashOne(t *testing.T, who, write int, after bool, away time.Duration) {
 		}
 		h.down()
 		if h.disk.saved.Phase != formpb.Phase_MEMBER || h.disk.saved.Plan != nil {
-			t.Fatalf("a settled node still says %v", h.disk.saved)
+			t.Fatalf("saved state after MarkJoined: %v", h.disk.saved)
 		}
 	}
 	p.stopAll()
@@ -366,7 +366,7 @@ func TestMismatchNamesTheNode(t *testing.T) {
 		for _, want := range []string{"waiting for 2 more nodes to form the cluster; here: node1, node2", "node3 (host3:9001) was started with --expect 5, this node with --expect 4",
 			"node4 (host4:9001) was started with --scheme 4+4, this node with 0+0"} {
 			if !strings.Contains(text, want) {
-				t.Errorf("%q is not said:\n%s", want, text)
+				t.Errorf("the log does not contain %q:\n%s", want, text)
 			}
 		}
 		if p.all(hosts[0])() || p.all(hosts[2])() {
@@ -460,7 +460,7 @@ func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f.phase() != formpb.Phase_ACCEPTED {
-			t.Fatal("an old answer ended the plan")
+			t.Fatal("a stale response aborted the plan")
 		}
 		// The same response to a request about the plan does abort it.
 		f.cfg.Caller = late{wire{h}, func() *formpb.Hello { return old }}
@@ -469,7 +469,7 @@ func TestOldAnswerDoesNotEndAPlan(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f.phase() != formpb.Phase_IDLE {
-			t.Fatal("the plan goes on for ever")
+			t.Fatal("the plan was not aborted")
 		}
 	})
 }

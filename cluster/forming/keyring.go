@@ -29,7 +29,7 @@ func (f *Former) AwaitKeyring(ctx context.Context, cluster id.Cluster, take func
 		if !errors.Is(err, rpc.ErrSecret) && !errors.Is(err, rpc.ErrReplaced) {
 			refused = 0
 		} else if refused++; refused == refusedRounds {
-			return fmt.Errorf("forming: the cluster's root key: %w", err)
+			return fmt.Errorf("forming: fetch the cluster's root key: %w", err)
 		}
 		if now := time.Now(); now.Sub(said) >= sayEvery {
 			said = now
@@ -75,7 +75,7 @@ func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take fun
 		case failed != nil:
 			away = failed
 		case !bytes.Equal(a.Cluster, cluster[:]) || len(a.Keyring) == 0:
-			soon = fmt.Errorf("%s does not know it yet", address)
+			soon = fmt.Errorf("%s does not have the root key yet", address)
 		default: // pass on every response, because some may be newer than others
 			if failed = take(a.Keyring); failed == nil {
 				found = true
@@ -89,5 +89,5 @@ func (f *Former) askForKeyring(ctx context.Context, cluster id.Cluster, take fun
 			return found, err
 		}
 	}
-	return found, errors.New("no node of the cluster is known: give one by --join")
+	return found, errors.New("no cluster node is known; specify one with --join")
 }

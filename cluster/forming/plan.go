@@ -54,7 +54,7 @@ func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*form
 	}
 	d, err := cfg.Design(counts, cfg.Scheme)
 	if err != nil {
-		return nil, fmt.Errorf("forming: a cluster of these nodes: %w", err)
+		return nil, fmt.Errorf("forming: cannot form a cluster from these nodes: %w", err)
 	}
 	p := &formpb.Plan{Coordinator: self[:], K: uint32(d.Scheme.K), M: uint32(d.Scheme.M), Groups: uint32(d.Groups), Replicas: uint32(d.Replicas),
 		CreatedMs: now.UnixMilli(), Expect: uint32(cfg.Expect)}
@@ -74,11 +74,11 @@ func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*form
 		p.Nodes = append(p.Nodes, planned)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("forming: random identifiers: %w", err)
+		return nil, fmt.Errorf("forming: generate IDs: %w", err)
 	}
 	if cfg.Draw != nil {
 		if p.Keyring, err = cfg.Draw(id.Cluster(p.Cluster)); err != nil {
-			return nil, fmt.Errorf("forming: root key: %w", err)
+			return nil, fmt.Errorf("forming: generate root key: %w", err)
 		}
 	}
 	_, err = planOf(p)
@@ -87,39 +87,39 @@ func draw(nodes []*formpb.Info, self id.Node, cfg *Config, now time.Time) (*form
 
 // parsePlan validates a plan from any source and converts it to a Plan.
 func planOf(p *formpb.Plan) (*Plan, error) {
-	bad := func(what string) (*Plan, error) { return nil, fmt.Errorf("forming: a plan with %s", what) }
+	bad := func(what string) (*Plan, error) { return nil, fmt.Errorf("forming: invalid plan: %s", what) }
 	plan := &Plan{Scheme: erasure.Scheme{K: int(p.GetK()), M: int(p.GetM())}, Groups: int(p.GetGroups()), Replicas: int(p.GetReplicas()),
 		Created: time.UnixMilli(p.GetCreatedMs()), Keyring: p.GetKeyring(), expect: int(p.GetExpect())}
 	var err error
 	if plan.Cluster, err = id.FromBytes[id.Cluster](p.GetCluster()); err != nil || plan.Cluster.IsZero() || len(p.Id) != id.Size {
-		return bad("no identifiers")
+		return bad("missing plan ID or cluster ID")
 	}
 	if plan.Coordinator, err = id.FromBytes[id.Node](p.Coordinator); err != nil {
-		return bad("no coordinator")
+		return bad("missing coordinator")
 	}
 	if err := plan.Scheme.Validate(); err != nil {
-		return nil, fmt.Errorf("forming: a plan: %w", err)
+		return nil, fmt.Errorf("forming: invalid plan: %w", err)
 	}
 	if len(p.Nodes) != plan.expect || plan.expect < 1 || plan.expect > maxExpect || plan.Groups < 1 || plan.Replicas < 1 {
-		return bad("counts out of range")
+		return bad("node, group or replica count out of range")
 	}
 	if !inPlan(p, plan.Coordinator) {
-		return bad("a coordinator that is not part of it")
+		return bad("the coordinator is not one of the nodes")
 	}
 	drives := map[id.Drive]bool{}
 	for i, n := range p.Nodes {
 		if len(n.Info.GetId()) != id.Size || i > 0 && bytes.Compare(n.Info.Id, p.Nodes[i-1].Info.Id) <= 0 {
-			return bad("nodes out of order")
+			return bad("node IDs are invalid or not sorted")
 		}
 		node := PlannedNode{Self: Self{ID: id.Node(n.Info.Id), Name: n.Info.Name, Zone: n.Info.Zone, PeerAddress: n.Info.PeerAddress,
 			GossipAddress: n.Info.GossipAddress, S3Address: n.Info.S3Address, Paths: n.Info.Paths}}
 		if len(n.Drives) == 0 || len(n.Drives) > maxPaths {
-			return bad("a node without drives, or with too many")
+			return bad("a node has no drives or too many drives")
 		}
 		for _, d := range n.Drives {
 			name, err := id.FromBytes[id.Drive](d.Id)
 			if err != nil || name.IsZero() || drives[name] {
-				return bad("a drive ID missing or twice")
+				return bad("missing or duplicate drive ID")
 			}
 			drives[name] = true
 			node.Drives = append(node.Drives, PlannedDrive{ID: name, Path: d.Path})

@@ -43,7 +43,7 @@ func (f *Former) Register(s *rpc.Server) error {
 	return s.Handle(desc, f, map[string]rpc.Roles{"Hello": rpc.Anyone, "Accept": rpc.Forming, "Decide": rpc.Forming | rpc.Storage})
 }
 
-var errNobody = errors.New("forming: a call of nobody")
+var errNobody = errors.New("forming: caller is not authenticated")
 
 func (f *Former) serveHello(ctx context.Context, h *formpb.Hello) (*formpb.Hello, error) {
 	peer, ok := rpc.PeerOf(ctx)

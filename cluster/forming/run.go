@@ -68,7 +68,7 @@ func (f *Former) decided(ctx context.Context) (Result, bool, error) {
 		f.mu.Unlock()
 		f.spread(ctx, p)
 		f.mu.Lock()
-		f.cfg.Logger.Info("the cluster is formed", "cluster", plan.Cluster, "nodes", len(plan.Nodes), "scheme", plan.Scheme.String())
+		f.cfg.Logger.Info("cluster formed", "cluster", plan.Cluster, "nodes", len(plan.Nodes), "scheme", plan.Scheme.String())
 		return Result{Cluster: plan.Cluster, Plan: plan}, true, ctx.Err()
 	}
 	return Result{}, false, nil
@@ -266,7 +266,7 @@ func (f *Former) coordinate(ctx context.Context, p *formpb.Plan) error {
 		f.mu.Unlock()
 		return nil
 	}
-	f.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes do not answer", waiting)))
+	f.cfg.Logger.Warn("canceled the plan for a new cluster; trying again", "reason", cmp.Or(refused, fmt.Sprintf("%d nodes did not respond", waiting)))
 	err := f.write(formpb.Phase_IDLE, nil)
 	f.notBefore = time.Now().Add(f.pause())
 	f.mu.Unlock()

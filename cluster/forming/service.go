@@ -20,7 +20,7 @@ func (f *Former) onHello(peer id.Node, h *formpb.Hello) (*formpb.Hello, error) {
 		return nil, err
 	}
 	if n != peer {
-		return nil, fmt.Errorf("forming: node %s says that it is %s", peer, n)
+		return nil, fmt.Errorf("forming: node %s claims to be node %s", peer, n)
 	}
 	a := f.hello()
 	a.Verdict = f.judge(h.PlanId, h.Cluster)
@@ -41,18 +41,18 @@ func (f *Former) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error)
 		return nil, err
 	}
 	if plan.Coordinator != peer {
-		return no("the plan is another node's")
+		return no("the sender is not the plan's coordinator")
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch f.phase() {
 	case formpb.Phase_MEMBER:
-		return no("it belongs to cluster %s", f.member)
+		return no("node already belongs to cluster %s", f.member)
 	case formpb.Phase_ACCEPTED, formpb.Phase_COMMITTED:
 		if bytes.Equal(f.saved.Plan.Id, p.Id) {
 			return &formpb.Outcome{Done: true}, nil
 		}
-		return no("it has accepted another plan, that of node %x", f.saved.Plan.Coordinator)
+		return no("node has already accepted a plan from node %x", f.saved.Plan.Coordinator)
 	}
 	if reason := f.objection(plan); reason != "" {
 		return no("%s", reason)
@@ -67,10 +67,10 @@ func (f *Former) onAccept(peer id.Node, p *formpb.Plan) (*formpb.Outcome, error)
 // rejectionReason returns the reason why this node cannot accept p, or "" if it can.
 func (f *Former) objection(p *Plan) string {
 	if p.expect != f.cfg.Expect {
-		return fmt.Sprintf("it expects %d nodes and not %d", f.cfg.Expect, p.expect)
+		return fmt.Sprintf("node expects %d nodes, but the plan has %d", f.cfg.Expect, p.expect)
 	}
 	if s := f.cfg.Scheme; s.K != 0 && s != p.Scheme {
-		return fmt.Sprintf("it wants the scheme %s and not %s", s, p.Scheme)
+		return fmt.Sprintf("node requires scheme %s, but the plan has %s", s, p.Scheme)
 	}
 	for _, n := range p.Nodes {
 		if n.ID != f.cfg.Self.ID {
@@ -81,11 +81,11 @@ func (f *Former) objection(p *Plan) string {
 			paths = append(paths, d.Path)
 		}
 		if !slices.Equal(paths, f.cfg.Self.Paths) {
-			return "it has other drives by now"
+			return "the node's drives have changed"
 		}
 		return ""
 	}
-	return "it is not part of the plan"
+	return "node is not part of the plan"
 }
 
 // onDecide handles the notification that a plan was committed or aborted.
@@ -94,7 +94,7 @@ func (f *Former) onDecide(peer id.Node, d *formpb.Decision) (*formpb.Outcome, er
 	defer f.mu.Unlock()
 	phase := f.phase()
 	if phase == formpb.Phase_MEMBER || phase == formpb.Phase_IDLE || !bytes.Equal(f.saved.Plan.Id, d.PlanId) {
-		return no("it has no such plan")
+		return no("unknown plan")
 	}
 	if !inPlan(f.saved.Plan, peer) {
 		return no("node %s is not part of the plan", peer)
@@ -105,9 +105,9 @@ func (f *Former) onDecide(peer id.Node, d *formpb.Decision) (*formpb.Outcome, er
 			return nil, err
 		}
 	case !d.Commit && phase == formpb.Phase_COMMITTED:
-		return no("the plan holds")
+		return no("the plan is already committed")
 	case !d.Commit && !bytes.Equal(f.saved.Plan.Coordinator, peer[:]):
-		return no("only its coordinator gives a plan up")
+		return no("only the coordinator can abort a plan")
 	case !d.Commit:
 		if err := f.write(formpb.Phase_IDLE, nil); err != nil {
 			return nil, err

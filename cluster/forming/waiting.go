@@ -59,7 +59,7 @@ func (f *Former) waiting(now time.Time) string {
 	silent := f.silent()
 	text := "waiting for " + Some(1, shortNames(silent), "node") + " to join its cluster; to form a new cluster, set --expect"
 	if f.cfg.Had != "" {
-		text = "all drives are empty, but this node had a cluster: waiting for " + Some(1, shortNames(silent), "node") + " of it. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.Had + " on all nodes and restart them"
+		text = "all drives are empty, but this node previously belonged to a cluster: waiting for " + Some(1, shortNames(silent), "node") + " of that cluster. Check that the drives are mounted; to form a new cluster, delete " + f.cfg.Had + " on all nodes and restart them"
 	}
 	switch {
 	case f.phase() == formpb.Phase_ACCEPTED:
@@ -74,7 +74,7 @@ func (f *Former) waiting(now time.Time) string {
 		case missing > 0:
 			text = "waiting for " + Some(missing, shortNames(silent), "node") + " to form the cluster; here: " + strings.Join(here, ", ")
 		case len(silent) >= f.cfg.Expect:
-			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start what is missing, or remove it from --join"
+			text = "waiting for " + strings.Join(shortNames(silent), ", ") + " to respond, because a cluster may already exist there. Start the missing nodes, or remove them from --join"
 		default:
 			text = fmt.Sprintf("all %d nodes are here; waiting for %s to form the cluster", f.cfg.Expect, here[0])
 		}
@@ -161,11 +161,11 @@ func otherSecret(strangers []string, peers int) string {
 	names := strings.Join(strangers, ", ")
 	switch {
 	case peers >= len(strangers):
-		return fmt.Sprintf("another cluster secret is in use on %s: copy %s from this node to %[1]s, and restart the server there", names, rpc.SecretFiles)
+		return fmt.Sprintf("a different cluster secret is in use on %s: copy %s from this node to %[1]s, and restart the server there", names, rpc.SecretFiles)
 	case peers == 0 && len(strangers) > 1:
-		return fmt.Sprintf("this node has another cluster secret than %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, strangers[0])
+		return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from %s to this node, and restart the server here", names, rpc.SecretFiles, strangers[0])
 	}
-	return fmt.Sprintf("this node has another cluster secret than %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
+	return fmt.Sprintf("this node has a different cluster secret from %s: copy %s from a node of the cluster to the nodes that differ, and restart the server there", names, rpc.SecretFiles)
 }
 
 // failureReason returns a short description of a failed call. It returns "" for a refused
@@ -195,7 +195,7 @@ func (f *Former) waitingForPlan(now time.Time) string {
 	}
 	text := "waiting for " + name + " to confirm the new cluster"
 	if now.Sub(f.accepted) > time.Minute {
-		text += "; nothing is stored yet. If that node failed for good, stop all nodes, delete node.json and forming.json in their data directories, and start them again"
+		text += "; no data is stored yet. If that node has failed permanently, stop all nodes, delete node.json and forming.json in their data directories, and start them again"
 	}
 	return text
 }

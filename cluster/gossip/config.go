@@ -34,11 +34,11 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Self.ID == (id.Node{}) || c.Self.Cluster.IsZero():
-		return errors.New("gossip: Config needs the node's ID and its cluster")
+		return errors.New("gossip: Config requires a node ID and a cluster ID")
 	case len(c.Secrets) == 0:
-		return errors.New("gossip: Config needs the cluster secret")
+		return errors.New("gossip: Config requires a cluster secret")
 	case c.Listen == "" && c.Transport == nil:
-		return errors.New("gossip: Config needs an address to listen on")
+		return errors.New("gossip: Config requires a listen address")
 	}
 	if c.Seeds == nil {
 		c.Seeds = func(context.Context) []string { return nil }

@@ -115,7 +115,7 @@ func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 func (g *Gossip) admit(m *memberlist.Node) error {
 	n, err := decode(m.Meta)
 	if err == nil && n.Cluster != g.cfg.Self.Cluster {
-		err = fmt.Errorf("gossip: node %s at %s belongs to cluster %s, this is %s", n.ID, m.Address(), n.Cluster, g.cfg.Self.Cluster)
+		err = fmt.Errorf("gossip: node %s at %s belongs to cluster %s, but this node belongs to %s", n.ID, m.Address(), n.Cluster, g.cfg.Self.Cluster)
 	}
 	if err != nil && g.limited.allow("admit "+m.Address(), time.Now()) {
 		g.cfg.Logger.Warn("rejected a node", "address", m.Address(), "error", err)

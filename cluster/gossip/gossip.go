@@ -95,10 +95,10 @@ func Start(cfg Config) (*Gossip, error) {
 func addresses(o *memberlist.Config, listen, advertise string) error {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {
-		return fmt.Errorf("gossip: the address to listen on: %w", err)
+		return fmt.Errorf("gossip: invalid listen address: %w", err)
 	}
 	if o.BindPort, err = strconv.Atoi(port); err != nil {
-		return fmt.Errorf("gossip: the port of %s: %w", listen, err)
+		return fmt.Errorf("gossip: invalid port in %s: %w", listen, err)
 	}
 	o.BindAddr, o.AdvertisePort = "0.0.0.0", o.BindPort
 	if host != "" {
@@ -110,10 +110,10 @@ func addresses(o *memberlist.Config, listen, advertise string) error {
 		return nil
 	}
 	if host, port, err = net.SplitHostPort(advertise); err != nil {
-		return fmt.Errorf("gossip: the address to advertise: %w", err)
+		return fmt.Errorf("gossip: invalid advertise address: %w", err)
 	}
 	if o.AdvertisePort, err = strconv.Atoi(port); err != nil {
-		return fmt.Errorf("gossip: the port of %s: %w", advertise, err)
+		return fmt.Errorf("gossip: invalid port in %s: %w", advertise, err)
 	}
 	o.AdvertiseAddr, err = address(host)
 	return err
@@ -172,7 +172,7 @@ func (g *Gossip) tell() {
 // Update replaces the metadata that this node advertises. The node ID and cluster ID cannot change.
 func (g *Gossip) Update(self Node) error {
 	if self.ID != g.cfg.Self.ID || self.Cluster != g.cfg.Self.Cluster {
-		return errors.New("gossip: a node does not change its ID or cluster")
+		return errors.New("gossip: cannot change the node ID or cluster ID")
 	}
 	if _, err := self.encode(); err != nil {
 		return err
@@ -181,7 +181,7 @@ func (g *Gossip) Update(self Node) error {
 	g.self = self
 	g.mu.Unlock()
 	if err := g.list.UpdateNode(time.Second); err != nil {
-		g.cfg.Logger.Debug("what this node says of itself has not reached another yet", "error", err)
+		g.cfg.Logger.Debug("node metadata update has not reached any peer yet", "error", err)
 	}
 	return nil
 }
@@ -204,10 +204,10 @@ func (g *Gossip) Leave() error {
 		return nil
 	}
 	if err := g.list.UpdateNode(leavePatience); err != nil {
-		g.cfg.Logger.Debug("the news that this node is leaving was cut short", "error", err)
+		g.cfg.Logger.Debug("could not finish broadcasting the leaving flag", "error", err)
 	}
 	if err := g.list.Leave(leavePatience); err != nil { // fewer retransmissions than memberlist wants
-		g.cfg.Logger.Debug("the news that this node leaves was cut short", "error", err)
+		g.cfg.Logger.Debug("could not finish broadcasting the leave message", "error", err)
 	}
 	return nil
 }

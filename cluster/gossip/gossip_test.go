@@ -175,7 +175,7 @@ func TestNodesFindEachOtherAndTellAllOfThemselves(t *testing.T) {
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody was told of the update")
+			t.Error("the update was not signaled")
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestDeathIsNoticedInTime(t *testing.T) {
 			})
 			worst, sum = max(worst, took), sum+took
 			if took < time.Second {
-				t.Errorf("it had only %s to object", took)
+				t.Errorf("the node was declared dead after only %s", took)
 			}
 			w.net.silence(host(5), false)
 			w.within(40*time.Second, "5 is back", func() bool { return w.seen(1) == "2 3 4 5 6" && w.seen(5) == "1 2 3 4 6" })
@@ -330,7 +330,7 @@ func TestAnotherSecretIsNotUnderstood(t *testing.T) {
 			t.Errorf("they see %q, %q, %q", w.seen(1), w.seen(2), w.seen(3))
 		}
 		for _, n := range []int{1, 3} {
-			if c := w.logs[n].count("another cluster secret"); c < 1 || c > 12 {
+			if c := w.logs[n].count("different cluster secret"); c < 1 || c > 12 {
 				t.Errorf("node %d says so %d times in five minutes:\n%s", n, c, w.logs[n])
 			}
 		}
@@ -368,7 +368,7 @@ func TestNudgeReachesAll(t *testing.T) {
 		time.Sleep(time.Minute)
 		select {
 		case <-changed:
-			t.Error("a nudge goes round for ever")
+			t.Error("the notification is still being relayed")
 		default:
 		}
 	})
@@ -453,7 +453,7 @@ func TestWhatANodeSaysComesBackWhole(t *testing.T) {
 	n.Name = strings.Repeat("n", 255)
 	n.PeerAddress = strings.Repeat("p", 200)
 	if _, err := n.encode(); err == nil {
-		t.Fatal("more than memberlist takes")
+		t.Fatal("encode accepted metadata over memberlist's limit")
 	}
 }
 

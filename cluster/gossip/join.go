@@ -75,7 +75,7 @@ func (g *Gossip) resolve(ctx context.Context, seeds []string) (addresses []strin
 			addresses = append(addresses, seed)
 		}
 		if err != nil && ctx.Err() == nil && g.limited.allow("resolve "+seed, time.Now()) {
-			g.cfg.Logger.Warn("cannot resolve a name of --join; retrying", "name", seed, "error", err)
+			g.cfg.Logger.Warn("cannot resolve a --join host name; retrying", "name", seed, "error", err)
 		}
 	}
 	return addresses[:min(len(addresses), maxSeeds)]
@@ -117,14 +117,14 @@ func (g *Gossip) missing(seeds []string) map[string]bool {
 
 // errClosed replaces the EOF that a join returns both when the peer cannot decrypt the request and
 // when it is shutting down.
-var errClosed = errors.New("it closed the connection without an answer: it may be stopping, have another cluster secret, or listen for something else there")
+var errClosed = errors.New("the peer closed the connection without responding; it may be shutting down, use a different cluster secret, or run another service on that port")
 
 // join tries to join the node at address. Failures are not logged if the node left gracefully.
 func (g *Gossip) join(address string, left bool) {
 	n, err := g.list.Join([]string{address})
 	switch {
 	case n > 0:
-		g.cfg.Logger.Debug("joined the gossip", "address", address)
+		g.cfg.Logger.Debug("joined a gossip peer", "address", address)
 	case err == nil || left:
 	default:
 		if strings.HasSuffix(strings.TrimSpace(err.Error()), "EOF") {

@@ -66,7 +66,7 @@ func (g *Gossip) dropKeys() {
 	for k, end := range g.retired {
 		if !time.Now().Before(end) {
 			if err := g.keys.RemoveKey([]byte(k)); err != nil {
-				g.cfg.Logger.Warn("an old gossip key is still accepted", "error", err)
+				g.cfg.Logger.Warn("cannot remove an expired gossip key", "error", err)
 			}
 			delete(g.retired, k)
 		}

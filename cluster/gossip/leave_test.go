@@ -80,7 +80,7 @@ func TestClosedConnectionIsNoProofOfAnotherSecret(t *testing.T) {
 		}()
 		w.start(2, nil)
 		w.within(time.Minute, "the log says so", func() bool { return w.logs[2].count("cannot connect to the gossip") > 0 })
-		if text := w.logs[2].String(); !strings.Contains(text, "closed the connection") || strings.Contains(text, "it has another cluster secret") {
+		if text := w.logs[2].String(); !strings.Contains(text, "closed the connection") || strings.Contains(text, "with a different cluster secret") {
 			t.Error(text)
 		}
 	})

@@ -56,7 +56,7 @@ func (l *logLines) Write(b []byte) (int, error) {
 			host = h
 		}
 		if g.limited.allow("secret "+host, time.Now()) {
-			g.cfg.Logger.Warn("ignoring a node with another cluster secret", "address", from)
+			g.cfg.Logger.Warn("ignoring a node with a different cluster secret", "address", from)
 		}
 		return len(b), nil
 	}

@@ -47,7 +47,7 @@ const (
 	levelsLen    = 4   // two uint16 values
 )
 
-var errMeta = errors.New("gossip: what a member says of itself does not make sense")
+var errMeta = errors.New("gossip: invalid member metadata")
 
 // encode returns n in the wire format described in the package comment.
 func (n Node) encode() ([]byte, error) {
@@ -63,12 +63,12 @@ func (n Node) encode() ([]byte, error) {
 	b = append(b, flags)
 	for _, text := range []string{n.Name, n.Zone, n.PeerAddress, n.S3Address} {
 		if len(text) > maxTextBytes {
-			return nil, fmt.Errorf("gossip: a name, zone or address has %d bytes; at most %d", len(text), maxTextBytes)
+			return nil, fmt.Errorf("gossip: node name, zone or address is %d bytes long; the maximum is %d", len(text), maxTextBytes)
 		}
 		b = append(append(b, byte(len(text))), text...)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("gossip: name, zone and addresses of the node have %d bytes too many", len(b)-memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("gossip: node name, zone and addresses exceed the size limit by %d bytes", len(b)-memberlist.MetaMaxSize)
 	}
 	return n.appendProgram(b), nil
 }

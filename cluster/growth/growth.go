@@ -116,7 +116,7 @@ func (r *Recorder) Run(ctx context.Context) {
 			rest = max(rest, restShare*r.cfg.Now().Sub(began))
 		} else if ctx.Err() == nil {
 			r.now.Store(nil)
-			r.cfg.Logger.Debug("cannot add up what the buckets have", "error", err)
+			r.cfg.Logger.Debug("cannot compute bucket usage", "error", err)
 		}
 		due = r.cfg.Now().Add(rest)
 	}
@@ -148,7 +148,7 @@ func (r *Recorder) look(ctx context.Context) error {
 		}
 	}
 	if err := r.write(ctx, name, &d); err != nil {
-		return fmt.Errorf("note day %s: %w", name, err)
+		return fmt.Errorf("record usage for %s: %w", name, err)
 	}
 	r.noted = name
 	return nil

@@ -77,13 +77,13 @@ func TestOnlyTheLargestBucketsAreNamed(t *testing.T) {
 		full.Buckets[b.Name] = b.Bytes
 	}
 	if _, known := full.Of("a small one"); known {
-		t.Error("what a small bucket had is not known")
+		t.Error("the size of an omitted bucket should be unknown")
 	}
 	if n, known := full.Of("0"); !known || n != all[0].Bytes {
 		t.Errorf("%d, %t", n, known)
 	}
 	if n, known := (&Day{}).Of("later"); n != 0 || !known {
-		t.Error("a bucket that was not there had nothing")
+		t.Error("a bucket that did not exist should have size 0")
 	}
 }
 

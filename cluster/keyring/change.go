@@ -44,11 +44,11 @@ type State struct {
 // Errors returned for invalid rotation requests.
 var (
 	// ErrSameSecret is returned if the new secret equals the current one.
-	ErrSame = errors.New("this is the secret that the cluster has")
+	ErrSame = errors.New("the new secret is the same as the current one")
 	// ErrRotationInProgress is returned if a rotation to a different secret has already started.
-	ErrUnderWay = errors.New("the secret is being changed to another one: finish that, or cancel it")
+	ErrUnderWay = errors.New("a rotation to a different secret is in progress; finish or cancel it first")
 	// ErrNoRotation is returned if there is no rotation to finish or cancel.
-	ErrSettled = errors.New("the secret is not being changed")
+	ErrSettled = errors.New("no secret rotation is in progress")
 )
 
 // Attach sets the client that the Keeper uses to access the system group.
@@ -77,7 +77,7 @@ func (k *Keeper) ask(ctx context.Context) {
 		return
 	}
 	if err := ask(ctx); err != nil && ctx.Err() == nil {
-		k.cfg.Logger.Debug("not all nodes say how far the change of the cluster secret is", "error", err)
+		k.cfg.Logger.Debug("cannot fetch the secret rotation state from all nodes", "error", err)
 	}
 }
 
@@ -87,7 +87,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		k.ask(ctx)
 		asking, cancel := context.WithTimeout(ctx, lookTimeout)
 		if _, err := k.look(asking); err != nil && ctx.Err() == nil {
-			k.cfg.Logger.Debug("whether the cluster secret is being changed is not known", "error", err)
+			k.cfg.Logger.Debug("cannot refresh the secret rotation state", "error", err)
 		}
 		cancel()
 		select {
@@ -202,7 +202,7 @@ func (k *Keeper) Rotate(ctx context.Context, next secret.Cluster) error {
 		}
 		switch fresh := next.Fingerprint(); {
 		case current.Fingerprint() != r.Current.Secret:
-			return nil, fmt.Errorf("%w than the cluster: ask another node", ErrOtherSecret)
+			return nil, fmt.Errorf("%w from the rest of the cluster; use another node", ErrOtherSecret)
 		case fresh == r.Current.Secret:
 			return nil, ErrSame
 		case r.Next != nil && fresh != r.Next.Secret:

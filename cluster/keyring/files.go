@@ -29,7 +29,7 @@ func load(fsys vfs.FS, dirs []string) (newest *Record, raw []byte, err error) {
 			r, err = parse(b)
 		}
 		if err != nil {
-			unread = append(unread, fmt.Errorf("keyring: read %s of %s: %w", FileName, dir, err))
+			unread = append(unread, fmt.Errorf("keyring: read %s in %s: %w", FileName, dir, err))
 			continue
 		}
 		if newest == nil || r.Sequence > newest.Sequence {
@@ -68,7 +68,7 @@ func save(fsys vfs.FS, dirs []string, raw []byte) (failed []error, err error) {
 			}
 		case <-late.C:
 			for dir := range waiting {
-				failed = append(failed, fmt.Errorf("keyring: write %s of %s: no answer within %s", FileName, dir, diskPatience))
+				failed = append(failed, fmt.Errorf("keyring: write %s in %s: timed out after %s", FileName, dir, diskPatience))
 			}
 			clear(waiting)
 		}
@@ -84,7 +84,7 @@ func saveIn(fsys vfs.FS, dir string, raw []byte) error {
 		return nil
 	}
 	if err := vfs.ReplaceFile(fsys, dir, FileName, raw); err != nil {
-		return fmt.Errorf("keyring: write %s of %s: %w", FileName, dir, err)
+		return fmt.Errorf("keyring: write %s in %s: %w", FileName, dir, err)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Secret.IsZero() {
-		return errors.New("keyring: Config needs the cluster secret")
+		return errors.New("keyring: Config requires a cluster secret")
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS{}
@@ -172,7 +172,7 @@ func (k *Keeper) Settle(cluster id.Cluster, begins bool) (secret.Cluster, error)
 	var err error
 	switch {
 	case record != nil && record.Cluster != cluster.String():
-		err = fmt.Errorf("keyring: %s is of cluster %s, and the drives of cluster %s: one of them was moved here", FileName, record.Cluster, cluster)
+		err = fmt.Errorf("keyring: %s belongs to cluster %s, but the drives belong to cluster %s; one of them was moved here from another cluster", FileName, record.Cluster, cluster)
 	case record != nil: // some directories may still lack a copy
 	case !root.IsZero():
 		if record, err = first(cluster, k.cfg.Secret, root, k.cfg.Rand); err == nil {
@@ -215,7 +215,7 @@ func (k *Keeper) outdated() bool {
 }
 
 // errRootMismatch indicates that a record belongs to another cluster or was forged.
-var errRoot = errors.New("keyring: the record has another root key than the one known here, and is refused")
+var errRoot = errors.New("keyring: record rejected because its root key differs from this node's")
 
 // AdoptRecord persists an encoded record and then makes it current. It ignores a record that is
 // older than the current one.
@@ -238,7 +238,7 @@ func (k *Keeper) Take(raw []byte) error {
 		return err
 	case err != nil: // this node's secret was dropped while it was running
 		o.root = root
-		k.cfg.Logger.Error("the cluster secret was changed, and other nodes reject this one; restart it with the new secret", "fingerprint", r.secrets())
+		k.cfg.Logger.Error("the cluster secret was rotated and other nodes now reject this node; restart it with the new secret", "fingerprint", r.secrets())
 	case !root.IsZero() && !o.root.Equal(root):
 		return errRoot
 	}

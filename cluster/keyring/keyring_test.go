@@ -140,7 +140,7 @@ func TestSecretChangesAndRootKeyStays(t *testing.T) {
 	}
 	state(t, one)
 	if !one.Root().Equal(root) || !strings.Contains(a.log.String(), "start it with the new secret") {
-		t.Errorf("a node that runs with the former secret has lost the root key, or says nothing:\n%s", a.log)
+		t.Errorf("a node with the old secret lost the root key or logged no error:\n%s", a.log)
 	}
 	for s, opens := range map[secret.Cluster]bool{former: false, next: true} {
 		for _, m := range []*machine{a, b} {
@@ -227,10 +227,10 @@ func TestForeignRecordIsRefused(t *testing.T) {
 		t.Errorf("another root key: %v", err)
 	}
 	if err := k.Take([]byte(`{"format":2,"sequence":9}`)); err == nil {
-		t.Error("a format of later was taken")
+		t.Error("a record with a newer format was accepted")
 	}
 	if _, err := k.Settle(id.Cluster{8}, false); err == nil {
-		t.Error("the record serves another cluster")
+		t.Error("the record was accepted for a different cluster")
 	}
 }
 

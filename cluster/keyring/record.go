@@ -20,7 +20,7 @@ const (
 )
 
 // ErrSecretMismatch is returned if this node's secret cannot unseal the record.
-var ErrOtherSecret = errors.New("keyring: this node has another cluster secret")
+var ErrOtherSecret = errors.New("keyring: this node has a different cluster secret")
 
 // Record is the key material shared by all nodes. It contains no plaintext keys.
 type Record struct {
@@ -81,16 +81,16 @@ func (r *Record) seal(s, root secret.Cluster, rand io.Reader) (Sealed, error) {
 func parse(b []byte) (*Record, error) {
 	r := &Record{}
 	if len(b) > maxRecord {
-		return nil, fmt.Errorf("keyring: a record of %d bytes", len(b))
+		return nil, fmt.Errorf("keyring: record too large: %d bytes", len(b))
 	}
 	if err := json.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("keyring: read record: %w", err)
+		return nil, fmt.Errorf("keyring: parse record: %w", err)
 	}
 	if r.Format < 1 || r.Format > formatVersion {
-		return nil, fmt.Errorf("keyring: the record has format %d, this program knows up to %d", r.Format, formatVersion)
+		return nil, fmt.Errorf("keyring: unsupported record format %d (newest supported: %d)", r.Format, formatVersion)
 	}
 	if _, err := id.Parse[id.Cluster](r.Cluster); err != nil || r.Sequence == 0 {
-		return nil, errors.New("keyring: the record names no cluster or has no sequence")
+		return nil, errors.New("keyring: record has no valid cluster ID or sequence number")
 	}
 	return r, nil
 }
@@ -119,7 +119,7 @@ func (r *Record) open(s secret.Cluster) (o opened, err error) {
 			current = o.former
 		}
 	default:
-		return o, fmt.Errorf("%w (fingerprint %s) than the cluster (%s): give it the right one by --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrOtherSecret, own, r.secrets())
+		return o, fmt.Errorf("%w (fingerprint %s) from the rest of the cluster (%s); set the correct one with --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrOtherSecret, own, r.secrets())
 	}
 	if err == nil && len(r.Former) > 0 {
 		o.gone, err = current.Open(r.Former, contextFormer+r.Cluster)

@@ -116,7 +116,7 @@ func (w *walk) complain(b *bucket, err error) {
 	w.complained = b.Name
 	w.mu.Unlock()
 	if !said {
-		w.cfg.Logger.Warn("a lifecycle rule could not be carried out on an object; the next walk tries again", "bucket", b.Name, "group", w.group, "error", err)
+		w.cfg.Logger.Warn("cannot apply a lifecycle rule to an object; the next scan will retry", "bucket", b.Name, "group", w.group, "error", err)
 	}
 }
 

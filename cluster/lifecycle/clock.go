@@ -36,14 +36,14 @@ func (r *Runner) trust(now time.Time) error {
 	if moved.Abs() <= maxSkew && !alone {
 		if !r.clock.doubted.IsZero() {
 			r.clock.doubted = time.Time{}
-			r.cfg.Logger.Info("this node's clock is trusted again, and lifecycle rules are carried out")
+			r.cfg.Logger.Info("this node's clock is trusted again; resuming lifecycle rules")
 		}
 		return nil
 	}
 	if r.clock.doubted.IsZero() || time.Since(r.clock.doubted) > sayAgain {
 		r.clock.doubted = time.Now()
-		r.cfg.Logger.Error("lifecycle rules are not carried out by this node: its clock was set while it ran, or most nodes show another time. "+
-			"Set the clocks of all nodes right; if this one is right, start the node again",
+		r.cfg.Logger.Error("lifecycle rules are suspended on this node because its clock jumped or disagrees with most other nodes. "+
+			"Correct the clocks of all nodes; if this node's clock is correct, restart the node",
 			"time", now.UTC(), "set_by", moved.Round(time.Second).String(), "differs_from_most", alone)
 	}
 	return errClock

@@ -42,7 +42,7 @@ func TestNothingIsDeletedByAClockThatWasSet(t *testing.T) {
 		},
 	} {
 		if set(); !errors.Is(under.goOn(t.Context()), errClock) || w.left() != "worm/v2 worm/v1" {
-			t.Errorf("the clock was set: left are %q", w.left())
+			t.Errorf("after a clock jump, remaining versions are %q", w.left())
 		}
 	}
 	w.now, w.asked = right, nil
@@ -77,7 +77,7 @@ func TestNothingIsDeletedByAClockThatIsAlone(t *testing.T) {
 		})
 		err := (&walk{Runner: r, group: oneGroup}).goOn(t.Context())
 		if (err == nil) != row.trust || row.trust == strings.Contains(w.left(), "worm/v1") {
-			t.Errorf("others ahead by %v: %v, left are %q", row.others, err, w.left())
+			t.Errorf("others ahead by %v: %v, remaining %q", row.others, err, w.left())
 		}
 	}
 }

@@ -59,10 +59,10 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil {
-		return errors.New("lifecycle: Config needs Metadata")
+		return errors.New("lifecycle: Config requires Metadata")
 	}
 	if c.Interval < 0 || c.Day < 0 {
-		return errors.New("lifecycle: an interval and a day are positive")
+		return errors.New("lifecycle: Interval and Day must not be negative")
 	}
 	for _, d := range []struct {
 		field *time.Duration

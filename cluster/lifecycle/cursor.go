@@ -87,7 +87,7 @@ func (w *walk) save(ctx context.Context) error {
 	case kind.Is(err, kind.Conflict) || kind.Is(err, kind.Exists):
 		return errNotLed
 	case err != nil:
-		w.cfg.Logger.Debug("how far a lifecycle walk has come could not be written down", "group", w.group, "error", err)
+		w.cfg.Logger.Debug("cannot save lifecycle scan progress", "group", w.group, "error", err)
 		return ctx.Err()
 	}
 	w.saved, w.revision = text, revision

@@ -46,6 +46,6 @@ func TestAWalkThatIsBehindCatchesUp(t *testing.T) {
 		return d
 	}
 	if leisure, hurried := took(0), took(2*time.Hour); hurried*5 > leisure || objects/hurried.Seconds() < 500 {
-		t.Errorf("%d objects took %v, and %v in a walk that was behind", objects, leisure, hurried)
+		t.Errorf("%d objects took %v normally and %v in an overdue scan", objects, leisure, hurried)
 	}
 }

@@ -27,7 +27,7 @@ type Runner struct {
 const maxRuleless = 10_000
 
 var (
-	errNotLed  = errors.New("lifecycle: the group is led elsewhere by now")
+	errNotLed  = errors.New("lifecycle: this node is no longer the group's leader")
 	errChanged = errors.New("lifecycle: the bucket's settings have changed")
 )
 
@@ -109,7 +109,7 @@ func (r *Runner) tend(ctx context.Context, group uint32) {
 			pause = 0
 		default:
 			pause = min(maxPause, max(firstPause, 2*pause))
-			r.cfg.Logger.Debug("the lifecycle walk of a group waits", "group", group, "error", err)
+			r.cfg.Logger.Debug("lifecycle scan failed; retrying", "group", group, "error", err)
 		}
 		if beat.Pause(ctx, max(pause, r.cfg.poll)) != nil {
 			return

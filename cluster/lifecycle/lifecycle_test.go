@@ -136,7 +136,7 @@ func (w *world) wants(got Stats, want Stats, left string) {
 		w.t.Errorf("%+v, want %+v", got, want)
 	}
 	if got := w.left(); got != left {
-		w.t.Errorf("left are %q, want %q", got, left)
+		w.t.Errorf("remaining versions = %q, want %q", got, left)
 	}
 }
 
@@ -225,7 +225,7 @@ func TestTheNextLeaderGoesOnWhereAWalkStood(t *testing.T) {
 		t.Errorf("the next leader looked at %d, after %d of 9", s.Scanned, seen)
 	}
 	if s := w.walk(); s != (Stats{}) {
-		t.Errorf("the walk is done for this interval, and yet: %+v", s)
+		t.Errorf("a second scan ran in the same interval: %+v", s)
 	}
 }
 

@@ -185,7 +185,7 @@ func (w *walk) stuck(ctx context.Context, b *bucket, err error) error {
 		return err
 	}
 	w.count(func(s *Stats) { s.Failed++ })
-	w.cfg.Logger.Warn("the lifecycle rules of a bucket were not carried out to the end; the next walk tries again", "bucket", b.Name, "group", w.group, "error", err)
+	w.cfg.Logger.Warn("cannot finish applying lifecycle rules to a bucket; the next scan will retry", "bucket", b.Name, "group", w.group, "error", err)
 	w.leave(b.Name)
 	return nil
 }
@@ -203,7 +203,7 @@ func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 		// unexpected, because rules are validated when stored
 		if rules, err = lifecycle.Parse(string(doc)); err != nil {
 			w.count(func(s *Stats) { s.Failed++ })
-			w.cfg.Logger.Warn("the lifecycle rules of a bucket cannot be read and are not carried out: put them again", "bucket", name, "error", err)
+			w.cfg.Logger.Warn("ignoring a bucket's unreadable lifecycle rules; set them again", "bucket", name, "error", err)
 			return nil, nil
 		}
 	}
@@ -223,7 +223,7 @@ func (w *walk) load(ctx context.Context, name string) (*bucket, error) {
 	}
 	if doc := rec.Documents[eventsDocument]; len(doc) > 0 {
 		if b.events, err = notification.Parse(string(doc)); err != nil {
-			w.cfg.Logger.Warn("the event notifications of a bucket cannot be read, and its expirations cause no events: put them again", "bucket", name, "error", err)
+			w.cfg.Logger.Warn("cannot parse a bucket's notification configuration, so expirations send no events; set it again", "bucket", name, "error", err)
 		}
 	}
 	return b, nil

@@ -68,7 +68,7 @@ type Board struct {
 // New returns a Broadcaster.
 func New(cfg Config) (*Board, error) {
 	if cfg.Dialer == nil || cfg.View == nil || cfg.Forget == nil || cfg.Reading == nil || cfg.Changed == nil || cfg.Doubted == nil || cfg.Believed <= 0 {
-		return nil, errors.New("notice: Config needs Dialer, View, Forget, Changed, Doubted, Reading and Believed")
+		return nil, errors.New("notice: Config requires Dialer, View, InvalidateBucket, InvalidateData, MarkSuspect, ActiveReads and BucketCacheTTL")
 	}
 	b := &Board{cfg: cfg, done: make(chan struct{})}
 	b.changes, b.doubts = telling{call: b.DataChanged, board: b}, telling{call: b.DataDoubted, board: b}
@@ -192,7 +192,7 @@ func join(data []id.Data) []byte {
 
 func split(b []byte) ([]id.Data, error) {
 	if len(b)%id.Size != 0 {
-		return nil, kind.New(kind.InvalidArgument, "notice: %d bytes are no list of data IDs", len(b))
+		return nil, kind.New(kind.InvalidArgument, "notice: invalid data ID list of %d bytes", len(b))
 	}
 	data := make([]id.Data, 0, len(b)/id.Size)
 	for d := range slices.Chunk(b, id.Size) {
@@ -224,7 +224,7 @@ func (b *Board) ask(ctx context.Context, call func(context.Context, grpc.ClientC
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
 			if err := call(ctx, b.cfg.Dialer.Conn(n.PeerAddress)); err != nil {
-				errs[i] = fmt.Errorf("notice: ask node %s: %w", n.ID, err)
+				errs[i] = fmt.Errorf("notice: call node %s: %w", n.ID, err)
 			}
 		})
 	}

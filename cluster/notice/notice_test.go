@@ -61,13 +61,13 @@ func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if name := <-told; name != "photos" || len(own) > 0 {
-			t.Errorf("told of %q", name)
+			t.Errorf("invalidated bucket %q", name)
 		}
 
 		view.Nodes = append(view.Nodes, cluster.NodeView{State: metapb.Node_GONE, PeerAddress: "127.0.0.1:1"})
 		start := time.Now()
 		if err := here.BucketChanged(t.Context(), "photos"); err != nil || time.Since(start) >= believed {
-			t.Errorf("a node that is gone for good was waited for: %v, %v", time.Since(start), err)
+			t.Errorf("waited for a removed node: %v, %v", time.Since(start), err)
 		}
 
 		for name, node := range map[string]cluster.NodeView{
@@ -80,7 +80,7 @@ func TestABucketIsGoneWhenAllHaveForgottenIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			if took := time.Since(start); took < believed {
-				t.Errorf("%s may believe in the bucket for %v, and it was not waited for longer than %v", name, believed, took)
+				t.Errorf("%s may cache the bucket for %v, but BucketChanged returned after %v", name, believed, took)
 			}
 		}
 	})
@@ -114,11 +114,11 @@ func TestAllNodesSayWhatTheyRead(t *testing.T) {
 		}
 		read, err := here.Reading(t.Context(), []id.Data{{1}, {2}, {3}})
 		if err != nil || !slices.Equal(read, []id.Data{{1}, {2}}) {
-			t.Errorf("read are %v, %v", read, err)
+			t.Errorf("ActiveReads = %v, %v", read, err)
 		}
 		view.Nodes = append(view.Nodes, cluster.NodeView{Alive: true, PeerAddress: "127.0.0.1:1"})
 		if _, err := here.Reading(t.Context(), []id.Data{{3}}); err == nil {
-			t.Error("a node that is alive did not say, and nobody was told")
+			t.Error("no error although a live node did not respond")
 		}
 	})
 }

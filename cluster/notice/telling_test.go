@@ -31,12 +31,12 @@ func TestNodesAreToldUntilTheyHaveHeard(t *testing.T) {
 		b.Changed(id.Data{2})
 		time.Sleep(tellPause)
 		if synctest.Wait(); len(last) != 2 || b.changes.busy {
-			t.Errorf("it is back, and heard of %v", last)
+			t.Errorf("the recovered node received %v", last)
 		}
 		before := calls
 		time.Sleep(time.Hour)
 		if calls != before {
-			t.Error("the notice is repeated without end")
+			t.Error("the broadcast is still being retried")
 		}
 		view.Nodes[0].Alive = false
 		b.Changed(id.Data{3})
@@ -61,7 +61,7 @@ func TestWhatIsHealedIsDoubtedNoMore(t *testing.T) {
 		before := doubted
 		time.Sleep(time.Minute)
 		if doubted < 5 || doubted != before {
-			t.Errorf("%d notices of a doubt, and %d after it had ended", before, doubted-before)
+			t.Errorf("%d suspect broadcasts before the repair, %d after", before, doubted-before)
 		}
 		b.Close()
 	})

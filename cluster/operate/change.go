@@ -65,7 +65,7 @@ func (o *Operator) seeChange(ctx context.Context) {
 		err = o.cfg.Layout.WaitLayout(ctx, a.GetLayout().GetVersion())
 	}
 	if err != nil { // the change is committed and will become visible shortly
-		o.cfg.Logger.DebugContext(ctx, "a change of the layout is not seen here yet", "error", err)
+		o.cfg.Logger.DebugContext(ctx, "layout change is not visible on this node yet", "error", err)
 	}
 }
 
@@ -124,7 +124,7 @@ func (p *picture) warnings(leaving map[id.Drive]bool) (all []string) {
 	}
 	for _, s := range p.shortcomings(leaving) {
 		if !had[s] {
-			say("without it: %s", s)
+			say("after the drain: %s", s)
 		}
 	}
 	return all
@@ -149,7 +149,7 @@ func (o *Operator) stillEnough(ctx context.Context, undo func() error) error {
 	}
 	if err := p.enough(nil); err != nil {
 		if undone := undo(); undone != nil {
-			return fmt.Errorf("operate: %w; and taking it back failed: %w", err, undone)
+			return fmt.Errorf("operate: %w; rollback also failed: %w", err, undone)
 		}
 		return err
 	}

@@ -19,11 +19,11 @@ func TestDrainingADriveIsRefusedWhenTooFewWouldBeLeft(t *testing.T) {
 	refusedFor(t, err, CodeTooFewDrives)
 	for _, number := range []string{"2+2 needs 4", "there are 4 now, and only 3 would remain"} {
 		if !strings.Contains(err.Error(), number) {
-			t.Errorf("%q does not say %q", err, number)
+			t.Errorf("%q does not contain %q", err, number)
 		}
 	}
 	if s, _ := w.state(driveID(1, 0)); s != metapb.Drive_ACTIVE {
-		t.Errorf("refused, and the drive is %s", s)
+		t.Errorf("drive state after a rejected drain is %s", s)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestTwoDrainsAtTheSameTimeLeaveEnoughDrives(t *testing.T) {
 		}
 	}
 	if draining != 1 {
-		t.Errorf("%d drives drain, and one may", draining)
+		t.Errorf("%d drives are draining, want 1", draining)
 	}
 }
 
@@ -344,20 +344,20 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 	}
 	for d := range 2 {
 		if empty() {
-			t.Errorf("it may be stopped, it is said, with %d of 2 drives empty", d)
+			t.Errorf("node is reported empty with %d of 2 drives retired", d)
 		}
 		if err := o.setDrive(t.Context(), driveID(3, d), true, metapb.Drive_GONE, metapb.Drive_ACTIVE); err != nil {
 			t.Fatal(err)
 		}
 		if empty() {
-			t.Errorf("it may be stopped, it is said, while %d of 2 drives are rebuilt", d+1)
+			t.Errorf("node is reported empty while %d of 2 drives are being rebuilt", d+1)
 		}
 		if err := o.setDrive(t.Context(), driveID(3, d), true, metapb.Drive_RETIRED, metapb.Drive_GONE); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if !empty() {
-		t.Error("it is not said that it may be stopped")
+		t.Error("node is not reported empty")
 	}
 	for _, changed := range []bool{true, false} {
 		c, err := o.RemoveNode(t.Context(), n.String(), false)

@@ -106,7 +106,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Layout == nil || c.Groups == nil {
-		return errors.New("operate: Config needs Metadata, Layout and Groups")
+		return errors.New("operate: Config requires Metadata, Layout and Groups")
 	}
 	if c.RepairAfter <= 0 {
 		c.RepairAfter = 15 * time.Minute

@@ -55,15 +55,15 @@ func (o *Operator) UndrainDrive(ctx context.Context, name string) (Change, error
 		}
 		switch {
 		case d.State == metapb.Drive_RETIRED:
-			return Change{}, refuse(CodeGone, "this drive is empty and no longer part of the cluster. To use it again, stop its node, delete the content of the directory, and start the node: it joins as a new drive")
+			return Change{}, refuse(CodeGone, "this drive is empty and no longer part of the cluster. To use it again, stop its node, delete the contents of the directory, and start the node; it will join as a new drive")
 		case d.State == metapb.Drive_GONE:
-			return Change{}, refuse(CodeGone, "this drive is lost, which cannot be undone. To use it again, wait until its state is retired, stop its node, delete the content of the directory, and start the node: it joins as a new drive")
+			return Change{}, refuse(CodeGone, "this drive is lost, which cannot be undone. To use it again, wait until its state is retired, stop its node, delete the contents of the directory, and start the node; it will join as a new drive")
 		case p.leavesWithNode(d):
 			return Change{}, refuse(CodeInvalid, "the whole node is being drained; to cancel that, run `holdfast admin node undrain %s`", shell.Word(p.nodeName(d.Node), "NODE"))
 		case d.State == metapb.Drive_ACTIVE:
 			return p.driveChange(d, false, StateActive, "is already in use"), nil
 		}
-		c := p.driveChange(d, true, StateActive, "stays in use. Data that has left it moves back")
+		c := p.driveChange(d, true, StateActive, "stays in use. Data that was already moved off it will move back")
 		return c, o.setDrive(ctx, d.ID, false, metapb.Drive_ACTIVE, metapb.Drive_DRAINING)
 	})
 }
@@ -123,9 +123,9 @@ func (p *picture) notEmpty(d *cluster.DriveView, unknown error) error {
 	id := d.ID.String()[:shortID]
 	holds := many(int(d.Status.Shards), "shard") + " and " + many(p.replicas()[d.ID], "metadata replica")
 	if unknown != nil {
-		holds = "data, as far as the cluster can tell"
+		holds = "data, or could not be verified as empty"
 	}
-	return refuse(CodeNotEmpty, "this drive still holds %s. Drain it first: `holdfast admin drive drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives", holds, shell.Word(id, "DRIVE"))
+	return refuse(CodeNotEmpty, "this drive still holds %s. Drain it first: `holdfast admin drive drain %s --wait`. If it has failed permanently, use --force to rebuild its data on other drives", holds, shell.Word(id, "DRIVE"))
 }
 
 // metadataScanTimeout limits how long a command scans the metadata for references to a drive. A
@@ -138,7 +138,7 @@ const emptyTimeout = 10 * time.Second
 func (o *Operator) empty(ctx context.Context, p *picture, d *cluster.DriveView) (bool, error) {
 	for i := range p.groups {
 		if len(p.groups[i].Members) == 0 {
-			return false, kind.New(kind.Unavailable, "metadata group %d does not respond, so the cluster cannot tell whether the drive is empty; try again", p.groups[i].Group)
+			return false, kind.New(kind.Unavailable, "cannot determine whether the drive is empty, because metadata group %d is not responding; try again", p.groups[i].Group)
 		}
 	}
 	if p.replicas()[d.ID] > 0 {
@@ -199,7 +199,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	}
 	switch n.State { // an empty drive on a draining node would be retired immediately
 	case metapb.Node_DRAINING:
-		return Change{}, refuse(CodeInvalid, "this node is being drained, and a new drive would be, too. To keep the node, first run `holdfast admin node undrain %s`", shell.Word(p.nodeName(n.ID), "NODE"))
+		return Change{}, refuse(CodeInvalid, "cannot add a drive to a node that is being drained. To keep the node, first run `holdfast admin node undrain %s`", shell.Word(p.nodeName(n.ID), "NODE"))
 	case metapb.Node_GONE:
 		return Change{}, removedForGood()
 	}
@@ -218,14 +218,14 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	view := &cluster.DriveView{ID: drive, Node: n.ID}
 	view.Status.Path = path
 	c := p.driveChange(view, true, StateActive, "is in use; data is moving to it, see `holdfast admin rebalance status --watch`")
-	c.Warnings = []string{"add " + path + " to the node's --data, or the drive is missing after the next restart"}
+	c.Warnings = []string{"add " + path + " to the node's --data, or the drive will be missing after the next restart"}
 	return c, nil
 }
 
 // addLocalDrive adds a directory on this node as a drive.
 func (o *Operator) addHere(ctx context.Context, path string) (id.Drive, error) {
 	if o.cfg.AddDrive == nil {
-		return id.Drive{}, refuse(CodeUnsupported, "this node is a front and has no drives: set --node to the node that has the directory, or restart this one with --data %s", path)
+		return id.Drive{}, refuse(CodeUnsupported, "this is a front node and has no drives: set --node to the node that has the directory, or restart this node with --data %s", path)
 	}
 	if !filepath.IsAbs(path) {
 		return id.Drive{}, refuse(CodeInvalid, "%q is not an absolute path", path)

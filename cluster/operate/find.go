@@ -32,7 +32,7 @@ func (p *picture) driveToRemove(name string) (*cluster.DriveView, error) {
 func (p *picture) findDrive(name string, likely func(*cluster.DriveView) bool) (*cluster.DriveView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
-		return nil, refuse(CodeInvalid, "the drive is missing: use its ID, or NODE:PATH")
+		return nil, refuse(CodeInvalid, "a drive is required: specify its ID or NODE:PATH")
 	}
 	node, path, byPath := strings.Cut(name, ":")
 	found := p.those(func(d *cluster.DriveView) bool {
@@ -54,7 +54,7 @@ func (p *picture) findDrive(name string, likely func(*cluster.DriveView) bool) (
 	for _, d := range found {
 		all = append(all, choice(d.ID, p.driveState(d), p.Alive(d.ID)))
 	}
-	return nil, refuse(CodeAmbiguous, "%d drives match %q: use the ID of the one that you mean, %s", len(found), name, strings.Join(all, " or "))
+	return nil, refuse(CodeAmbiguous, "%d drives match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
 // lookupNode finds a node by name, ID or ID prefix. A name selects the node that is in use, not a
@@ -71,7 +71,7 @@ func (p *picture) nodeToRemove(name string) (*cluster.NodeView, error) {
 func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*cluster.NodeView, error) {
 	name = strings.TrimSpace(name)
 	if name == "" {
-		return nil, refuse(CodeInvalid, "the node is missing: use its name or ID")
+		return nil, refuse(CodeInvalid, "a node is required: specify its name or ID")
 	}
 	var named, byID []*cluster.NodeView
 	var removed []string // the name of a removed node can be reused
@@ -104,7 +104,7 @@ func (p *picture) findNode(name string, likely func(*cluster.NodeView) bool) (*c
 	for _, n := range found {
 		all = append(all, choice(n.ID, nodeState(n.State), n.Alive))
 	}
-	return nil, refuse(CodeAmbiguous, "%d nodes match %q: use the ID of the one that you mean, %s", len(found), name, strings.Join(all, " or "))
+	return nil, refuse(CodeAmbiguous, "%d nodes match %q: specify one by ID, either %s", len(found), name, strings.Join(all, " or "))
 }
 
 // filterOrAll returns the elements that satisfy keep, or all elements if none does.

@@ -26,7 +26,7 @@ func (o *Operator) LoseNode(ctx context.Context, name, confirmed string) (Change
 func (o *Operator) confirmedBy(id string) judge {
 	return func(_ context.Context, p *picture, drives []*cluster.DriveView) ([]string, error) {
 		if want := p.View.Cluster.String(); id != want {
-			return nil, refuse(CodeInvalid, "this can lose data for good: to confirm, give the ID of this cluster, %s", want)
+			return nil, refuse(CodeInvalid, "this can permanently lose data; to confirm, specify the ID of this cluster, %s", want)
 		}
 		for _, d := range drives {
 			if d.Alive {

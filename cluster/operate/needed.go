@@ -32,16 +32,16 @@ func (o *Operator) unneeded(ctx context.Context, p *picture, lost map[id.Drive]b
 	case err == nil:
 		return nil, nil
 	case errors.Is(err, errNeeded):
-		return nil, refuse(CodeWouldLoseData, "data would be lost: some objects were written while other drives were away, and cannot be read without what is to be removed. "+
-			"Bring it back, for example by putting the disks into another machine. If they are gone for good, confirm the loss with --lose-data")
+		return nil, refuse(CodeWouldLoseData, "data would be lost: some objects were written while other drives were offline, and cannot be read without the drives being removed. "+
+			"Bring the drives back, for example by moving the disks to another machine. If they are permanently lost, confirm the loss with --lose-data")
 	case limited.Err() == nil || ctx.Err() != nil:
-		return nil, kind.Wrap(kind.Unavailable, err, "cannot check whether objects need what is to be removed; try again")
+		return nil, kind.Wrap(kind.Unavailable, err, "cannot check whether any objects depend on the drives being removed; try again")
 	}
 	if doubt := p.doubt(drives, nodes, reports); doubt != "" {
 		return nil, refuse(CodeWouldLoseData, "data could be lost: there are too many objects to check them all, and %s. "+
-			"Bring missing drives back, or wait for the repair (`holdfast admin repair status`). If they are gone for good, accept the risk with --lose-data", doubt)
+			"Bring missing drives back, or wait for the repair (`holdfast admin repair status`). If they are permanently lost, accept the risk with --lose-data", doubt)
 	}
-	return []string{"there are too many objects to check them all. None is known to need what was removed, but one that was written while other drives were away may. " +
+	return []string{"there are too many objects to check them all. None is known to depend on the removed drives, but objects written while other drives were offline might. " +
 		"Keep the disks until `holdfast admin status` shows full redundancy"}, nil
 }
 
@@ -63,14 +63,14 @@ func (p *picture) absent(lost map[id.Drive]bool) (drives, nodes int) {
 func (p *picture) doubt(drives, nodes int, reports []report) string {
 	beyond := drives > p.View.Scheme.M
 	if beyond && nodes > 1 {
-		return "drives of several nodes are missing"
+		return "drives are missing on several nodes"
 	}
 	for i := range reports {
 		switch r := &reports[i]; {
 		case r.err != nil && r.node.Alive:
-			return "node " + p.nodeName(r.node.ID) + " does not report its repairs"
+			return "node " + p.nodeName(r.node.ID) + " did not report its repair status"
 		case r.Repair.Queued > 0:
-			return "some wait for repair"
+			return "some are waiting for repair"
 		case beyond && r.Rebalance.CrowdedData > 0:
 			return "some have too many shards on one node"
 		}

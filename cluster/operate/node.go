@@ -23,7 +23,7 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 		case n.State == metapb.Node_GONE:
 			return Change{}, refuse(CodeGone, "this node is already removed")
 		case !n.Storage:
-			return Change{}, refuse(CodeInvalid, "this node is a front and stores nothing: stop it, then run `holdfast admin node remove %s`", shell.Word(p.nodeName(n.ID), "NODE"))
+			return Change{}, refuse(CodeInvalid, "this is a front node and stores no data: stop it, then run `holdfast admin node remove %s`", shell.Word(p.nodeName(n.ID), "NODE"))
 		case n.State == metapb.Node_DRAINING:
 			return p.nodeChange(n, false, StateDraining, "is already being drained"), nil
 		}
@@ -63,14 +63,14 @@ func (o *Operator) UndrainNode(ctx context.Context, name string) (Change, error)
 			}
 		}
 		if len(out) > 0 {
-			c.Warnings = append(c.Warnings, "these drives are already retired. To use them again, stop the node, delete the content of the directories, and start the node: "+strings.Join(out, ", "))
+			c.Warnings = append(c.Warnings, "these drives are already retired. To use them again, stop the node, delete the contents of the directories, and start the node: "+strings.Join(out, ", "))
 		}
 		return c, o.setNode(ctx, n.ID, false, metapb.Node_ACTIVE, metapb.Node_DRAINING)
 	})
 }
 
 func removedForGood() error {
-	return refuse(CodeGone, "this node is removed, which cannot be undone. To use the machine again, wait until its drives are retired, delete the content of the data directories, and start it: it joins as a new node")
+	return refuse(CodeGone, "this node was removed, which cannot be undone. To use the machine again, wait until its drives are retired, delete the contents of the data directories, and start it; it will join as a new node")
 }
 
 // RemoveNode permanently removes a node from the cluster. A node whose drives still hold data is
@@ -103,13 +103,13 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 			c.Warnings = afterRemoval(n, left, left)
 			return c, nil
 		case len(holding) == 0 && n.Alive && !n.Storage && !force:
-			return Change{}, refuse(CodeStillRunning, "this front is still running. Stop it, and it leaves the cluster; or use --force")
+			return Change{}, refuse(CodeStillRunning, "this front node is still running. Stop it so that it leaves the cluster, or use --force")
 		case left > 0 && !force && n.State == metapb.Node_DRAINING:
-			return Change{}, refuse(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node failed for good, use --force: the cluster then rebuilds its data on other drives",
+			return Change{}, refuse(CodeNotEmpty, "the drain of this node is not finished: %s left. To wait for it, run `holdfast admin node drain %s --wait`. If the node has failed permanently, use --force to rebuild its data on other drives",
 				// use the ID, because a replacement may have the same name
 				many(left, "drive"), shell.Word(n.ID.String()[:shortID], "NODE"))
 		case len(holding) > 0 && !force:
-			return Change{}, refuse(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it failed for good, use --force: the cluster then rebuilds its data on other drives",
+			return Change{}, refuse(CodeNotEmpty, "this node still has %s in use. Drain it first: `holdfast admin node drain %s --wait`. If it has failed permanently, use --force to rebuild its data on other drives",
 				many(len(holding), "drive"), shell.Word(p.nodeName(n.ID), "NODE"))
 		case len(holding) > 0:
 			if warnings, err = mayGo(ctx, p, holding); err != nil {
@@ -136,14 +136,14 @@ func (o *Operator) removeNode(ctx context.Context, name string, force bool, mayG
 // that are not retired, and unchecked is the number that were marked as lost without a safety
 // check.
 func afterRemoval(n *cluster.NodeView, left, unchecked int) []string {
-	const again = "To use the machine again, delete the content of the data directories, and start it: it joins as a new node"
+	const again = "To use the machine again, delete the contents of the data directories and start it; it will join as a new node"
 	switch {
 	case n.Alive && left > 0:
-		return []string{"the node is still running: leave it so until its drives are retired, because objects and metadata groups may need them until then. Then stop it. " + again}
+		return []string{"the node is still running: keep it running until its drives are retired, because objects and metadata groups may still need them. Then stop it. " + again}
 	case n.Alive:
 		return []string{"the node is still running: stop it. " + again}
 	case unchecked > 0:
-		return []string{"keep its disks as they are until `holdfast admin status` shows full redundancy. If the node can still run, let it run until then, unless `holdfast admin revive` has given its drives up"}
+		return []string{"keep its disks unchanged until `holdfast admin status` shows full redundancy. If the node can still run, run it until then, unless `holdfast admin revive` has marked its drives as lost"}
 	}
 	return nil
 }

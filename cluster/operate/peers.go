@@ -124,7 +124,7 @@ func ask[A any](ctx context.Context, o *Operator, n *cluster.NodeView, name stri
 		return answer, err
 	}
 	if err := json.Unmarshal(a.Value, &answer); err != nil {
-		return answer, kind.Wrap(kind.Unavailable, err, "operate: invalid response of node %s", n.ID)
+		return answer, kind.Wrap(kind.Unavailable, err, "operate: invalid response from node %s", n.ID)
 	}
 	return answer, nil
 }

@@ -126,7 +126,7 @@ func TestANodeThatDoesNotAnswerIsNamed(t *testing.T) {
 		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
 	}
 	if v.operators[0].Status(t.Context()).Rebalance.Surveyed {
-		t.Error("what is left is said to be known")
+		t.Error("Surveyed is set although a node did not respond")
 	}
 }
 
@@ -194,7 +194,7 @@ func TestWhoIsNotOfTheClusterIsNotAnswered(t *testing.T) {
 		}
 	}
 	if v.workers[0].scrubs+v.workers[0].kicks > 0 {
-		t.Error("a stranger started something")
+		t.Error("a non-member started a task")
 	}
 }
 
@@ -239,9 +239,9 @@ func TestNodeSaysWhyADriveIsNotOpen(t *testing.T) {
 	for n, o := range v.operators {
 		s := o.Status(t.Context())
 		told := strings.Join(s.Trouble, "\n")
-		for _, want := range []string{"(node1:/mnt/a) is offline: not mounted. Mount it", "node node1 does not use its data directory /mnt/new: no such device. Check the disk", "node node1: its clock is wrong", "different versions: older on node2; test on node0, node1, node3"} {
+		for _, want := range []string{"(node1:/mnt/a) is offline: not mounted. Mount it", "node node1 is not using its data directory /mnt/new: no such device. Check the disk", "node node1: its clock is wrong", "different versions: older on node2; test on node0, node1, node3"} {
 			if !strings.Contains(told, want) {
-				t.Errorf("node %d does not say %q:\n%s", n, want, told)
+				t.Errorf("status of node %d does not contain %q:\n%s", n, want, told)
 			}
 		}
 		for _, d := range s.Drives {
@@ -280,7 +280,7 @@ func TestRedundancyIsFullWhenAllNodesKnowIt(t *testing.T) {
 		t.Fatalf("not full: %q", s.Trouble)
 	}
 	v.operators[1].cfg.Layout = behind{v.operators[1].cfg.Layout, driveID(0, 1)}
-	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "does not reach") {
+	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "cannot reach") {
 		t.Errorf("full %v, %q", s.Redundancy.Full, s.Trouble)
 	}
 }

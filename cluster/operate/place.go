@@ -38,7 +38,7 @@ func (o *Operator) Place(ctx context.Context, node, path string) (Place, error) 
 
 func (o *Operator) placeHere(path string) (Place, error) {
 	if o.cfg.Place == nil {
-		return Place{}, refuse(CodeUnsupported, "this node is a front and has no drives")
+		return Place{}, refuse(CodeUnsupported, "this is a front node and has no drives")
 	}
 	return o.cfg.Place(filepath.Clean(path))
 }

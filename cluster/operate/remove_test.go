@@ -35,7 +35,7 @@ func TestARemovalSparesTheReplacement(t *testing.T) {
 		t.Helper()
 		refusedFor(t, err, CodeAmbiguous)
 		if text := err.Error(); !strings.Contains(text, a[:shortID]) || !strings.Contains(text, b[:shortID]) || !strings.Contains(text, "unreachable") {
-			t.Errorf("%q does not say which there are", text)
+			t.Errorf("%q does not list both candidates", text)
 		}
 	}
 	for _, force := range []bool{true, false} {
@@ -76,7 +76,7 @@ func TestARunningNodeIsNotGivenUpWhileDataIsUneven(t *testing.T) {
 		k.progress = even
 	}
 	c, err := v.operators[0].RemoveNode(t.Context(), "node1", true)
-	if err != nil || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "leave it so until its drives are retired") {
+	if err != nil || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "keep it running until its drives are retired") {
 		t.Errorf("when all data is where it should be: %+v, %v", c, err)
 	}
 }
@@ -149,7 +149,7 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 	for _, c := range []struct {
 		drained, running bool
 		warning          string
-	}{{true, true, "leave it so"}, {false, true, "leave it so"}, {true, false, "keep its disks"}, {false, false, "keep its disks"}} {
+	}{{true, true, "keep it running"}, {false, true, "keep it running"}, {true, false, "keep its disks"}, {false, false, "keep its disks"}} {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1, 1})
 		o, d := w.operator(nil), driveID(3, 0)
 		if c.drained {
@@ -166,7 +166,7 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		if c.drained {
 			_, err := o.RemoveNode(t.Context(), "node3", false)
 			if refusedFor(t, err, CodeNotEmpty); err != nil && !strings.Contains(err.Error(), "drain "+nodeID(3).String()[:shortID]) {
-				t.Errorf("its name may be that of its replacement by now: %v", err)
+				t.Errorf("the error should identify the node by ID: %v", err)
 			}
 		}
 		change, err := o.RemoveNode(t.Context(), "node3", c.drained)
@@ -176,7 +176,7 @@ func TestANodeWithALostDriveIsNotEmpty(t *testing.T) {
 		short := nodeID(3).String()[:shortID]
 		_, err = o.RemoveNode(t.Context(), "node3", true)
 		if refusedFor(t, err, CodeUnknownNode); err != nil && !strings.Contains(err.Error(), "was removed: its ID is "+short) {
-			t.Errorf("the status lists it: %v", err)
+			t.Errorf("the error should give the removed node's ID: %v", err)
 		}
 		change, err = o.RemoveNode(t.Context(), short, true)
 		if err != nil || change.Changed || len(change.Warnings) != 1 || !strings.Contains(change.Warnings[0], c.warning) {

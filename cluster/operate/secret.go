@@ -182,7 +182,7 @@ func (o *Operator) dropSecret(ctx context.Context, force bool, keep, command str
 		return s, refuse(CodeNotChanging, "the cluster secret is not being changed; to change it, run: holdfast admin secret rotate")
 	}
 	if missing := s.without(keep); len(missing) > 0 && !force {
-		return s, refuse(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To reject them until then, run: %s --force",
+		return s, refuse(CodeSecretInUse, "the cluster would reject these nodes: %s. Restart them with the %s secret, and try again. To proceed and lock them out until then, run: %s --force",
 			strings.Join(missing, ", "), keep, command)
 	}
 	if err := drop(ctx, own.Sequence); err != nil {

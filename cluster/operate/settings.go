@@ -64,7 +64,7 @@ func (o *Operator) SetRebalanceRate(ctx context.Context, rate int64) (Settings, 
 // restores the default.
 func (o *Operator) SetRepairAfter(ctx context.Context, d time.Duration) (Settings, error) {
 	if d != 0 && (d < minRepairAfter || d > maxRepairAfter) {
-		return Settings{}, refuse(CodeInvalid, "the time is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
+		return Settings{}, refuse(CodeInvalid, "the duration is out of range: use %s to %s, or 0 for the default", minRepairAfter, maxRepairAfter)
 	}
 	return o.set(ctx, func(s *metapb.Settings) { s.RepairAfterMs = d.Milliseconds() })
 }
@@ -161,7 +161,7 @@ func (o *Operator) everywhere(ctx context.Context, name string, order any, here 
 		}
 	}
 	if len(out.Nodes) == 0 {
-		return out, kind.New(kind.Unavailable, "no node carried it out: %v", out.Failed)
+		return out, kind.New(kind.Unavailable, "the request failed on all nodes: %v", out.Failed)
 	}
 	return out, nil
 }

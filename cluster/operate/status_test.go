@@ -50,10 +50,10 @@ func TestFullRedundancyIsSaidOnlyWhenEverythingIsWhole(t *testing.T) {
 			t.Errorf("%q: full %v", what, s.Redundancy.Full)
 		}
 		if what != "" && what != "data waits for repair" && what != "repair has not looked" && len(s.Trouble) == 0 {
-			t.Errorf("%q: no trouble is told", what)
+			t.Errorf("%q: no problem was reported", what)
 		}
 		if what == "" && len(s.Trouble) > 0 {
-			t.Errorf("trouble without any: %v", s.Trouble)
+			t.Errorf("unexpected problems: %v", s.Trouble)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestADriveThatCannotBeRebuiltElsewhereSaysSo(t *testing.T) {
 		if len(s.Repair.Waiting) != 1 || s.Repair.Waiting[0].Stays != stays {
 			t.Errorf("%d drives: %+v", drives, s.Repair.Waiting)
 		}
-		if len(s.Trouble) == 0 || strings.Contains(s.Trouble[0], "replace it") != stays || strings.Contains(s.Trouble[0], "is rebuilt on other drives") == stays {
+		if len(s.Trouble) == 0 || strings.Contains(s.Trouble[0], "replace it") != stays || strings.Contains(s.Trouble[0], "be rebuilt on other drives") == stays {
 			t.Errorf("%d drives: %q", drives, s.Trouble)
 		}
 	}
@@ -215,7 +215,7 @@ func TestManyTroublesOfOneCauseAreToldOnce(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	w.dead = map[id.Drive]bool{} // the drives are back, but their replicas are still inactive
-	if got = o.Status(t.Context()).Trouble; len(got) != maxGroupLines+1 || !strings.Contains(got[maxGroupLines], "more problems of metadata groups") {
+	if got = o.Status(t.Context()).Trouble; len(got) != maxGroupLines+1 || !strings.Contains(got[maxGroupLines], "more metadata group problems") {
 		t.Errorf("%q", got)
 	}
 }
@@ -235,7 +235,7 @@ func TestANodeThatLeadsNothingHasNothingToCount(t *testing.T) {
 		was := v.status[g].Leader
 		v.status[g].Leader = driveID(2, 0)
 		if v.operators[0].Status(t.Context()).Rebalance.Surveyed {
-			t.Errorf("a node that leads group %d and has not looked is not waited for", g)
+			t.Errorf("Surveyed is set although the leader of group %d has not finished its survey", g)
 		}
 		v.status[g].Leader = was
 	}
@@ -250,7 +250,7 @@ func TestANodeThatHasNotSeenTheLayoutIsWaitedFor(t *testing.T) {
 		}
 	}
 	if v.operators[0].Status(t.Context()).Rebalance.Surveyed {
-		t.Error("what a node says of an older layout counts")
+		t.Error("a survey of an older layout was accepted")
 	}
 	v.workers[2].progress.Layout++
 	if !v.operators[0].Status(t.Context()).Rebalance.Surveyed {

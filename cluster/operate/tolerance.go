@@ -195,10 +195,10 @@ func (p *picture) harm(lost map[id.Drive]bool, queued int64, unknown, even bool)
 	}
 	if after > m {
 		if alive && queued > 0 {
-			return refuse(CodeWouldLoseData, "data could be lost: %d objects wait for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
+			return refuse(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", queued, p.View.Scheme, m)
 		}
 		if alive && !even {
-			return refuse(CodeWouldLoseData, "data could be lost: some is not yet where it should be (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
+			return refuse(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, p.View.Scheme, m)
 		}
 		return refuse(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, p.View.Scheme, m, instead)
 	}

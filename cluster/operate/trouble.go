@@ -33,7 +33,7 @@ func (p *picture) groupTroubles(g *replica.GroupStatus) (all []string) {
 		case !m.Active:
 			say("the replica on %s is not responding", where)
 		case m.Restoring:
-			say("the replica on %s gets its metadata from another", where)
+			say("the replica on %s is being restored from another replica", where)
 		case !m.Healthy():
 			say("the replica on %s is catching up", where)
 		}
@@ -91,7 +91,7 @@ func (p *picture) groupLines() (lines []string) {
 		}
 	}
 	if more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more problems of metadata groups, see `holdfast admin status --groups`", more))
+		lines = append(lines, fmt.Sprintf("and %d more metadata group problems, see `holdfast admin status --groups`", more))
 	}
 	if short > 0 {
 		lines = append(lines, fmt.Sprintf("%d of %d metadata groups have replicas on unreachable or lost drives", short, len(p.groups)))
@@ -130,22 +130,22 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 		say("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(p.groups))
 	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(p.View.Drives) > 0 {
 		if p.groupsTolerate(driveUnit) < 0 && p.dataTolerates(driveUnit, false) >= 0 {
-			say("requests for some objects wait, because their metadata group has no leader. It elects one within seconds if most of its replicas respond; else bring missing nodes and drives back")
+			say("requests for some objects are blocked, because their metadata group has no leader. An election takes seconds if a quorum of its replicas is reachable; otherwise bring the missing nodes and drives back")
 		} else {
 			say("too many drives are missing: some data may be unreadable until they are back")
 		}
 	} else if t.Writes < 0 && len(p.View.Drives) > 0 {
-		say("writes fail, because too few drives can take data: scheme %[2]s needs %[1]d. Bring drives back, or add some", p.View.Scheme.WriteQuorum(), p.View.Scheme)
+		say("writes fail, because too few drives can accept data: scheme %[2]s needs %[1]d. Bring drives back, or add more", p.View.Scheme.WriteQuorum(), p.View.Scheme)
 	}
 	if n := s.Repair.LostData; n > 0 {
 		say("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
 	}
 	if n := s.Scrub.DamagedObjects; n > 0 {
-		say("the last deep scrub found %d damaged objects, which the logs name: restore or delete them, and run `holdfast admin scrub --deep` again", n)
+		say("the last deep scrub found %d corrupt objects, which are listed in the logs: restore or delete them, and run `holdfast admin scrub --deep` again", n)
 	}
 	if n := max(s.Scrub.Undecided, s.Repair.DisputedData); n > 0 {
-		say("the shards of %d objects or parts were found to contradict each other, so they cannot be repaired and may not survive the loss of a drive. "+
-			"Run `holdfast admin scrub --deep`; if its logs name objects under SSE-C, read them with their keys and run it again", n)
+		say("%d objects or parts have inconsistent shards, so they cannot be repaired and may not survive the loss of a drive. "+
+			"Run `holdfast admin scrub --deep`; if the logs list SSE-C objects, read them with their keys and run it again", n)
 	}
 	for i := range reports {
 		if r := &reports[i]; r.err != nil {
@@ -153,15 +153,15 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 			if r.node.Alive {
 				why = "did not respond in time"
 			}
-			say("node %s %s: start it, or check its log and its network. The figures here do not include it", p.nodeName(r.node.ID), why)
+			say("node %s %s: start it, or check its log and its network. The stats shown here do not include it", p.nodeName(r.node.ID), why)
 		} else if r.Losses {
-			say("a drive of node %s has lost shards. A scrub is finding out which, and then they are rebuilt from other drives", p.nodeName(r.node.ID))
+			say("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", p.nodeName(r.node.ID))
 		}
 		if n := reports[i].Unreached - unreached(p.View); n > 0 {
-			say("node %s does not reach %d drives that respond to others. After a restart of their node that takes some seconds; else check the network", p.nodeName(reports[i].node.ID), n)
+			say("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", p.nodeName(reports[i].node.ID), n)
 		}
 		for _, c := range reports[i].Corrupt {
-			say("metadata on drive %s:%s is corrupt, and waits to be rebuilt: %s. If this lasts, bring missing drives back; if none is missing, check the disk and restart the node",
+			say("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, check the disk and restart the node",
 				p.nodeName(reports[i].node.ID), c.Path, c.Reason)
 		}
 	}
@@ -176,7 +176,7 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 		case d.Status.Out && n != nil && n.Alive:
 			say("%s is offline: %s. %s", name, d.Status.Reason, cmp.Or(p.advice[d.ID], diskAdvice))
 		case !d.Alive:
-			then := fmt.Sprintf("if it is not back within %s, its data is rebuilt on other drives", plain(o.after(p.View.Settings)))
+			then := fmt.Sprintf("if it is not back within %s, its data will be rebuilt on other drives", plain(o.after(p.View.Settings)))
 			if !p.Rebuilds(d.ID) {
 				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", p.View.Scheme)
 			}
@@ -189,7 +189,7 @@ func (o *Operator) troubles(p *picture, reports []report, s *Status) (all []stri
 	}
 	all = append(all, p.groupLines()...)
 	if n := s.Rebalance.WaitingShards; n > 0 {
-		say("%d shards cannot move, because no drive can take them: bring drives back, or add some", n)
+		say("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
 	}
 	return all
 }

@@ -27,7 +27,7 @@ func (p *picture) explain(reports []report) (rest []string) {
 		for _, u := range r.Unopened {
 			d := missingAt(v.Drives, r.node.ID, u.Path)
 			if d == nil {
-				rest = append(rest, fmt.Sprintf("node %s does not use its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
+				rest = append(rest, fmt.Sprintf("node %s is not using its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
 				continue
 			}
 			d.Status.Out, d.Status.Reason, p.advice[d.ID] = true, u.Reason, u.Advice

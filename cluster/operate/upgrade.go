@@ -111,7 +111,7 @@ func (u *Upgrade) decide(newest cluster.Program, latest time.Time) {
 	case u.Common > u.Level:
 		u.Step = StepFinish
 		u.FinishesAt = latest.Add(goBack).UTC()
-		u.Advice = "all nodes run " + target + ". To enable its new features, run `holdfast admin upgrade finish`; after that, no node can go back to the old version. This happens by itself at " +
+		u.Advice = "all nodes run " + target + ". To enable its new features, run `holdfast admin upgrade finish`; after that, no node can be rolled back. This happens automatically at " +
 			u.FinishesAt.Format(time.DateTime) + " UTC"
 	default:
 		u.Step = StepNone
@@ -137,13 +137,13 @@ func (u *Upgrade) stops(s *Status) {
 	nodes := s.Redundancy.MayFail.Nodes
 	switch {
 	case nodes == nil:
-		u.Wait = []string{"there is only one node with drives: the cluster is down while it is stopped"}
+		u.Wait = []string{"there is only one node with drives, so the cluster is unavailable while it is stopped"}
 	case s.moving:
 		u.Wait = []string{"a metadata replica is being moved"}
 	case !s.repaired: // data corrupted by 0.2.0 can be repaired only after the upgrade
 		u.Wait = append(s.harm, "redundancy is not full yet: data written while a node was down is still being repaired")
 		if r := s.Redundancy; r.Below > 0 && r.AwayDrives == 0 && u.runs("0.2.0") {
-			u.Wait = append(u.Wait, "0.2.0 may have stored objects wrong, which it cannot repair. If the number in `holdfast admin repair status` does not fall for 15 minutes, go on with the upgrade; `holdfast admin scrub --deep` repairs them after it")
+			u.Wait = append(u.Wait, "0.2.0 may have written corrupt shards that it cannot repair. If the count in `holdfast admin repair status` does not fall for 15 minutes, continue with the upgrade; `holdfast admin scrub --deep` repairs them afterwards")
 		}
 	case !s.Rebalance.Surveyed:
 		u.Wait = []string{"the cluster is still checking whether data written while a node was down is spread over enough nodes"}
@@ -153,7 +153,7 @@ func (u *Upgrade) stops(s *Status) {
 			u.Wait = append(u.Wait, "data movement is paused; to start, run `holdfast admin rebalance resume`")
 		}
 		if s.Rebalance.WaitingShards > 0 {
-			u.Wait = append(u.Wait, "some shards cannot move, because no drive can take them: add drives, or bring full ones below their reserve")
+			u.Wait = append(u.Wait, "some shards cannot move, because no drive can accept them: add drives, or free up space on full ones")
 		}
 	case nodes.Reads < 1:
 		u.Wait = []string{"reads would fail, because the remaining nodes do not have enough of the data"}

@@ -95,7 +95,7 @@ func TestWhatTheLastReleaseCannotRepairDoesNotEndAnUpgrade(t *testing.T) {
 		u := Upgrade{Nodes: []ProgramStatus{{Version: "0.3.0"}, {Version: version}}}
 		s := Status{Redundancy: Redundancy{Below: 1, MayFail: MayFail{Nodes: new(pair(1, 1))}}}
 		u.stops(&s)
-		if got := strings.Contains(strings.Join(u.Wait, "\n"), "go on with the upgrade"); u.MayStop || got != says {
+		if got := strings.Contains(strings.Join(u.Wait, "\n"), "continue with the upgrade"); u.MayStop || got != says {
 			t.Errorf("beside %s: %+v", version, u)
 		}
 	}

@@ -40,7 +40,7 @@ func (o *Operator) noteProgram(ctx context.Context) error {
 	is := program{Version: o.cfg.Version, ReplacedMs: now.UnixMilli()}
 	if len(stored) > 0 {
 		if err := json.Unmarshal(stored[0].Value, &was); err != nil {
-			return kind.Wrap(kind.Damaged, err, "operate: the stored version record is damaged")
+			return kind.Wrap(kind.Damaged, err, "operate: the stored version record is corrupt")
 		}
 		change.IfAbsent, change.IfRevision = false, stored[0].Revision
 	} else {

@@ -254,7 +254,7 @@ func refusedFor(t *testing.T, err error, code string) {
 	t.Helper()
 	var r *Refused
 	if !errors.As(err, &r) || r.Code != code {
-		t.Errorf("not refused with %s but: %v", code, err)
+		t.Errorf("want a rejection with code %s, got %v", code, err)
 	}
 }
 

@@ -35,7 +35,7 @@ var ErrNoTarget = errors.New("the target was removed")
 
 // ErrBucketRejected means that a target is working but rejects the events of one bucket. Delivery
 // for other buckets continues.
-var ErrBucket = errors.New("the target refuses the bucket")
+var ErrBucket = errors.New("the target rejects events from this bucket")
 
 // ErrDenied means that some events were discarded for lack of permission. They count as arrived and
 // are not retried, but the error is stored as the target's last error.
@@ -58,7 +58,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Groups == nil || c.Receiver == nil {
-		return errors.New("outbox: Config needs Metadata, Groups and Receiver")
+		return errors.New("outbox: Config requires Metadata, Groups and Receiver")
 	}
 	for _, d := range []struct {
 		field *time.Duration

@@ -35,7 +35,7 @@ func (r *Runner) note(target string, arrived int, err error) {
 			r.cfg.Logger.Warn("cannot deliver events; will retry", "target", target, "error", err)
 		case err == nil && failed:
 			delete(r.counts.failing, target)
-			r.cfg.Logger.Info("a target takes events again", "target", target)
+			r.cfg.Logger.Info("event delivery recovered", "target", target)
 		}
 	})
 }

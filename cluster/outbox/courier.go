@@ -176,7 +176,7 @@ func (g *group) noteDropped(b *box, o *metapb.Outbox, left []*metapb.Event) {
 	}
 	g.r.counts.of(b.target, func(c *Counts) { c.Dropped += o.Dropped - b.lost })
 	if b.lost == 0 {
-		g.r.cfg.Logger.Warn("an outbox is full because its target does not take events; the oldest are dropped", "target", b.target, "bucket", o.BucketName, "group", g.number)
+		g.r.cfg.Logger.Warn("outbox is full because its target is not accepting events; dropping the oldest events", "target", b.target, "bucket", o.BucketName, "group", g.number)
 	}
 	b.lost = o.Dropped
 }
@@ -190,7 +190,7 @@ func (g *group) giveUp(b *box, page []*metapb.Event) (more bool, err error) {
 	if err := g.apply(g.ctx, ack); err != nil {
 		return false, err
 	}
-	g.r.cfg.Logger.Warn("events are dropped because their target was removed; take it out of the bucket's notification configuration",
+	g.r.cfg.Logger.Warn("dropping events because their target was removed; remove it from the bucket's notification configuration",
 		"target", b.target, "bucket", page[0].GetSource().GetBucket(), "events", len(page))
 	g.r.counts.of(b.target, func(c *Counts) { c.Dropped += uint64(len(page)) })
 	g.mu.Lock()

@@ -127,7 +127,7 @@ func (g *group) take(events []fsm.Posted) {
 	for _, p := range events {
 		bucket, target, e, err := p.Event()
 		if err != nil {
-			g.r.cfg.Logger.Error("an event cannot be read", "group", g.number, "error", err)
+			g.r.cfg.Logger.Error("cannot decode an event", "group", g.number, "error", err)
 			continue
 		}
 		b := g.box(bucket, target)

@@ -276,7 +276,7 @@ func TestFullOutboxDropsTheOldest(t *testing.T) {
 		w.start(0)
 		time.Sleep(time.Minute)
 		if all, _ := w.outboxes(); len(all) != 0 {
-			t.Errorf("%v is not forgotten", all)
+			t.Errorf("%v was not deleted", all)
 		}
 		w.stop(0)
 	})

@@ -299,9 +299,9 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []Group) (*Losses
 	}
 }
 
-var errNoElection = errors.New("their elections have not ended")
+var errNoElection = errors.New("leader elections have not finished")
 
-var errOthers = kind.New(kind.InvalidArgument, "this gives up what only the missing drives have, and they are not those that you confirmed: look at them again, without --confirm")
+var errOthers = kind.New(kind.InvalidArgument, "the confirmation code does not match the drives that are missing now; run \"holdfast admin revive\" without --confirm to get a new code")
 
 // verifyPlanUnchanged returns the groups that are still lost. It fails if any recovery plan differs
 // from the one shown to the operator, because a drive that has since returned may have newer data.
@@ -336,7 +336,7 @@ func (r *Reviver) order(ctx context.Context, confirmed []Group, now *Losses, sto
 		err := r.cfg.Groups.GoOn(ctx, g.Number, g.From, g.Gone)
 		if stored[g.Number] = err == nil || kind.Is(err, kind.Conflict); !stored[g.Number] {
 			failed = fmt.Errorf("group %d: %w", g.Number, err)
-			r.cfg.Logger.Warn("a metadata group does not go on yet", "group", g.Number, "drive", g.From, "error", err)
+			r.cfg.Logger.Warn("cannot force a quorum in a metadata group; retrying", "group", g.Number, "drive", g.From, "error", err)
 		}
 	}
 	return able, failed

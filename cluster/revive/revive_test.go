@@ -65,13 +65,13 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 		}
 		g.status.Groups[3].Replicas = g.status.Groups[3].Replicas[:1] // another drive goes offline
 		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.told) > 0 {
-			t.Errorf("another drive is missing than the operator has seen: %v, %v", err, g.told)
+			t.Errorf("Revive accepted a stale code: %v, %v", err, g.told)
 		}
 		if l, err = r.Losses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.Revive(t.Context(), ""); err == nil {
-			t.Error("without a code, drives were given up")
+			t.Error("Revive succeeded without a code")
 		}
 		l, err = r.Revive(t.Context(), l.Code)
 		if err != nil || len(l.Lost) != 1 || l.Lost[0].Number != 5 {
@@ -80,12 +80,12 @@ func TestOnlyLostGroupsGoOnAndAlwaysFromTheSameReplica(t *testing.T) {
 		for group, from := range map[uint32]id.Drive{2: a, 3: b} {
 			for _, d := range g.told[group] {
 				if d != from {
-					t.Errorf("group %d went on from %v", group, g.told[group])
+					t.Errorf("group %d was recovered from %v", group, g.told[group])
 				}
 			}
 		}
 		if len(g.told) != 2 {
-			t.Errorf("told: %v", g.told)
+			t.Errorf("recovered groups: %v", g.told)
 		}
 	})
 }
@@ -114,13 +114,13 @@ func TestADriveThatComesBackIsNotOverridden(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := r.Revive(t.Context(), l.Code); err == nil || len(g.told) > 0 {
-			t.Errorf("%v, and the group goes on from %v", err, g.told)
+			t.Errorf("got error %v, recovered groups %v", err, g.told)
 		}
 		if l, err = r.Losses(t.Context()); err != nil || len(l.Lost) != 1 || l.Lost[0].From != b {
 			t.Fatalf("%+v, %v", l, err)
 		}
 		if _, err := r.Revive(t.Context(), l.Code); err != nil || len(g.told[0]) == 0 || g.told[0][0] != b {
-			t.Errorf("looked at again: %v, and the group goes on from %v", err, g.told)
+			t.Errorf("second attempt: got error %v, recovered groups %v", err, g.told)
 		}
 	})
 }
