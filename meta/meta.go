@@ -1,6 +1,8 @@
-// Package meta holds what all parts of the metadata service share: the numbering of groups and
-// which of them owns a key. The parts, from the bottom up: fsm (the pure state machine), replica (Raft on
-// a drive), wire (messages between nodes, and who leads) and client (repeats what may be repeated).
+// Package meta defines how metadata groups are numbered and which group owns a key.
+//
+// Its subpackages form the metadata service. From the bottom up, they are fsm (the pure state
+// machine), replica (Raft replicas on drives), wire (messages between nodes and leader discovery)
+// and client (requests and safe retries).
 package meta
 
 import (
@@ -10,14 +12,15 @@ import (
 )
 
 const (
-	// SystemGroup owns buckets, users, drives and the layout.
+	// SystemGroup is the group that stores buckets, users, drives and the cluster layout.
 	SystemGroup uint32 = 0
-	// DefaultGroups is the number of groups that own object keys, numbered from 1.
+	// DefaultGroups is the default number of object groups. They are numbered from 1.
 	DefaultGroups uint32 = 16
 )
 
-// GroupOf is the group (1 to groups) that owns a key of a bucket: XXH3-64 of the bucket ID and
-// the key, modulo groups. It is part of the format: a cluster's number of groups never changes.
+// GroupForKey returns the group, from 1 to groups, that owns a key in a bucket. It takes the
+// XXH3-64 hash of the bucket ID and the key, modulo groups. The mapping is part of the storage
+// format, so the number of groups in a cluster never changes.
 func GroupOf(groups uint32, bucket id.Bucket, key string) uint32 {
 	var buf [256]byte
 	b := append(buf[:0], bucket[:]...)

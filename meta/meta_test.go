@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestTheGroupOfAKeyNeverChanges: it is part of the format.
+// The mapping from keys to groups is part of the storage format and must not change.
 func TestTheGroupOfAKeyNeverChanges(t *testing.T) {
 	for key, want := range map[string]uint32{"a": 12, "dir/object": 5, "ключ": 2, "\x00\xff": 1} {
 		if got := GroupOf(DefaultGroups, id.Bucket{1, 2, 3}, key); got != want {

@@ -16,31 +16,33 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Host runs or reaches the groups' replicas; *replica.Host and *wire.Router do.
+// Host provides access to the replicas of the groups. It is implemented by *replica.Host and
+// *wire.Router.
 type Host interface {
 	Groups() uint32
-	// Propose makes one attempt at the leader it knows. Errors of kind NotLeader, and
-	// replica.ErrOverloaded, mean that nothing happened; *replica.UnknownError and ctx's that it may have.
-	// An UnknownError with neither an index nor a term is one that Outcome cannot resolve.
+	// Propose makes one attempt on the last known leader. An error of kind NotLeader, or
+	// replica.ErrOverloaded, guarantees that the command was not applied. After a
+	// *replica.UnknownError or a context error, it may have been applied. ResolveOutcome cannot
+	// resolve an UnknownError that has neither an index nor a term.
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	// Outcome resolves an UnknownError.
+	// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError.
 	Outcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error)
-	// Full: the group's drives have no room for commands that make it grow.
+	// IsFull reports whether the group's drives lack space for commands that add data.
 	Full(group uint32) bool
-	// Changed is closed at the next change of any leader.
+	// LeaderChanged returns a channel that is closed the next time any leader changes.
 	Changed() <-chan struct{}
 	WaitReady(ctx context.Context) error
 }
 
-// Config says how a Client behaves.
+// Config configures a Client.
 type Config struct {
-	// Host has the replicas.
+	// Host provides access to the replicas.
 	Host Host
-	// Timeout bounds each call, elections included; it must outlast the longest of them. Default 8 s: no request
-	// should hang over ten.
+	// Timeout limits each call, including any wait for an election, so it must exceed the longest
+	// election. The default of 8 s keeps every request under 10 s.
 	Timeout time.Duration
-	// Rand makes request IDs; default crypto/rand.
+	// Rand is the source of request IDs. The default is crypto/rand.
 	Rand io.Reader
 }
 
@@ -57,12 +59,12 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Client sends commands and queries to groups. Safe for concurrent use.
+// Client sends commands and queries to groups. It is safe for concurrent use.
 type Client struct {
 	cfg Config
 }
 
-// New makes a Client.
+// New returns a Client with the given configuration.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -70,10 +72,10 @@ func New(cfg Config) (*Client, error) {
 	return &Client{cfg}, nil
 }
 
-// Groups is the number of object groups, numbered from 1.
+// Groups returns the number of object groups, which are numbered from 1.
 func (c *Client) Groups() uint32 { return c.cfg.Host.Groups() }
 
-// Ready returns when every group can answer.
+// WaitReady blocks until every group can serve requests.
 func (c *Client) Ready(ctx context.Context) error {
 	if err := c.cfg.Host.WaitReady(ctx); err != nil {
 		return ended(ctx, err)
@@ -81,9 +83,10 @@ func (c *Client) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Apply has a command committed and applied, and returns its result. A refusal comes as an error
-// with its kind, beside the Result. A request ID is filled in if there is none; cmd must not be
-// changed during the call and is not kept. See the package's doc for what is tried again.
+// Apply commits and applies a command, and returns its result. If the state machine rejects the
+// command, Apply returns both the result and an error of the corresponding kind. It sets a request
+// ID if cmd has none. cmd must not be modified during the call and is not retained. See the package
+// comment for the retry rules.
 func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if grows(cmd) && c.cfg.Host.Full(group) {
 		return nil, kind.New(kind.Full, "the drives of a metadata group are full")
@@ -105,8 +108,8 @@ func (c *Client) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (
 	return res, refusal(res.GetKind(), res.GetMessage())
 }
 
-// grows reports whether a command is refused when drives are full. What finishes, moves or removes
-// is not: it may be what makes room.
+// addsData reports whether cmd must be rejected when the drives are full. Commands that complete,
+// move or delete data are allowed, because they may free space.
 func grows(cmd *metapb.Command) bool {
 	switch cmd.Op.(type) {
 	case *metapb.Command_PutVersion, *metapb.Command_PutPart, *metapb.Command_CreateUpload, *metapb.Command_CreateBucket:
@@ -115,14 +118,14 @@ func grows(cmd *metapb.Command) bool {
 	return false
 }
 
-// proposal is a command on its way.
+// proposal is a command in flight.
 type proposal struct {
 	group uint32
 	cmd   *metapb.Command
-	data  []byte // cmd, encoded
+	data  []byte // encoded form of cmd
 }
 
-// encode encodes the command, with a new request ID if it is to have one.
+// encode marshals the command, after generating a request ID if newID is true.
 func (c *Client) encode(p *proposal, renamed bool) (err error) {
 	if renamed {
 		p.cmd.RequestId = make([]byte, id.Size)
@@ -136,7 +139,8 @@ func (c *Client) encode(p *proposal, renamed bool) (err error) {
 	return nil
 }
 
-// attempt proposes once, and stays with it until the outcome is known.
+// proposeOnce proposes the command once. If the outcome is unknown, it tries to resolve it before
+// returning.
 func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, error) {
 	res, err := c.cfg.Host.Propose(ctx, p.group, p.data)
 	var u *replica.UnknownError
@@ -152,14 +156,15 @@ func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, erro
 		return err
 	})
 	switch {
-	case errors.Is(err, replica.ErrOverloaded): // whoever was asked: the command itself may have happened
-		return nil, kind.New(kind.Unavailable, "%v", u) // no UnknownError: the time to find out is over
+	case errors.Is(err, replica.ErrOverloaded): // only the lookup was rejected; the command may have been applied
+		// not an UnknownError, because there is no time left to resolve it
+		return nil, kind.New(kind.Unavailable, "%v", u)
 	case err != nil:
 		return nil, err
 	case !known:
 		return nil, u
-	case res == nil: // it never takes effect: as good as not proposed
-		if err := c.encode(p, true); err != nil { // the leader may have been told to refuse that one
+	case res == nil: // the command will never take effect, so it is safe to retry
+		if err := c.encode(p, true); err != nil { // the leader may have fenced the old request ID
 			return nil, err
 		}
 		return nil, replica.ErrNotLeader
@@ -167,7 +172,8 @@ func (c *Client) attempt(ctx context.Context, p *proposal) (*metapb.Result, erro
 	return res, nil
 }
 
-// Ask answers a query, linearizably. A refusal comes as an error with its kind, beside the Answer.
+// Query runs a linearizable query. If the state machine rejects it, Query returns both the answer
+// and an error of the corresponding kind.
 func (c *Client) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	inner, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
@@ -183,13 +189,13 @@ func (c *Client) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metap
 }
 
 const (
-	// firstPause and lastPause bound the wait between attempts when no change of leaders ends
-	// it earlier. An overloaded group needs a moment, an election about two seconds at worst.
+	// minBackoff and maxBackoff limit the delay between attempts. A leader change ends the delay
+	// early. An overloaded group recovers quickly, while an election can take about two seconds.
 	firstPause = 2 * time.Millisecond
 	lastPause  = 100 * time.Millisecond
 )
 
-// retry calls f until it succeeds or fails in a way that another attempt would not mend.
+// retry calls f until it succeeds, fails with an error that is not retryable, or ctx is done.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	var timer *time.Timer
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
@@ -216,12 +222,14 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// retriable reports whether an attempt surely had no effect and another may fare better.
+// isRetryable reports whether err guarantees that the attempt had no effect and that another
+// attempt may succeed.
 func retriable(err error) bool {
 	return kind.Is(err, kind.NotLeader) || errors.Is(err, replica.ErrOverloaded)
 }
 
-// ended gives an error the kind that the caller of ctx should see.
+// wrapContextError gives err the kind Canceled if ctx was canceled, or Timeout if a deadline
+// expired.
 func ended(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):

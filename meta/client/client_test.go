@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// fakeHost answers by script.
+// fakeHost is a client.Host whose responses come from test functions.
 type fakeHost struct {
 	mu       sync.Mutex
 	propose  func(n int, command []byte) (*metapb.Result, error)

@@ -1,22 +1,26 @@
-// Package client is how everything above the metadata groups talks to them: it repeats commands and queries
-// through elections, and turns outcomes into errors with kinds. Its Host finds the leader (package wire in a cluster).
+// Package client sends commands and queries to the metadata groups. It retries them across
+// elections and converts rejections to errors with a kind. A Host locates the leader; in a cluster,
+// package wire provides it.
 //
-// # When a command is tried again
+// # Retries
 //
-// Apply encodes a command, with a random request ID, and may propose it several
-// times. It does so only when it is certain that the attempt before did not take effect and never
-// will, so that a command takes effect at most once whatever happens to leaders:
+// Apply encodes a command with a random request ID, and may propose it several times. It retries
+// only if the previous attempt certainly did not and will not take effect, so a command is applied
+// at most once regardless of leader failures. This is certain in three cases:
 //
-//  1. the attempt was refused before it got into a log (no leader there, queue full); or
-//  2. the leader went away with the command in its log at (index, term), a later leader has
-//     committed an entry of its own, and that one's log has something else at index, or nothing; or
-//  3. the node that had it died or fell silent before it said where in the log it stands, and a
-//     later leader's log has no such request ID where the one of that term could have put it, or the same
-//     leader has promised to refuse it. It is then proposed under another ID.
+//  1. The attempt was rejected before it entered a log, because the node was not the leader or its
+//     queue was full.
+//  2. The leader failed after it had appended the command at a known index and term. A later leader
+//     has committed an entry of its own term, and has a different entry or no entry at that index.
+//  3. The leader failed or stopped responding before it reported the command's index. Either a
+//     later leader has no entry with that request ID in that term, or the same leader has promised
+//     to reject the ID. The command is then proposed with a new request ID.
 //
-// In the last two, if the command is there after all, the replica remembers its result (for the
-// newest few hundred entries) and Apply returns that. What remains is a command whose outcome
-// nobody can tell: the deadline passed first (kind.Timeout), or it is too long ago (kind.Unavailable). Callers must treat both as "may have happened".
+// In the last two cases, the command may turn out to have been applied. Replicas cache the results
+// of the latest few hundred entries, and Apply returns the cached result. The outcome remains
+// unknown if the deadline expires first (kind.Timeout) or the command is too old to trace
+// (kind.Unavailable). After either error, callers must assume that the command may have been
+// applied.
 //
-// Queries change nothing and are tried again until the deadline.
+// Queries have no side effects and are retried until the deadline.
 package client

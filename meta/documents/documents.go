@@ -1,4 +1,5 @@
-// Package documents reads and changes the collections of small documents that the system group keeps.
+// Package documents reads and updates the collections of small documents that are stored in the
+// system group.
 package documents
 
 import (
@@ -15,27 +16,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Asker asks a metadata group.
+// Querier runs queries on a metadata group.
 type Asker interface {
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
 }
 
-// Applier changes a metadata group.
+// Applier applies commands to a metadata group.
 type Applier interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 }
 
-// Group is the system group.
+// Group provides read and write access to the system group.
 type Group interface {
 	Asker
 	Applier
 }
 
-// pageSize is how many documents are asked for at a time. The group also bounds their bytes.
+// pageSize is the number of documents requested per query. The group also limits the size of a page
+// in bytes.
 const pageSize = 1000
 
-// List reads a collection, by name. It returns none if the collection still has the revision known, which is not 0. What changes while the pages
-// are read is found by the next List: the revision is that of the first page.
+// List returns the documents of a collection, sorted by name. It returns no documents if
+// knownRevision is nonzero and still current. The returned revision comes from the first page, so
+// the next call detects any change made during the listing.
 func List(ctx context.Context, m Asker, collection string, known uint64) (all []*metapb.Document, revision uint64, err error) {
 	q := &metapb.ListDocuments{Collection: collection, Limit: pageSize, KnownRevision: known}
 	for first := true; ; first = false {
@@ -54,13 +57,14 @@ func List(ctx context.Context, m Asker, collection string, known uint64) (all []
 	}
 }
 
-// Change changes documents, all or none, and returns their revision. One without a value is deleted.
+// ApplyChanges applies changes atomically and returns the new revision. A change without a value
+// deletes its document.
 func Change(ctx context.Context, m Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {
 	res, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDocuments{PutDocuments: &metapb.PutDocuments{Changes: changes}}})
 	return res.GetRevision(), err
 }
 
-// Read reads a collection of JSON documents, by name.
+// Read returns the decoded JSON documents of a collection, sorted by name.
 func Read[T any](ctx context.Context, m Asker, collection string) ([]T, error) {
 	stored, _, err := List(ctx, m, collection, 0)
 	if err != nil {
@@ -82,7 +86,7 @@ func decode(collection string, d *metapb.Document, into any) error {
 	return nil
 }
 
-// Put writes a JSON document, whatever is there.
+// Put stores value as a JSON document, replacing any existing document of that name.
 func Put(ctx context.Context, m Applier, collection, name string, value any) error {
 	return put(ctx, m, value, &metapb.DocumentChange{Collection: collection, Name: name})
 }
@@ -95,17 +99,19 @@ func put(ctx context.Context, m Applier, value any, change *metapb.DocumentChang
 	return err
 }
 
-// maxTries bounds how often a change is decided again because another one came first.
+// maxAttempts is the maximum number of attempts for an update that conflicts with concurrent
+// updates.
 const maxTries = 24
 
-// Again waits before a change is decided again because another one came first, longer with each try: who loses by being slower than
-// others gets a turn. It tells whether to try at all.
+// WaitToRetry sleeps before a conflicting update is retried, and reports whether to retry. The
+// delay is random and grows with each attempt, so that slower writers eventually succeed.
 func Again(ctx context.Context, try int) bool {
 	most := time.Millisecond << min(try, 8)
 	return try < maxTries && beat.Pause(ctx, rand.N(most)) == nil //nolint:gosec // nobody gains by knowing it
 }
 
-// Update changes a JSON document. edit may be called several times, and gets the zero value where there is none.
+// Update modifies a JSON document, and retries if it was changed concurrently. edit may be called
+// several times. It receives the zero value if the document does not exist.
 func Update[T any](ctx context.Context, m Group, collection, name string, edit func(value *T, there bool) error) (*T, error) {
 	for try := 1; ; try++ {
 		stored, _, err := List(ctx, m, collection, 0)

@@ -15,13 +15,13 @@ type counter struct {
 	Count int
 }
 
-// An edit that was overtaken is made again on what is there now, and none is lost.
+// After a conflict, the edit is repeated on the current value, so no update is lost.
 func TestUpdateDecidesAgainAfterAConflict(t *testing.T) {
 	m := metatest.New(1)
 	for n, first := range []bool{false, true} {
 		calls := 0
 		got, err := documents.Update(t.Context(), m, "counters", "a", func(c *counter, there bool) error {
-			if calls++; calls == 1 { // another one is faster
+			if calls++; calls == 1 { // simulate a concurrent writer
 				if there != first {
 					t.Errorf("%d: there is %v", n, there)
 				}
@@ -43,7 +43,7 @@ func TestUpdateDecidesAgainAfterAConflict(t *testing.T) {
 	}
 }
 
-// What edit refuses is not written, and a record that is no JSON is damage.
+// Nothing is written if edit fails, and a document that cannot be decoded is reported as corrupt.
 func TestUpdateWritesNothingAfterAnError(t *testing.T) {
 	m, refused := metatest.New(1), errors.New("refused")
 	if _, err := documents.Update(t.Context(), m, "counters", "a", func(*counter, bool) error { return refused }); !errors.Is(err, refused) {

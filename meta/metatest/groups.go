@@ -1,5 +1,5 @@
-// Package metatest has a metadata service without Raft, for tests of what stands above it: the
-// real state machines, one after the other.
+// Package metatest provides an in-memory metadata service for testing higher layers. It runs the
+// real state machines sequentially, without Raft.
 package metatest
 
 import (
@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Groups is a set of state machines in memory. Safe for concurrent use.
+// Groups is a set of in-memory state machines. It is safe for concurrent use.
 type Groups struct {
 	mu     sync.Mutex
 	stores []*fsm.MapStore
@@ -21,14 +21,14 @@ type Groups struct {
 	posted func(group uint32, events []fsm.Posted)
 }
 
-// OnPosted has fn called with new events, as a leader's replica does.
+// OnEvents registers fn to be called with new events, like replica.Config.OnEvents.
 func (g *Groups) OnPosted(fn func(group uint32, events []fsm.Posted)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.posted = fn
 }
 
-// store notes the events that a command writes.
+// eventRecorder is a store that records the events that a command writes.
 type store struct {
 	*fsm.MapStore
 	posted []fsm.Posted
@@ -42,7 +42,7 @@ func (s *store) Set(key, value []byte) error {
 	return s.MapStore.Set(key, value)
 }
 
-// New makes the system group and n object groups.
+// New returns a service with the system group and n object groups.
 func New(n int) *Groups {
 	g := &Groups{}
 	for range n + 1 {
@@ -51,24 +51,25 @@ func New(n int) *Groups {
 	return g
 }
 
-// Fail has fn look at every command first: its error is answered in place of the group's result.
+// FailCommands registers fn to be called before every command. If fn returns an error, Apply
+// returns it and skips the command.
 func (g *Groups) Fail(fn func(cmd *metapb.Command) error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.fail = fn
 }
 
-// Silence has every query answered with an error; nil ends that.
+// FailQueries makes every query fail with err. A nil err restores normal behavior.
 func (g *Groups) Silence(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.silent = err
 }
 
-// Groups is the number of object groups.
+// Groups returns the number of object groups.
 func (g *Groups) Groups() uint32 { return uint32(len(g.stores) - 1) }
 
-// Apply applies a command; a refusal comes as an error with its kind.
+// Apply applies a command. If the state machine rejects it, the error has the corresponding kind.
 func (g *Groups) Apply(_ context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -90,7 +91,7 @@ func (g *Groups) Apply(_ context.Context, group uint32, cmd *metapb.Command) (*m
 	return res, err
 }
 
-// Ask answers a query.
+// Query runs a query on a group's state.
 func (g *Groups) Ask(_ context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

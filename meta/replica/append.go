@@ -9,37 +9,38 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// appendBatch is one record on its way into the log, and what may happen once it is there.
+// appendBatch holds one pending log record and the actions to take when it is durable.
 type appendBatch struct {
 	seq      uint64
-	since    uint64 // tick at which the log got it
+	since    uint64 // tick at which the batch was submitted to the log
 	record   recordWriter
-	replicas []*replica // that have a section in it
+	replicas []*replica // replicas that have a section in the record
 	entries  []placedEntry
-	remote   parcels    // to replicas elsewhere; sent from the log's goroutine
-	after    []response // to replicas here, and those that came later but need nothing more than this batch: the loop's alone
-	dead     bool       // holds all raft IDs that are dead here
-	then     []applyJob // for the applier
+	remote   parcels    // messages to other drives, sent from the log's goroutine
+	after    []response // responses that the loop delivers: those for this drive, and those queued after the write
+	dead     bool       // whether the record contains all of the drive's tombstones
+	then     []applyJob // jobs to pass to the applier
 
 	pos log.Pos
 	err error
 }
 
-// placedEntry remembers where an entry is in the record.
+// batchEntry holds the offset of an entry within a record.
 type placedEntry struct {
 	r      *replica
 	at     entryID
 	offset uint32
 }
 
-// response is a message of raft's that had to wait for the log.
+// response is a Raft message that is waiting for a log write.
 type response struct {
 	r *replica
 	m *pb.Message
 }
 
-// onStorageAppend takes what raft wants to have on stable storage. A bare commit index is not
-// worth an fdatasync: it goes with the next record, and a restart finds it again without it.
+// onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. A
+// change to the commit index alone is not worth an fdatasync. It is written with the next record,
+// and can be recovered after a restart.
 func (l *loop) onStorageAppend(r *replica, m *pb.Message) {
 	if r.installing {
 		r.behind = append(r.behind, m)
@@ -56,8 +57,9 @@ func (l *loop) onStorageAppend(r *replica, m *pb.Message) {
 	l.write(r, m, nil)
 }
 
-// write puts a storage message into the batch, or into several if it has many entries; the
-// responses wait for the last. base is set when the log of the replica starts anew behind it.
+// writeStorageMessage adds a storage message to the current batch, or to several batches if it has
+// many entries. Its responses are delivered when the last batch is durable. If base is not nil, the
+// replica's log restarts after that entry.
 func (l *loop) write(r *replica, m *pb.Message, base *entryID) {
 	s := section{flags: hasHard, group: r.group, raftID: r.id, hard: r.hard}
 	if base != nil {
@@ -69,7 +71,7 @@ func (l *loop) write(r *replica, m *pb.Message, base *entryID) {
 	entries := m.GetEntries()
 	if len(entries) > 0 {
 		if err := r.st.append(entries); err != nil {
-			panic(err) // raft never does that
+			panic(err) // Raft only appends contiguous entries
 		}
 		r.place(entries, &l.host.decoded)
 	}
@@ -83,7 +85,8 @@ func (l *loop) write(r *replica, m *pb.Message, base *entryID) {
 	}
 }
 
-// writeAll writes a section with entries into as many records as they take, and leaves the last one open.
+// writeSection writes a section and its entries, using as many records as needed. It does not
+// submit the last record.
 func (l *loop) writeAll(r *replica, s *section, entries []*pb.Entry) {
 	r.kept = r.hard
 	for {
@@ -96,7 +99,8 @@ func (l *loop) writeAll(r *replica, s *section, entries []*pb.Entry) {
 	}
 }
 
-// writeSome writes a section with as many entries as the record takes, and returns how many.
+// writePartialSection writes a section with as many entries as fit in the current record, and
+// returns the number written.
 func (l *loop) writeSome(r *replica, s *section, entries []*pb.Entry) int {
 	b := l.current()
 	n, size := 0, b.record.size
@@ -123,7 +127,7 @@ func (l *loop) respondAfter(b *appendBatch, r *replica, m *pb.Message) {
 	}
 }
 
-// afterLast delivers responses as soon as all that was written of the replica is durable.
+// respondWhenDurable delivers responses as soon as all earlier writes of r are durable.
 func (l *loop) afterLast(r *replica, responses []*pb.Message) {
 	b := l.lastBatch(r)
 	for _, m := range responses {
@@ -135,7 +139,8 @@ func (l *loop) afterLast(r *replica, responses []*pb.Message) {
 	}
 }
 
-// lastBatch is the one with the newest of a replica; nil if all of it is durable.
+// lastPendingBatch returns the batch with the latest write of r, or nil if all writes of r are
+// durable.
 func (l *loop) lastBatch(r *replica) *appendBatch {
 	switch {
 	case l.batch != nil && r.lastSeq == l.batch.seq:
@@ -162,7 +167,7 @@ func (l *loop) respond(r *replica, m *pb.Message) {
 	l.touch(r)
 }
 
-// current is the batch being filled.
+// currentBatch returns the batch that is being filled, and starts a new one if necessary.
 func (l *loop) current() *appendBatch {
 	if l.batch == nil {
 		if n := len(l.free); n > 0 {
@@ -177,8 +182,8 @@ func (l *loop) current() *appendBatch {
 	return l.batch
 }
 
-// submit hands the batch to the log. What it brings about comes back through the inbox; only
-// messages to others leave at once, from the log's goroutine.
+// submitBatch appends the current batch to the log. When the write completes, the log's goroutine
+// sends the messages for other drives and returns the batch to the loop through the inbox.
 func (l *loop) submit() {
 	b := l.batch
 	if b == nil {
@@ -195,7 +200,7 @@ func (l *loop) submit() {
 	})
 }
 
-// onWritten goes on with what waited for a batch.
+// onBatchWritten runs the actions that were waiting for b to become durable.
 func (l *loop) onWritten(b *appendBatch) error {
 	if b.err != nil {
 		return fmt.Errorf("replica: drive %s: append to raft log: %w", l.drive.ID, b.err)
@@ -222,18 +227,18 @@ func (l *loop) onWritten(b *appendBatch) error {
 	return nil
 }
 
-// place notes where the log has put the batch.
+// recordPositions stores the log position of the batch in the storage of each replica.
 func (b *appendBatch) place() {
 	for _, e := range b.entries {
 		e.r.st.placed(e.at, b.pos, e.offset)
 	}
 	for _, r := range b.replicas {
-		r.st.hardPos = b.pos // each section has the hard state
+		r.st.hardPos = b.pos // every section includes the hard state
 		r.st.shrink()
 	}
 }
 
-// maxFreeBatches bounds the batches kept for reuse.
+// maxFreeBatches is the maximum number of batches kept for reuse.
 const maxFreeBatches = 8
 
 func (b *appendBatch) recycle() {

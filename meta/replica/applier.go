@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applier carries out committed entries of all replicas on a drive, in order, from one goroutine.
+// applier applies the committed entries of all replicas on a drive, in order, on one goroutine.
 type applier struct {
 	l     *loop
 	kv    KV
@@ -24,40 +24,42 @@ type applier struct {
 	wake  chan struct{}
 	done  chan struct{}
 
-	results []*metapb.Result // of a transaction
+	results []*metapb.Result // results of the current transaction
 	sampled []deletion
 }
 
-// applyJob is what one Ready of one replica wants applied, or a snapshot to be swapped in.
+// applyJob is a unit of work for the applier. It usually holds the committed entries from one Ready
+// of a replica, or a snapshot to install.
 type applyJob struct {
 	r         *replica
 	entries   []*pb.Entry
-	configs   map[uint64]*groupConfig // by index of the entry that brings it
-	proposals []*proposal             // as long as entries, or nil
+	configs   map[uint64]*groupConfig // new configurations, keyed by entry index
+	proposals []*proposal             // parallel to entries, or nil
 	responses []*pb.Message
 	install   *installJob
-	drop      bool         // forget the replica
+	drop      bool         // delete the replica from the KV
 	forced    []byte       // record to store; see saveForced
 	flushed   chan<- error // receives the result of flushing that record; may be nil
 
-	next   int // the first entry not applied
+	next   int // position in entries of the first unapplied entry
 	failed error
-	// A transaction has applied the entries up to end and written these events; publish has not seen them yet.
+	// end is the position in entries that the current transaction has reached, and posted holds the
+	// events that it wrote. Both are consumed by publishResults.
 	end    int
 	posted []fsm.Posted
 }
 
-// applyDone tells the loop.
+// applyResult reports a finished job to the loop.
 type applyDone struct {
 	r         *replica
 	responses []*pb.Message
 	install   *installJob
-	err       error // of the replica: it must stop
-	driveErr  error // of the KV: the drive must go out
+	err       error // replica failure; the replica must stop
+	driveErr  error // KV failure; the drive must be taken offline
 }
 
-// maxTxnBytes is where a transaction is committed, in bytes written. Badger takes about 2.4 MB
-// with memtables of 16 MiB; one command may write up to that by itself.
+// maxTxnBytes is the number of written bytes after which a transaction is committed. With 16 MiB
+// memtables, Badger allows about 2.4 MB per transaction, and a single command may write that much.
 const maxTxnBytes = 1 << 20
 
 func newApplier(l *loop) *applier {
@@ -71,7 +73,7 @@ func (a *applier) push(jobs ...applyJob) {
 	beat.Poke(a.wake)
 }
 
-// close ends the applier of a loop that is over.
+// close stops the applier and abandons its queued jobs. The loop must already have exited.
 func (a *applier) close() {
 	beat.Poke(a.wake)
 	<-a.done
@@ -100,10 +102,10 @@ func (a *applier) run() {
 	}
 }
 
-// alone reports whether a job has transactions of its own.
+// needsOwnTxn reports whether the job cannot share a transaction with other jobs.
 func (j *applyJob) alone() bool { return j.install != nil || j.drop || j.forced != nil }
 
-// abandon answers the waiters of jobs that will not be done here.
+// abandonJobs fails the proposals of jobs that will not be applied, with an unknown outcome.
 func abandon(jobs ...applyJob) {
 	for i := range jobs {
 		for _, p := range jobs[i].proposals {
@@ -118,7 +120,7 @@ func (a *applier) report(d applyDone) {
 	a.l.in.put(func(w *work) bool { w.applied = append(w.applied, d); return true })
 }
 
-// work carries out jobs, as many in a transaction as it takes.
+// runJobs runs jobs in order, and combines consecutive jobs into one transaction where possible.
 func (a *applier) work(jobs []applyJob) (err error) {
 	for len(jobs) > 0 && err == nil {
 		n := 1
@@ -140,8 +142,8 @@ func (a *applier) work(jobs []applyJob) (err error) {
 	return err
 }
 
-// apply runs jobs of entries. When a command does not fit into the transaction any more,
-// everything is done again up to it: the state machine is pure.
+// applyJobs applies the entries of jobs. If a command overflows the transaction, the commands
+// before it are reapplied in a new one. This is safe because the state machine is pure.
 func (a *applier) apply(jobs []applyJob) error {
 	limit := math.MaxInt
 	for len(jobs) > 0 {
@@ -160,7 +162,7 @@ func (a *applier) apply(jobs []applyJob) error {
 		}
 		limit = math.MaxInt
 		for len(jobs) > 0 && (jobs[0].next == len(jobs[0].entries) || jobs[0].failed != nil) {
-			abandon(jobs[0]) // only one that failed has waiters left
+			abandon(jobs[0]) // only a failed job still has pending proposals
 			a.report(applyDone{r: jobs[0].r, responses: jobs[0].responses, err: jobs[0].failed})
 			jobs = jobs[1:]
 		}
@@ -168,9 +170,10 @@ func (a *applier) apply(jobs []applyJob) error {
 	return nil
 }
 
-// transaction applies entries until it is full, at most limit, and commits
-// them with the applied index of each group. It returns how many; with ErrTxnTooBig nothing was
-// committed and that many would have fit.
+// applyInTxn applies up to limit entries, or fewer if the transaction fills up, and commits them
+// together with the applied index of each group. It returns the number of entries applied. If the
+// error is ErrTxnTooBig, nothing was committed and the count is the number of entries that would
+// have fit.
 func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 	txn := a.kv.Begin(true)
 	committed := false
@@ -183,7 +186,7 @@ func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 		}
 	}()
 	a.results = a.results[:0]
-	written, n, begun := 0, 0, 0 // bytes, entries, jobs
+	written, n, begun := 0, 0, 0 // counts of bytes, entries and jobs
 	for i := range jobs {
 		j := &jobs[i]
 		if n >= limit || written > maxTxnBytes || j.r.broken {
@@ -194,11 +197,12 @@ func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 		for k < len(j.entries) && n < limit && (k == j.next || written+s.written <= maxTxnBytes) {
 			res, err := a.applyEntry(s, j, j.entries[k])
 			if err != nil {
-				if n > 0 && (errors.Is(err, ErrTxnTooBig) || txn.Err() == nil) { // commit what is sound, then come back to it alone
+				// commit the preceding entries first, then retry this one separately
+				if n > 0 && (errors.Is(err, ErrTxnTooBig) || txn.Err() == nil) {
 					return n, ErrTxnTooBig
 				}
 				if txn.Err() != nil || !errors.Is(err, fsm.ErrDamaged) && !errors.Is(err, fsm.ErrNewer) {
-					return 0, err // the store's: the drive's matter
+					return 0, err // a storage error fails the whole drive
 				}
 				j.r.broken = true
 				j.failed = fmt.Errorf("replica: group %d: apply entry %d: %w", j.r.group, j.entries[k].GetIndex(), err)
@@ -228,8 +232,8 @@ func (a *applier) transaction(jobs []applyJob, limit int) (int, error) {
 	return n, nil
 }
 
-// publish makes the effects of a committed transaction known, and answers who waits for them. Events are handed on where the
-// replica leads.
+// publishResults advances the applied indexes after a commit and completes the waiting proposals.
+// Only the leader of a group forwards its events.
 func (a *applier) publish(jobs []applyJob) {
 	results := a.results
 	for i := range jobs {
@@ -255,8 +259,8 @@ func (a *applier) publish(jobs []applyJob) {
 	}
 }
 
-// applyEntry runs the state machine. A panic in it stops the replica, not the process, which would
-// meet the same entry again after its next start.
+// applyEntry runs the state machine on one entry. A panic stops only the replica. If it crashed the
+// process, the same entry would crash it again after a restart.
 func (a *applier) applyEntry(s *ranged, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -12,14 +12,15 @@ import (
 	"holdfast/meta/client"
 )
 
-// Tests of replicas that arrive by a snapshot while the group is written to.
+// These tests transfer replicas by snapshot while the group receives writes.
 
-// newArrival is a group of three with more than its log keeps, and a fourth drive.
+// newSnapshotSim returns a cluster with three replicas whose logs have been compacted, and an empty
+// fourth drive.
 func newArrival(t *testing.T, change func(*sim)) *sim {
 	s := newSimWith(t, 1, 4, 1, 3, 1, func(s *sim) {
 		s.cfg.Beginning = beginning(3, s.drives[:3])
 		for _, d := range s.drives {
-			d.KV.AutoFlush = 1 // so that nothing else keeps the log
+			d.KV.AutoFlush = 1 // keep unflushed data from blocking log truncation
 		}
 		change(s)
 	})
@@ -32,7 +33,7 @@ func newArrival(t *testing.T, change func(*sim)) *sim {
 	return s
 }
 
-// writes puts something every 20 ms until stop is called.
+// startConcurrentWrites starts a write every 20 ms until stop is called.
 func (s *sim) writes(group uint32) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	c, err := client.New(client.Config{Host: everywhere{s}})
@@ -48,7 +49,7 @@ func (s *sim) writes(group uint32) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// arrive tries to move group 1 from the first drive to the fourth for so long.
+// moveToFourthDrive moves group 1 from the first drive to the fourth, retrying until limit expires.
 func (s *sim) arrive(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
@@ -61,8 +62,8 @@ func (s *sim) arrive(limit time.Duration) error {
 	}
 }
 
-// TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm: the leader sends the next as soon as the first has arrived,
-// if its log was cut meanwhile, and a flush may take long.
+// If the leader truncates its log during a snapshot, it sends another one right away. That one can
+// arrive while the first is still being flushed.
 func TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newArrival(t, func(s *sim) { s.drives[3].KV.FlushTime = 3 * time.Second })
@@ -80,8 +81,8 @@ func TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm(t *testing.T) {
 	})
 }
 
-// TestAPowerCutWhileASnapshotIsInstalledCostsNoReplica, although the log was cut meanwhile for what other groups write: what the
-// replica voted for is in there until its new beginning is.
+// Writes to other groups cause log truncation during the installation. The log must retain the
+// replica's vote until its new base is written.
 func TestAPowerCutWhileASnapshotIsInstalledCostsNoReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 3)
@@ -90,7 +91,7 @@ func TestAPowerCutWhileASnapshotIsInstalledCostsNoReplica(t *testing.T) {
 		}
 		s.crash(2)
 		for range 5 {
-			s.put(1, 100) // more than the log keeps
+			s.put(1, 100) // more entries than the log retains
 			time.Sleep(3 * time.Second)
 		}
 		s.drives[2].KV.FlushTime = time.Minute
@@ -102,20 +103,20 @@ func TestAPowerCutWhileASnapshotIsInstalledCostsNoReplica(t *testing.T) {
 		}
 		s.crash(2)
 		s.drives[2].KV.FlushTime = 0
-		s.start(2) // fails the test for a replica that is lost
+		s.start(2) // fails the test if a replica is lost
 		s.settle()
 		s.close()
 	})
 }
 
-// TestTwoPowerCutsAroundASnapshotCostNoDrive: after the first the tables have the snapshot, and the log does not know of it yet.
+// After the first power loss, the KV has the snapshot but the log has no record of it.
 func TestTwoPowerCutsAroundASnapshotCostNoDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.put(1, 5)
 		s.crash(2)
 		for range 5 {
-			s.put(1, 100) // more than the log keeps
+			s.put(1, 100) // more entries than the log retains
 			time.Sleep(3 * time.Second)
 		}
 		quick := s.drives[2].Disk.SyncTime
@@ -137,8 +138,8 @@ func TestTwoPowerCutsAroundASnapshotCostNoDrive(t *testing.T) {
 	})
 }
 
-// TestAReplicaArrivesAlthoughTheGroupIsWrittenTo: the leader keeps what was written since the snapshot began, or the next
-// would be as late as the first.
+// The leader must retain the entries written since the snapshot started. Otherwise every snapshot
+// would be outdated on arrival.
 func TestAReplicaArrivesAlthoughTheGroupIsWrittenTo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newArrival(t, func(s *sim) { s.chunk, s.cfg.LogBytes = 100*time.Millisecond, 256<<10 })
@@ -152,7 +153,7 @@ func TestAReplicaArrivesAlthoughTheGroupIsWrittenTo(t *testing.T) {
 	})
 }
 
-// TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog: its snapshot takes longer than what the log usually keeps.
+// More data is written during the snapshot than the log retains by default.
 func TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog(t *testing.T) {
 	heavy(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -172,7 +173,7 @@ func TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog(t *testing.T) {
 	})
 }
 
-// TestAnAbandonedMoveLeavesNothingOnTheDrive, although its snapshot arrives after the learner was dropped.
+// The snapshot arrives after the learner was dropped, and must still be deleted.
 func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newArrival(t, func(s *sim) { s.chunk = 100 * time.Millisecond })
@@ -197,7 +198,7 @@ func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
 	})
 }
 
-// TestTheLogStaysBoundedAlthoughAReplicaDoesNotArrive: what is kept for it has an end.
+// The entries retained for a slow learner must not grow without limit.
 func TestTheLogStaysBoundedAlthoughAReplicaDoesNotArrive(t *testing.T) {
 	heavy(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -13,14 +13,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Propose sends an encoded command through the group's log and returns what it came to. Errors:
-// ErrNotLeader and ErrOverloaded (nothing happened), *UnknownError, or ctx's (may have happened).
+// Propose submits an encoded command to the group's log and returns its result. ErrNotLeader and
+// ErrOverloaded guarantee that the command was not applied. After an *UnknownError or a context
+// error, it may have been applied.
 func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.Result, error) {
 	return h.ProposeIn(ctx, group, h.Term(group), data)
 }
 
-// ProposeIn is Propose to the leader of a term, and to no later one: whoever has no answer can find
-// out by Outcome what became of the command, for it cannot come to anything once that term is over.
+// ProposeInTerm is like Propose, but only the leader of the given term accepts the command. The
+// command cannot enter the log in a later term, so a caller that gets no response can determine the
+// result with ResolveOutcome.
 func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
 	if len(data) == 0 || len(data) > MaxCommand {
 		return nil, fmt.Errorf("replica: command of %d bytes", len(data))
@@ -29,7 +31,8 @@ func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []
 	if lead == nil || lead.term != term {
 		return nil, ErrNotLeader
 	}
-	// What is no command must not get into the log: each replica would take it for damage, and stop, also after its next start.
+	// Keep undecodable data out of the log. Every replica would treat it as corruption and halt,
+	// even after a restart.
 	cmd := &metapb.Command{}
 	if err := proto.Unmarshal(data, cmd); err != nil {
 		return nil, kind.Wrap(kind.InvalidArgument, err, "replica: decode a command for group %d", group)
@@ -48,8 +51,9 @@ func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []
 	}
 }
 
-// confirm returns the leader's replica after it was confirmed to lead, with everything applied that
-// had been committed when confirm was called.
+// confirmLeadership verifies that a local replica still leads the group, and returns its
+// leadership. It waits until the replica has applied every entry that was committed before the
+// call.
 func (h *Host) confirm(ctx context.Context, group uint32) (*leadership, error) {
 	lead := h.leader(group)
 	if lead == nil {
@@ -76,7 +80,7 @@ func (h *Host) confirm(ctx context.Context, group uint32) (*leadership, error) {
 	}
 }
 
-// Ask answers a query: linearizable, from one read transaction at the leader's replica.
+// Query runs a linearizable query in one read transaction on the leader's replica.
 func (h *Host) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	lead, err := h.confirm(ctx, group)
 	if err != nil {
@@ -93,15 +97,17 @@ func (h *Host) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.
 	return a, nil
 }
 
-// mistrustFor is how long a replica that handed over because it could not read its own state
-// answers with the error if it leads again: else a query that no replica can answer would chase the
-// leadership around.
+// readFailureWindow is the period after a read failure during which further failures are returned
+// to the caller instead of triggering another leadership transfer. Otherwise a query that fails on
+// every replica would move leadership indefinitely.
 const mistrustFor = 10 * time.Second
 
-// handingOver is how long others who met the same damage are sent on, too: until then somebody else leads.
+// readFailureGrace is the time allowed for the leadership transfer after a read failure. Other
+// reads that fail during that time return ErrReadLost and are retried.
 const handingOver = time.Second
 
-// mistrust has a leader hand over that cannot read what it once wrote: the others have it too. The caller tries again.
+// handleReadFailure starts a leadership transfer when the leader cannot read its own state, because
+// other replicas have a copy. It usually returns ErrReadLost, so that the caller retries.
 func (h *Host) mistrust(lead *leadership, err error) error {
 	r := lead.r
 	now := time.Now()
@@ -120,11 +126,12 @@ func (h *Host) mistrust(lead *leadership, err error) error {
 	return ErrReadLost
 }
 
-// senseless reports whether a replica cannot read its state although its tables are sound: only a successor helps. A drive with
-// damaged tables is opened again instead, and its replicas go on (refill.go).
+// hasInvalidState reports whether r failed to read its state although the KV tables are intact.
+// Such a replica must be replaced. If the tables are corrupt, the drive is reopened instead and its
+// replicas are refilled (see refill.go).
 func (r *replica) senseless() bool { return r.suspect.Load() != nil && !r.badTables.Load() }
 
-// view runs f on the replica's range as it is now.
+// viewRange calls f with a consistent view of the replica's current range.
 func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 	if !l.enter() {
 		return ErrReadLost
@@ -133,12 +140,13 @@ func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 	for {
 		rangeID := r.rangeID.Load()
 		txn := l.drive.KV.Begin(false)
-		if r.rangeID.Load() != rangeID { // swapped in between: what txn sees of either is not sure
+		// a snapshot was installed concurrently, so txn may see neither range in full
+		if r.rangeID.Load() != rangeID {
 			txn.Discard()
 			continue
 		}
 		defer txn.Discard()
-		if l.running(r.group) != r { // dropped: its range may be half deleted
+		if l.running(r.group) != r { // the replica was dropped, and its range may be partly deleted
 			return ErrReadLost
 		}
 		err := f(remembering{&ranged{txn: txn, prefix: rangePrefix(rangeID)}, &r.deleted})
@@ -150,8 +158,9 @@ func (l *loop) view(r *replica, f func(fsm.Reader) error) error {
 	}
 }
 
-// Outcome finds out what became of a proposal after an UnknownError: its result; or known and no
-// result if it is certain that it never takes effect; or not known, if that is too long ago.
+// ResolveOutcome determines the outcome of a proposal that failed with an UnknownError. If the
+// command was applied, it returns the result. If the command can never take effect, known is true
+// and the result is nil. If the proposal is too old to trace, known is false.
 func (h *Host) Outcome(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
 	if !u.traceable() {
 		return nil, false, nil
@@ -164,25 +173,24 @@ func (h *Host) Outcome(ctx context.Context, u *UnknownError) (result *metapb.Res
 		return nil, false, err
 	}
 	if lead.term <= u.Term {
-		return nil, false, ErrNotLeader // not yet replaced
+		return nil, false, ErrNotLeader // the old leader has not been replaced yet
 	}
 	kept, found := lead.r.results.at(u.Index)
 	switch {
 	case found && kept.at.term == u.Term:
 		return kept.result, true, nil
 	case found:
-		return nil, true, nil // another entry took its place
+		return nil, true, nil // a different entry was committed at this index
 	case lead.r.applied.Load() < u.Index:
-		// The leader has committed an entry of its own, later term below this index: nothing of an
-		// earlier term can follow it.
+		// The leader has committed an entry of its own, later term at a lower index, and no entry
+		// of an earlier term can follow that one.
 		return nil, true, nil
 	}
 	return nil, false, nil
 }
 
-// WaitReady returns when every group has a leader here that can answer or, as far as a replica here
-// knows, a leader elsewhere. Of groups without a replica here nothing is known, if there are
-// other processes.
+// WaitReady blocks until every group has either a local leader that can serve requests or a known
+// remote leader. In a cluster of several processes, it ignores groups without a local replica.
 func (h *Host) WaitReady(ctx context.Context) error {
 	for {
 		changed := h.Changed()

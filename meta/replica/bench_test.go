@@ -24,7 +24,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// countingFS counts fdatasyncs.
+// countingFS is a file system that counts fdatasync calls.
 type countingFS struct {
 	vfs.FS
 	syncs *atomic.Int64
@@ -42,7 +42,7 @@ type countingFile struct {
 
 func (c countingFile) Sync() error { c.syncs.Add(1); return c.File.Sync() }
 
-// realCluster is a process with real drives and the real state machine.
+// realCluster is a single process with real drives and the real state machine.
 type realCluster struct {
 	dir    string
 	drives []*drive.Drive
@@ -72,12 +72,12 @@ func handleOf(d *drive.Drive) replica.DriveHandle {
 	}
 }
 
-// openReal opens the drives in dir, made if they are not there, and waits until all groups lead.
+// openRealCluster opens or creates the drives in dir and waits until every group has a leader.
 func openReal(t testing.TB, dir string, drives, factor int, groups uint32) *realCluster {
 	return openRealWith(t, dir, drives, factor, groups, 0, 0)
 }
 
-// openRealWith does so with other sizes of the logs and their segments.
+// openRealClusterWithLimits is like openRealCluster, with custom log and segment sizes.
 func openRealWith(t testing.TB, dir string, drives, factor int, groups uint32, logBytes, segmentBytes int64) *realCluster {
 	c := &realCluster{dir: dir}
 	cfg := replica.Config{Groups: groups, Apply: fsm.Apply, Answer: fsm.Answer, Logger: testLogger(t), LogBytes: logBytes}
@@ -133,7 +133,7 @@ func cpuSeconds() float64 {
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
 }
 
-// spread runs n operations on clients goroutines.
+// runConcurrently calls f n times, spread over the given number of goroutines.
 func spread(n, clients int, f func(client, i int)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -147,7 +147,7 @@ func spread(n, clients int, f func(client, i int)) {
 	wg.Wait()
 }
 
-// BenchmarkPut puts objects of 4.5 KiB into 16 groups with five replicas on six drives.
+// BenchmarkPut writes 4.5 KiB objects to 16 groups with five replicas each on six drives.
 func BenchmarkPut(b *testing.B) {
 	for _, clients := range []int{1, 8, 64} {
 		b.Run(fmt.Sprint("clients=", clients), func(b *testing.B) {
@@ -173,7 +173,7 @@ func BenchmarkPut(b *testing.B) {
 	}
 }
 
-// BenchmarkGet reads manifests, linearizably.
+// BenchmarkGet measures linearizable reads of manifests.
 func BenchmarkGet(b *testing.B) {
 	c := openReal(b, b.TempDir(), 6, 5, meta.DefaultGroups)
 	defer c.close(b)
@@ -205,7 +205,7 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle reports what a quiet process costs, in percent of a core.
+// BenchmarkIdle reports the CPU usage of an idle process, as a percentage of one core.
 func BenchmarkIdle(b *testing.B) {
 	c := openReal(b, b.TempDir(), 6, 5, meta.DefaultGroups)
 	defer c.close(b)

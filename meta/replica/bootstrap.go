@@ -9,8 +9,9 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// ReplicationFactor is the number of replicas of each group: enough to survive the loss of any m
-// drives, as the data do; odd, as an even one survives no more; at most as many as there are drives.
+// ReplicationFactor returns the number of replicas per group that survives the loss of any m
+// drives, as object data does. The result is at most the number of drives. It is odd, because an
+// even count tolerates no additional failure.
 func ReplicationFactor(drives, m int) int {
 	odd := drives
 	if odd%2 == 0 {
@@ -19,18 +20,20 @@ func ReplicationFactor(drives, m int) int {
 	return min(odd, max(3, 2*m+1))
 }
 
-// Beginning is the first configuration of all groups of a new cluster.
+// Bootstrap describes the initial configuration of all groups in a new cluster.
 type Beginning struct {
-	// Drives are all drives of the cluster, also those of other processes.
+	// Drives lists all drives of the cluster, including those of other processes.
 	Drives []id.Drive
-	// Replicas of each group; see ReplicationFactor.
+	// Replicas is the number of replicas per group; see ReplicationFactor.
 	Replicas int
-	// Place is the drives of a group's first replicas, the preferred leader first: the same answer on
-	// every node. nil rotates Drives.
+	// Placement returns the drives for a group's initial replicas, with the preferred leader first.
+	// It must return the same result on every node. If it is nil, groups are spread over Drives
+	// round-robin.
 	Place func(group uint32) []id.Drive
 }
 
-// members are the drives of a group's first replicas: by default rotated, so that each drive has its share.
+// initialDrives returns the drives for a group's initial replicas. By default it rotates the drive
+// list, which spreads the groups evenly.
 func (b *Beginning) members(group uint32) []id.Drive {
 	if b.Place != nil {
 		return b.Place(group)
@@ -47,10 +50,11 @@ func (b *Beginning) validate() error {
 	return nil
 }
 
-// write begins the groups on the drives here that have none. One record a drive: if it is
-// interrupted, the next Open writes what is missing. It does nothing if any drive here has started,
-// that is, has more than such a beginning: then a drive without one was wiped, and a replica
-// that was there must not come back under the same raft ID.
+// writeRecords writes one bootstrap record to each local drive that has no groups. If it is
+// interrupted, the next Open writes the missing records.
+//
+// It does nothing if any local drive has progressed past its bootstrap record. An empty drive has
+// then been wiped, and its replicas must not return with the same raft IDs.
 func (b *Beginning) write(drives []*opening) error {
 	if slices.ContainsFunc(drives, (*opening).started) {
 		return nil
@@ -77,7 +81,7 @@ func (b *Beginning) write(drives []*opening) error {
 	return nil
 }
 
-// record is the beginning of all groups that a drive takes part in.
+// encodeRecord returns the log record that initializes all groups with a replica on drive.
 func (b *Beginning) record(drive id.Drive, groups uint32) []byte {
 	var w recordWriter
 	w.reset()

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// newLargeGroup is a group of three with a state of several times the room of its logs, and a fourth drive. A snapshot takes ten seconds.
+// newLargeGroup returns a cluster with three replicas and an empty fourth drive. The state is
+// several times the log size limit, and a snapshot takes ten seconds.
 func newLargeGroup(t *testing.T) *sim {
 	s := newArrival(t, func(s *sim) { s.chunk, s.cfg.ChunkBytes = 200*time.Millisecond, 8<<10 })
 	for i := range 50 {
@@ -20,7 +21,8 @@ func newLargeGroup(t *testing.T) *sim {
 	return s
 }
 
-// writeSlowerThanSnapshot writes at half the rate of newLargeGroup's snapshots until stop is called.
+// writeSlowerThanSnapshot writes at half the rate of newLargeGroup's snapshots until stop is
+// called.
 func (s *sim) writeSlowerThanSnapshot() (stop func()) {
 	end, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -37,7 +39,7 @@ func (s *sim) writeSlowerThanSnapshot() (stop func()) {
 	return func() { close(end); <-ended }
 }
 
-// More is written during the snapshot than the log has room for otherwise.
+// More data is written during the snapshot than the default log size limit allows.
 func TestLogRoomGrowsWithSnapshotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)
@@ -50,7 +52,7 @@ func TestLogRoomGrowsWithSnapshotSent(t *testing.T) {
 	})
 }
 
-// A replica that has lost its tables keeps the log itself.
+// A replica that has lost its KV tables must retain its own log until the snapshot arrives.
 func TestLogRoomGrowsWithSnapshotReceived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)
@@ -63,7 +65,7 @@ func TestLogRoomGrowsWithSnapshotReceived(t *testing.T) {
 	})
 }
 
-// The receiver's answers to heartbeats are lost for some seconds, while its snapshot goes on.
+// The receiver's heartbeat responses are lost for a few seconds while its snapshot continues.
 func TestSilentReceiverKeepsItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLargeGroup(t)

@@ -8,15 +8,15 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestPlannedCampaignIsNotLostWhenATickComesWithTheNews: a replica that hears that the leader's drive is gone campaigns by rank, from the
-// next tick on. That tick may be in the same turn of the loop, when the old leader is still known. The next in rank may lack the newest
-// entry, so nobody votes for it.
+// When the leader's drive is removed, the first-ranked follower campaigns on the next tick. That
+// tick can fall in the same loop iteration, while r.lead is still set. The campaign must not be
+// skipped, because the next follower may lack the latest entry and cannot win.
 func TestPlannedCampaignIsNotLostWhenATickComesWithTheNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)
 		cfg := testConfig(t, 8, drives...)
 		cfg.Beginning = beginning(3, drives)
-		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // a timeout takes ten seconds and more
+		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // an election timeout takes at least ten seconds
 		h := mustOpen(t, cfg)
 		time.Sleep(2050 * time.Millisecond)
 		led := 0
@@ -25,7 +25,7 @@ func TestPlannedCampaignIsNotLostWhenATickComesWithTheNews(t *testing.T) {
 				led++
 			}
 		}
-		for g := range h.Groups() + 1 { // one follower has it now, the other with the next heartbeat
+		for g := range h.Groups() + 1 { // one follower gets the entry now, and the other with the next heartbeat
 			mustPut(t, h, g, "k", "v")
 		}
 		start := time.Now()

@@ -4,24 +4,29 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A disk that says it has synced what it has not makes a replica forget entries that it acknowledged. Where the power of one
-// node is cut, the others still have them, and whoever they elect has them too. But if the node is back before that election,
-// its vote may be the one that a candidate without them needs. So after a crash replicas do not vote, and do not ask for votes,
-// until the others have had time to elect somebody. After a crash of all it takes so much longer until there are leaders.
+// Vote delay after a crash. If a disk acknowledges a sync without persisting the data, a replica
+// can lose entries that it has acknowledged. When only one node loses power, the other nodes still
+// have those entries, and so does any leader they elect. But if the node restarts before that
+// election, its vote could elect a candidate that lacks them.
+//
+// After a crash, replicas therefore neither vote nor campaign until the others have had time to
+// elect a leader. If all nodes crash, the first elections are delayed by the same amount.
 
-// cautionElections is that time in the least that a follower waits before it campaigns: once to miss the leader, once to elect.
+// voteDelayTimeouts is the length of the vote delay, in minimum election timeouts. It allows one to
+// detect the loss of the leader and one to elect a new leader.
 const cautionElections = 2
 
 func (l *loop) beCautious() {
-	if l.drive.Crashed && l.cfg.Transport != nil { // else all others have crashed too
+	if l.drive.Crashed && l.cfg.Transport != nil { // in a single-process cluster, all other replicas have crashed too
 		l.cautiousUntil = uint64(cautionElections * l.cfg.ElectionTicks)
 	}
 }
 
 func (l *loop) cautious() bool { return l.tick < l.cautiousUntil }
 
-// abstains reports whether a message asks a cautious replica for a vote, or for a campaign. A leader that hands over has missed
-// that the replica declines, and takes no commands until it hears so.
+// dropDuringVoteDelay reports whether m must be dropped because it requests a vote or a campaign
+// during the vote delay. It declines a leadership transfer explicitly, because the leader accepts
+// no proposals while the transfer is pending.
 func (l *loop) abstains(m *Message) bool {
 	if !l.cautious() {
 		return false

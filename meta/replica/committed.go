@@ -7,8 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// onStorageApply hands committed entries to the applier. Changes of configuration take effect on
-// raft here, being committed and durable on this drive, and in the KV when the applier gets there.
+// onStorageApply passes committed entries to the applier. Configuration changes are applied to Raft
+// immediately, because they are already committed and durable on this drive. They reach the KV when
+// the applier processes the entry.
 func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 	if r.stateless {
 		l.passOver(r, m)
@@ -39,17 +40,19 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 	}
 }
 
-// laterJobs is what followers have to apply. Nobody waits for that: it is done about when a heartbeat is due, many entries in one
-// transaction, in which what they all change (a bucket's usage, the applied index) is written once.
+// deferredJobs collects the apply jobs of followers. No client waits for them, so they are applied
+// in bulk once per heartbeat interval. Keys that most entries update, such as bucket usage and the
+// applied index, are then written only once per transaction.
 type laterJobs struct {
 	jobs  []applyJob
-	bytes int // of entries
+	bytes int // total size of the entries
 }
 
-// maxLaterBytes bounds what waits in one loop, in bytes of entries: half a transaction.
+// maxDeferredApplyBytes is the maximum total size of the deferred entries in one loop. It is half
+// the size of a transaction.
 const maxLaterBytes = maxTxnBytes / 2
 
-// applyLater hands the applier what has waited.
+// flushDeferredJobs passes all deferred jobs to the applier.
 func (l *loop) applyLater() {
 	if len(l.later.jobs) > 0 {
 		l.apply.push(l.later.jobs...)
@@ -57,7 +60,8 @@ func (l *loop) applyLater() {
 	}
 }
 
-// applyNow hands the applier a job that does not wait, behind those of its replica that do.
+// applyNow passes j to the applier immediately. To preserve order, it first flushes the deferred
+// jobs if any belong to the same group.
 func (l *loop) applyNow(j applyJob) {
 	if slices.ContainsFunc(l.later.jobs, func(w applyJob) bool { return w.r.group == j.r.group }) {
 		l.applyLater()
@@ -65,8 +69,8 @@ func (l *loop) applyNow(j applyJob) {
 	l.apply.push(j)
 }
 
-// changeConfig applies a committed change of configuration to raft. It returns nil for one that is
-// refused, by the same rule on every replica.
+// applyConfChange applies a committed configuration change to Raft and returns the new
+// configuration. It returns nil if the change is invalid. Every replica makes the same decision.
 func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
 	cc := &pb.ConfChangeV2{}
 	if e.GetType() != pb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), cc) != nil {
@@ -78,7 +82,7 @@ func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
 	}
 	for raftID := range added {
 		if raftID < r.config.next {
-			return nil // two proposers took the same ID; the second loses
+			return nil // two proposals chose the same ID, and the second is ignored
 		}
 	}
 	for _, c := range cc.GetChanges() {
@@ -92,13 +96,15 @@ func (l *loop) changeConfig(r *replica, e *pb.Entry) *groupConfig {
 	r.config = old.with(r.node.ApplyConfChange(cc), added)
 	l.host.learn(r, func(now *leadership) { now.config = r.config })
 	if r.replaced(old, added) {
-		l.saveForced(r, nil) // ahead of the change, so the KV never has a stand-in that it does not list
+		// write this first, so that every placeholder in the stored configuration is also in the
+		// stored list
+		l.saveForced(r, nil)
 	}
 	r.noteRemoved(old)
 	return r.config
 }
 
-// onApplied goes on after the applier.
+// onApplied handles the result of an apply job.
 func (l *loop) onApplied(d *applyDone) error {
 	if d.driveErr != nil {
 		return d.driveErr

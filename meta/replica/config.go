@@ -12,82 +12,96 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DriveHandle is what the replicas on a drive need of it.
+// DriveHandle gives replicas access to the storage of one drive.
 type DriveHandle struct {
-	// ID names the drive.
+	// ID identifies the drive.
 	ID id.Drive
-	// KV is the drive's Badger.
+	// KV is the drive's Badger database.
 	KV KV
-	// OpenLog opens the drive's raft log and replays all of it.
+	// OpenLog opens the drive's raft log and replays every record.
 	OpenLog func(replay Replay) (Log, error)
-	// KeepSummary, if set, is given a summary of the raft log when that was closed. ResumeLog has the summary looked at, if the drive
-	// was closed cleanly after that and nobody has used it since, and opens the log at its end; nil: OpenLog must replay it.
+	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.
+	//
+	// ResumeLog, if set, passes the saved summary to accept and opens the log without replaying it.
+	// This requires that the drive was closed cleanly and has not been used since. If ResumeLog
+	// returns nil, OpenLog is called instead.
 	KeepSummary func(summary []byte)
 	ResumeLog   func(accept func(summary []byte) error) Log
-	// ResetLog moves a damaged raft log aside, so that OpenLog begins an empty one. nil: a drive
-	// with a damaged log takes no part.
+	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty one. If it is nil,
+	// a drive with a corrupt log runs no replicas.
 	ResetLog func() error
-	// Fail takes the drive out for everyone, after an error of its log or KV.
+	// Fail takes the whole drive offline after an error in its log or KV.
 	Fail func(error)
-	// Failed is not nil once the drive is out; asked at every tick.
+	// Failed returns an error once the drive is offline. It is called on every tick.
 	Failed func() error
-	// Full reports whether the drive has reached its reserve; asked about once a second. nil: never.
+	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
+	// about once per second.
 	Full func() bool
-	// LogRoom is how large its log may grow, in bytes, to keep what a member needs that catches up: what is written while its
-	// snapshot travels. The room grows from there with the snapshot (loop.logRoom). Behind that the snapshot was in vain, and the
-	// next one is begun. 0: four times LogBytes.
+	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
+	// needs after its snapshot. The limit rises as the snapshot is copied (see loop.logSizeLimit).
+	// If the log exceeds it, the snapshot becomes useless and a new one is started. Zero means four
+	// times LogBytes.
 	LogRoom int64
-	// Crashed: the drive was not closed in order. Its replicas are cautious at first (see caution.go).
+	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
+	// short time (see votedelay.go).
 	Crashed bool
 }
 
-// Config says what a Host does.
+// Config configures a Host.
 type Config struct {
-	// Drives are those of this process. A host may have none.
+	// Drives lists the local drives. It may be empty.
 	Drives []DriveHandle
-	// Groups is the number of object groups; they are numbered from 1, the system group is 0.
+	// Groups is the number of object groups. They are numbered from 1, and group 0 is the system
+	// group.
 	Groups uint32
-	// Apply and Answer are the state machine: fsm.Apply and fsm.Answer, outside tests.
+	// Apply and Answer implement the state machine. Except in tests, they are fsm.Apply and
+	// fsm.Answer.
 	Apply  func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error)
 	Answer func(r fsm.Reader, group uint32, q *metapb.Query) (*metapb.Answer, error)
-	// Beginning, at the first start of a cluster, is what its groups begin with; written to the
-	// drives here unless they have started already. Whoever sets it knows (by the drives'
-	// identity files) that the cluster is new: drives that have all lost their logs look new too.
+	// Bootstrap is the initial configuration of the groups, for the first start of a cluster. It is
+	// written to the local drives unless they are already in use. The caller must verify from the
+	// drives' identity files that the cluster is new, because drives that have all lost their logs
+	// also look new.
 	Beginning *Beginning
-	// Transport carries messages to drives of other processes; nil: there are none.
+	// Transport carries messages to the drives of other processes. It is nil if there are no other
+	// processes.
 	Transport Transport
-	// OnDamage, if set, is told on a goroutine of its own that a replica on a drive found damage
-	// in what it keeps, or that the drive went out of its groups because of an error.
+	// OnCorruption, if set, is called on a new goroutine when a replica finds corrupt data, or when
+	// an error stops all replicas on a drive.
 	OnDamage func(drive id.Drive, err error)
-	// Posted, if set, gets the events that a transaction has put into outboxes of a group that is led here, in order. It must not
-	// block.
+	// OnEvents, if set, is called in order with the events that each transaction adds to the
+	// outboxes of a group with a local leader. It must not block.
 	Posted func(group uint32, events []fsm.Posted)
-	// Full reports whether a drive of another process has reached its reserve; nil: none has.
+	// IsFull, if set, reports whether a remote drive has only its reserved space left.
 	Full func(drive id.Drive) bool
-	// Leaves reports whether a drive is to be emptied: it should lead no group. nil: none is.
+	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
+	// group.
 	Leaves func(drive id.Drive) bool
-	// Logger takes what operators should know; default none.
+	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 
-	// HeartbeatTicks between a leader's heartbeats. Default 5: an idle group costs next to nothing. That leaves no slack for a round
-	// that all followers miss: the next is due just as the shortest election timeout ends, so it may cost an election.
+	// HeartbeatTicks is the heartbeat interval in ticks. The default of 5 makes idle groups very
+	// cheap, but leaves no slack. If all followers miss one heartbeat, the next is due just as the
+	// shortest election timeout expires, which can trigger an election.
 	HeartbeatTicks int
-	// ElectionTicks without a heartbeat, and up to twice as many, make a follower campaign; a
-	// leader that hears no quorum for so long steps down. Default 10.
+	// ElectionTicks is the election timeout in ticks. A follower campaigns after one to two times
+	// this period without a heartbeat. A leader steps down after this period without contact with a
+	// quorum. The default is 10.
 	ElectionTicks int
 
-	// CacheBytes bounds the entries a replica keeps in memory for its followers, in bytes of
-	// their data. In one process the replicas of a group share them. Default 512 KiB.
+	// CacheBytes is the maximum total size of the entry data that a replica caches for its
+	// followers. Replicas of a group in the same process share the memory. The default is 512 KiB.
 	CacheBytes int
-	// KeepEntries is how many applied entries a replica keeps in its log for slow followers;
-	// one that needs older ones gets a snapshot. Default 4096.
+	// KeepEntries is the number of applied entries that a replica retains for slow followers. A
+	// follower that needs older entries gets a snapshot. The default is 4096.
 	KeepEntries uint64
-	// ChunkBytes is about the size of a snapshot's chunks, each a transaction at the receiver; at
-	// most what a transaction takes. Default 512 KiB.
+	// ChunkBytes is the approximate size of a snapshot chunk. The receiver writes each chunk in one
+	// transaction, so it should not exceed the transaction size limit. The default is 512 KiB.
 	ChunkBytes int
-	// LogBytes is what sealed segments may hold before old ones are cut off, in bytes. While a
-	// member that catches up needs more, more stays: see DriveHandle.LogRoom. So it does, up to four times their size, for
-	// entries that groups without a majority cannot commit. Default 64 MiB.
+	// LogBytes is the total size of sealed log segments above which old segments are removed. The
+	// default is 64 MiB. The log can grow larger while a member catches up (see
+	// DriveHandle.CatchUpLogBytes). It can also grow to four times the size of the entries that
+	// groups without a quorum cannot commit.
 	LogBytes int64
 }
 
@@ -120,21 +134,23 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// tick is raft's unit of time. All groups of a process tick together, so that their heartbeats leave together.
+// tickInterval is the duration of one Raft tick. All groups in a process tick at the same time, so
+// that their heartbeats can be sent together.
 const tick = 100 * time.Millisecond
 
-// Limits of raft, the same for every group.
+// Raft limits, which apply to every group.
 const (
-	// maxMessageBytes bounds the entries of one append message.
+	// maxMessageBytes is the maximum size of the entries in one append message.
 	maxMessageBytes = 1 << 20
-	// maxApplyingBytes bounds what a group may have at the applier.
+	// maxApplyingBytes is the maximum size of a group's entries that are queued for the applier.
 	maxApplyingBytes = 4 << 20
-	// maxUncommittedBytes bounds a leader's uncommitted tail; beyond it proposals are refused.
+	// maxUncommittedBytes is the maximum size of a leader's uncommitted entries. Further proposals
+	// are rejected.
 	maxUncommittedBytes = 16 << 20
-	// maxInflightMessages and maxInflightBytes bound what a leader sends to one follower
-	// without an answer.
+	// maxInflightMessages and maxInflightBytes limit the unacknowledged data that a leader sends to
+	// one follower.
 	maxInflightMessages = 256
 	maxInflightBytes    = 8 << 20
-	// maxProposalBytes bounds the entries of one proposal message.
+	// maxProposalBytes is the maximum size of the entries in one proposal message.
 	maxProposalBytes = 1 << 20
 )

@@ -2,44 +2,51 @@ package replica
 
 import "holdfast/internal/id"
 
-// Control is what replicas of a group tell each other besides Raft. None of it changes what the group stores: a message that
-// is lost costs time.
+// Control is a message between the replicas of a group that is not part of the Raft protocol.
+// Control messages never change the replicated state, so losing one only causes a delay.
 type Control struct {
 	Kind ControlKind
 	// From and To are raft IDs.
 	From, To uint64
-	// Drive that SpareRequest and SpareReply are about.
+	// Drive is the subject of a RemovalCheckRequest or RemovalCheckReply.
 	Drive id.Drive
-	// Reason in a SpareReply is why the group needs the replica on Drive; "" if it does not.
+	// Reason, in a RemovalCheckReply, explains why the group needs the replica on Drive. It is
+	// empty if the replica can be removed.
 	Reason string
 }
 
-// ControlKind is the meaning of a Control.
+// ControlKind is the type of a Control message.
 type ControlKind uint8
 
 const (
-	// LeadershipOffer: From would lead instead of To, whose node answers late.
+	// LeadershipOffer offers to take over leadership from a leader whose node responds slowly.
 	LeadershipOffer ControlKind = iota + 1
-	// LeadershipDecline: From must not be made the leader, because its disk is slow, or it has just crashed.
+	// LeadershipDecline asks the leader not to transfer leadership to the sender, which has a slow
+	// disk or has just recovered from a crash.
 	LeadershipDecline
-	// ReplicaLost: From has lost its log or its state, or the state makes no sense. It needs a successor with another raft ID.
+	// ReplicaLost reports that the sender's log or state is lost or invalid. The sender must be
+	// replaced by a replica with a new raft ID.
 	ReplicaLost
-	// SpareRequest asks the leader whether the group keeps its majority without the replica on Drive.
+	// RemovalCheckRequest asks the leader whether the group would keep its quorum without the
+	// replica on Drive.
 	SpareRequest
-	// SpareReply answers a SpareRequest.
+	// RemovalCheckReply is the response to a RemovalCheckRequest.
 	SpareReply
-	// StateRequest: From needs the state of another; see refill.go. The leader answers with the same.
+	// StateRequest requests a snapshot for a replica that has lost its state; see refill.go. The
+	// leader acknowledges it with a StateRequest of its own.
 	StateRequest
 )
 
 const (
-	// reportTicks is for how long a leader believes what a replica says of itself; it says so again every trimTicks.
+	// reportTTLTicks is how long a replica's report remains valid on the leader. The replica
+	// repeats it every maintenanceTicks.
 	reportTicks = 3 * trimTicks
-	// declinedTicks is for how long it believes that a replica must not lead: 0.2.0 says so every 100 ticks.
+	// declineTTLTicks is how long a LeadershipDecline remains valid. Release 0.2.0 repeats it only
+	// every 100 ticks.
 	declinedTicks = 200
 )
 
-// onControl takes a control message. One for a replica that is not here is dropped.
+// onControl handles a control message. It drops the message if the recipient is not on this drive.
 func (l *loop) onControl(m *Message) {
 	c, r := m.Control, l.replicas[m.Group]
 	if r == nil || r.id != c.To {
@@ -67,7 +74,8 @@ func (l *loop) onControl(m *Message) {
 	}
 }
 
-// onDecline notes that a drive wants to lead nothing. Hand-overs that began before this was known are chosen again.
+// onLeadershipDecline records that a drive should not lead any group, and redirects pending
+// leadership transfers to that drive.
 func (l *loop) onDecline(drive id.Drive) {
 	repeated := l.declined[drive]+2*trimTicks > l.tick+declinedTicks // a longer gap between two declines means a new crash
 	if l.declined[drive] = l.tick + declinedTicks; repeated {
@@ -76,13 +84,14 @@ func (l *loop) onDecline(drive id.Drive) {
 	l.crashed[drive] = l.tick + hesitateTicks
 	for _, r := range l.replicas {
 		if to, handed := r.driveOf(r.node.BasicStatus().LeadTransferee); handed && to == drive {
-			r.node.TransferLeader(r.id) // ends the hand-over
+			r.node.TransferLeader(r.id) // aborts the pending transfer
 			l.chooseLeader(r, "")
 		}
 	}
 }
 
-// tellLeader tells the leader of a group, if that is known, what is special about the replica here.
+// reportToLeader sends the group's leader, if known, a control message for each abnormal condition
+// of r.
 func (l *loop) tellLeader(r *replica) {
 	drive, led := r.driveOf(r.lead)
 	if !led || r.leads() || r.refilling {
@@ -95,7 +104,8 @@ func (l *loop) tellLeader(r *replica) {
 		}
 	}
 	tell(l.cautious() || l.tick < l.declined[l.drive.ID], LeadershipDecline)
-	tell(r.stateless, StateRequest) // also while the state is on its way: the replica is not well until it is here
+	// repeated during the transfer, so that the leader does not consider r healthy too early
+	tell(r.stateless, StateRequest)
 	tell(r.senseless() || r.stateless && l.tick-r.since >= refillTicks, ReplicaLost)
 	tell(l.slow[drive] && r.config.isVoter(r.id) && !l.leaves(l.drive.ID) && !l.cautious(), LeadershipOffer)
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// The leader has not heard that a member has crashed and is back, and hands the group to it. The member declines, and another takes over at once.
+// The leader starts a transfer to a member without knowing that it has just crashed. The member
+// declines, and another takes over immediately.
 func TestDeclinedHandOverEndsAtOnce(t *testing.T) {
 	for follower := 1; follower <= 2; follower++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,10 +29,11 @@ func TestDeclinedHandOverEndsAtOnce(t *testing.T) {
 	}
 }
 
-// TestMoveWaitsForCautiousSuccessor: a leader whose replica is to move serves on while the only other member has just crashed, and then goes.
+// A leader whose replica is being moved keeps serving while the only other member is in its vote
+// delay, and then transfers leadership.
 func TestMoveWaitsForCautiousSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1, 4, 3, 1) // group 1 is on the hosts 1 to 3
+		s := newSim(t, 1, 4, 3, 1) // group 1 is on hosts 1 to 3
 		s.put(1, 5)
 		leader := s.waitLeads(1)
 		away, crashed := leader%3+1, (leader+1)%3+1

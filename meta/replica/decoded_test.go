@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// memory is a store that can be found damaged.
+// fakeTxn is a map-based transaction that can report corruption.
 type memory struct {
 	Txn
 	pairs map[string]string
@@ -23,7 +23,8 @@ func (m *memory) Delete(key []byte) error        { delete(m.pairs, string(key));
 func (m *memory) Get(key []byte) ([]byte, error) { return []byte(m.pairs[string(key)]), nil }
 func (m *memory) Err() error                     { return m.err }
 
-// applied runs a command on stores one after the other, as the replicas of a process do.
+// applyToStores applies one command to each store in turn, as the replicas in a process do. It
+// returns how often the state machine ran.
 func applied(t *testing.T, size int, stores ...*memory) (runs int) {
 	t.Helper()
 	var d decoded

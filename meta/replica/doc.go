@@ -1,87 +1,106 @@
-// Package replica runs the metadata groups: the Raft replicas on the drives of a process, by
-// go.etcd.io/raft. What a group's state machine does is not its business (package fsm); who asks it,
-// and when a command is tried again, neither (package client).
+// Package replica runs the Raft replicas of the metadata groups on the drives of one process, using
+// go.etcd.io/raft. Package fsm implements the state machine, and package client routes and retries
+// requests.
 //
-// # Nouns
+// # Terminology
 //
-// A group is one Raft group. It has members; each is a replica with a raft ID, on a drive. Raft IDs
-// begin at 1 in each group and are never used again. A Host is the replicas of all drives of a
-// process; drives come and go. A loop is a drive's goroutine for all of its replicas, the applier the goroutine that
-// carries out what they committed, the janitor the one that deletes. The log is the drive's raft
-// log (node/drive/log), the KV its Badger. A range is the content of one replica in the KV.
+// A group is one Raft group. Each member of a group is a replica that has a raft ID and is stored
+// on one drive. Raft IDs start at 1 in each group and are never reused.
 //
-// # Duties
+// A Host runs the replicas on all drives of a process. Drives can be added and removed while it
+// runs. Each drive has three goroutines: the loop drives Raft for all replicas on the drive, the
+// applier applies committed entries, and the janitor deletes obsolete data.
 //
-//  1. A loop never waits for a disk, with one exception: an entry that is no longer in memory is
-//     read from the log, for a follower far behind or after a restart.
-//  2. In one turn the loop takes everything from its inbox, steps all groups, sends what may go
-//     at once, and hands the log one record with the entries and hard states of all groups. Many
-//     records may be on their way; the log joins them in one fdatasync.
-//  3. What depends on a record leaves when it is durable: to other drives from the log's
-//     goroutine, to the own replicas through the inbox.
-//  4. A bare commit index is not written: it goes with the next record. After a restart it is at
-//     least the applied index, and the leader knows the rest.
-//  5. The effects of an entry and the applied index are in one KV transaction, one for as many
-//     entries of all groups as it takes. Then, and only then, proposers are answered.
-//  6. Reads are confirmed by the members in this process, if they are a majority (near.go), or by ReadIndex. One question a group is on its way; reads that come in
-//     meanwhile join the next. They are answered from one KV transaction, on the caller's goroutine.
-//  7. An answer is owed to everyone, exactly once: when a leader steps down, its term changes, the
-//     loop or the host ends, or a queue is full, waiters get an error that says whether it may
-//     still happen. Host.Outcome resolves those that may (see UnknownError).
-//  8. Whatever waits is bounded: inbox (maxPending, maxQueuedBytes), uncommitted tail, messages and
-//     bytes in flight, entries in memory (CacheBytes), entries in the log (KeepEntries, LogBytes).
-//  9. A failed write or fdatasync, an error of the KV or a panic of the library takes the drive out. The
-//     others forget leaders on it and campaign at once, by rank. They do the same when the drive is removed,
-//     after its leaders have tried to hand over. A disk that hangs reports nothing. So a leader hands over when it
-//     does not apply what its group commits, when its node answers the others late (lag.go), or when its disk is
-//     slower than theirs (owndisk.go).
-//  10. Whoever uses a drive on a goroutine other than its loop, applier and janitor holds the loop's
-//     gate: when RemoveDrive returns nothing uses the drive any more.
+// The log is the drive's raft log (node/drive/log), and the KV is the drive's Badger database. A
+// range is the set of keys in the KV that holds the state of one replica.
 //
-// # What a drive may forget
+// # Invariants
 //
-// The log keeps every record that was reported durable; if it cannot, it says ErrDamaged. The KV
-// keeps a prefix of its transactions (Flushed). So a replica is what the KV holds plus the entries
-// behind its applied index, and:
+//  1. A loop never blocks on disk I/O, except to read an entry that is no longer cached. That
+//     happens after a restart or when a follower is far behind.
+//  2. In each iteration, the loop empties its inbox, steps all groups, and sends the messages that
+//     do not depend on a write. It then appends one log record with the entries and hard states of
+//     all groups. Several records can be in flight, and the log combines them into one fdatasync.
+//  3. A message that depends on a record is sent only when the record is durable. The log's
+//     goroutine sends messages for other drives. Messages for the drive's own replicas go through
+//     the inbox.
+//  4. A change to the commit index alone is not written until the next record. After a restart, the
+//     commit index is at least the applied index, and the leader supplies the current value.
+//  5. The effects of an entry and the applied index are written in the same KV transaction. A
+//     transaction holds as many entries as fit, from any group. Proposers get their results only
+//     after it commits.
+//  6. Before a read, leadership is confirmed by the members in this process if they form a quorum
+//     (localquorum.go), and otherwise by ReadIndex. Each group has at most one ReadIndex request in
+//     flight, and reads that arrive in the meantime share the next one. A read runs in one KV
+//     transaction on the caller's goroutine.
+//  7. Every request completes exactly once. If the leader steps down, the term changes, the loop or
+//     the host stops, or a queue is full, the caller gets an error that indicates whether the
+//     request can still take effect. Host.ResolveOutcome resolves the uncertain cases (see
+//     UnknownError).
+//  8. Every queue is bounded: the inbox (maxPending, maxQueuedBytes), the uncommitted tail,
+//     messages and bytes in flight, cached entries (CacheBytes) and entries in the log
+//     (KeepEntries, LogBytes).
+//  9. A failed write or fdatasync, a KV error or a panic in the Raft library takes the drive
+//     offline. Replicas on other drives then forget the leaders on that drive and campaign
+//     immediately, in rank order. They do the same when a drive is removed, after its leaders have
+//     tried to transfer leadership. A hung disk returns no error, so a leader also transfers
+//     leadership if it stops applying committed entries, if its node responds slowly (latency.go),
+//     or if its disk is slower than those of its followers (slowdisk.go).
+//  10. Any goroutine other than the loop, the applier and the janitor must hold the loop's gate
+//     while it uses the drive. This guarantees that the drive is unused when RemoveDrive returns.
 //
-//   - The log is cut only where the KV has flushed. Replicas that need older segments, because
-//     they were idle, write their state forward first.
-//   - A snapshot is acknowledged after it has been swapped in and flushed. Until then the log keeps what
-//     the replica had voted for.
-//   - A replica whose log is damaged or missing, or ends before what the KV has applied, may have
-//     forgotten a vote. It does not start. Its raft ID is noted as dead on the drive, in a new
-//     log; MoveReplica gives it a successor. Its state in the KV stays until then.
-//   - A replica whose log is whole, and whose state is lost, goes on as the same member: it votes and takes entries, and leads
-//     nothing. The leader sends it a state, and it applies what its log has behind that (refill.go).
-//   - An empty replica begins only by a heartbeat in which the leader says that this learner has nothing
-//     yet. So a replica that was wiped does not come back as if it had never voted.
-//   - A replica that is lost, or whose state makes no sense in sound tables, tells the leader, which may be in another
-//     process (see Control). It takes MoveReplica to give it a successor.
+// # Durability
+//
+// The log retains every record that it reported as durable, or else returns log.ErrDamaged. The KV
+// retains only a prefix of its transactions (see KV.Flushed). A replica therefore consists of its
+// state in the KV plus the log entries after its applied index. This leads to the following rules:
+//
+//   - The log is truncated only up to the entries that the KV has flushed. Idle replicas that still
+//     depend on older segments first rewrite their Raft state at the end of the log.
+//   - A snapshot is acknowledged only after it has been installed and flushed. Until then, the log
+//     retains the replica's earlier Raft state.
+//   - If a replica's log is corrupt or missing, or ends before the applied index in the KV, the
+//     replica may have lost a vote and does not start. A tombstone for its raft ID is written to a
+//     new log on the drive, and MoveReplica creates a replacement. Its state stays in the KV until
+//     then.
+//   - If a replica's log is intact but its state is lost, it continues as the same member. It votes
+//     and accepts entries, but cannot lead. The leader sends it a snapshot, and it then applies the
+//     later entries from its own log (refill.go).
+//   - An empty replica is created only for a heartbeat in which the leader states that the
+//     recipient is a learner without any entries. A wiped replica therefore cannot return as if it
+//     had never voted.
+//   - If a replica is lost, or its state is invalid although the KV tables are intact, it notifies
+//     the leader, which may be in another process (see Control). MoveReplica must be called to
+//     replace it.
 //
 // # The raft log
 //
-// Records of kind 1. The payload is a row of sections; integers are little endian.
+// All records have kind 1. The payload is a sequence of sections. Integers are little endian.
 //
-//	section: flags u8 | group u32 | raft ID u64 | parts, in this order, as flags say
-//	  1  base:    index u64 | term u64       the log of this replica begins anew behind this entry
+//	section: flags u8 | group u32 | raft ID u64 | the parts selected by flags, in this order
+//	  1  base:    index u64 | term u64       the log of this replica restarts after this entry
 //	  2  config:  length u32 | configuration as of the base
 //	  4  hard:    term u64 | vote u64 | commit u64
 //	  8  entries: count u32 × (type u8 | term u64 | index u64 | length u32 | data)
-//	              type and data are raft's; the data of a normal entry are a metapb.Command
-//	  16 dead:    this raft ID, and those below it, must not come back on this drive
-//	  32 lost:    with 16: it is dead because its log or state was lost
+//	              type and data are as in Raft; the data of a normal entry is a metapb.Command
+//	  16 dead:    tombstone: this raft ID and all lower ones must not run on this drive again
+//	  32 lost:    with 16: the replica's log or state was lost
 //
 //	configuration: version u8 = 1 | next raft ID u64 | members u32 × (raft ID u64 | drive 16)
 //	               | voters | learners | outgoing voters | next learners (each u32 × raft ID u64)
 //	               | leave automatically u8
 //
-// Later sections replace earlier ones, with one exception. A replica that is written forward may need several records, and its old
-// ones count until the last of them is written. So a base whose entry is in the log already drops only the entries up to it, and
-// entries that are in the log already change nothing. The first section of a replica that is left after a cut need not have a
-// base: its entries begin at or before what the KV has applied. A new group begins with base
-// (1, term 1), and its configuration, on each of its drives.
+// Later sections replace earlier ones, with one exception. Rewriting a replica can take several
+// records, and its old records stay valid until the last new one is written. Therefore, a base
+// whose entry is already in the log drops only the entries up to that entry, and entries that are
+// already in the log have no effect.
 //
-// After a clean stop the log is not replayed: the drive has kept a summary of it (summary.go).
+// After the log has been truncated, the first remaining section of a replica may have no base. Its
+// entries then start at or before the applied index in the KV. A new group starts on each of its
+// drives with a base of index 1 and term 1, and with its configuration.
+//
+// After a clean shutdown, the log is not replayed, because the drive has stored a summary of it
+// (summary.go).
 //
 //	| record ─────────────────────────────────────────────────────────────| record ────
 //	| section g=3 id=1: hard, entries 17,18 | section g=9 id=4: hard      | section g=3 …
@@ -91,44 +110,56 @@
 //	'g' | range ID (8, big endian) | key of the state machine  → its value
 //	"rc" | group (4, big endian)   → range ID u64 | raft ID u64 | index of the last snapshot u64 | configuration
 //	"ra" | group (4, big endian)   → raft ID u64 | applied index u64 | its term u64
-//	"rf" | group (4, big endian)   → raft ID u64 | members it votes for after a forced quorum: (raft ID u64 | has no stand-in u8)…
+//	"rf" | group (4, big endian)   → raft ID u64 | members it votes for after a forced quorum: (raft ID u64 | has no placeholder u8)…
 //
-// Badger's own logs (*.mem) are empty: what a database had not yet written to its tables is in the drive's logs alone. So the state
-// of a replica is that of its range, and behind the applied index the commands of its raft log.
+// Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its
+// tables exists only in the drive's logs. The state of a replica is therefore its range plus the
+// commands after the applied index in its raft log.
 //
-// A range without an owner, left by a snapshot that was not used or a replica that was dropped, is
-// deleted by the janitor, or after the next start.
+// An unused snapshot or a dropped replica leaves an orphaned range. The janitor deletes it, at the
+// latest after the next start.
 //
 // # Snapshots
 //
-// The sender reads its range, applied index and configuration from one KV transaction and streams
-// rows in chunks: key length u32 | value length u32 | key | value. The last row has no key; its value
-// is the number of rows u64 and the XXH3 of all rows before u64. The receiver writes them under a
-// new range ID and hands raft the message; if raft wants it, range, applied index and configuration
-// are swapped in by one transaction, which is then flushed; if not, the range is deleted.
+// The sender reads its range, applied index and configuration in one KV transaction, and streams
+// the rows in chunks. Each row is: key length u32 | value length u32 | key | value. The last row
+// has no key. Its value is the number of rows (u64) and the XXH3 of all preceding rows (u64).
+//
+// The receiver writes the rows under a new range ID and passes the snapshot message to Raft. If
+// Raft accepts it, one transaction installs the range, the applied index and the configuration, and
+// is then flushed. Otherwise the range is deleted.
 //
 // # Leaders
 //
-// A leader looks once a second whether another member should lead its group, and at once when it is asked to go (lead.go).
-// A group is whole when it has a leader, and all members take part, have their state, and know who the members are
-// (GroupStatus.Whole, MemberStatus.Well).
+// A leader checks whether another member should lead its group once per second, and immediately
+// when it is asked to step down (leadership.go). A group is stable if it has a leader and all
+// members are responsive, have their state and know the current membership (GroupStatus.Stable,
+// MemberStatus.Ready).
 //
-// A snapshot and the catching up after it take any time while they make progress (transfer.go). Meanwhile the leader hands
-// over only if it must. It cancels the snapshot when it loses the lead, or when the member leaves the group. The log
-// keeps what is written meanwhile, within bounds that grow with the part of the snapshot that was copied (loop.logRoom).
+// A snapshot and the catch-up after it have no time limit as long as they make progress
+// (transfer.go). During that time, the leader transfers leadership only if it has to. It cancels
+// the snapshot if it loses leadership or the member leaves the group. The log retains the entries
+// written in the meantime, up to limits that grow with the amount of snapshot data copied
+// (loop.logSizeLimit).
 //
 // # Membership
 //
-// MoveReplica adds a learner, lets it catch up, and swaps it in by one joint change. It works at the
-// leader's host. If both are on the same drive, the learner ends the old replica when it begins, so the
-// other members must have a majority, both when the learner is added and when it begins. The old replica
-// counts as lost meanwhile, and is never ended while it leads. The context of the change that adds a raft ID names its drive; a change that adds an ID that was given out
-// already is void, by the same rule on every replica. A replica that left goes on voting for
-// those who do not know it yet, until the leader tells it that a majority knows; then it drops
-// itself. A leader gets its group out of a joint configuration. When leaders
-// change, the owner of moves calls MoveReplica at the new one, which goes on with the learner that is there. A learner
-// that no move has cared about for a while is removed by the leader.
+// MoveReplica runs on the leader's host. It adds a learner, waits for it to catch up, and swaps it
+// for the old replica in one joint configuration change. If both are on the same drive, creating
+// the learner drops the old replica. The other members must therefore have a quorum, both when the
+// learner is added and when it is created. During that time the old replica is reported as lost. It
+// is never dropped while it is the leader.
+//
+// The context of a change that adds a raft ID holds the drive of the new member. Every replica
+// ignores a change that adds an ID that was already assigned. A removed replica keeps voting, for
+// the benefit of members that have not yet learned of the change. It drops itself when the leader
+// notifies it that a quorum knows.
+//
+// The leader makes sure that its group leaves a joint configuration. If the leader changes during a
+// move, the caller runs MoveReplica again on the new leader, which resumes with the existing
+// learner. The leader eventually removes a learner that no move is using.
 //
 // The only voter of a group has no peer to transfer leadership to. It enters an explicit joint
-// configuration with the learner and transfers leadership there; the new leader completes the change.
+// configuration with the learner and transfers leadership there, and the new leader completes the
+// change.
 package replica

@@ -20,7 +20,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// powerCut stops a host as a power cut would and lets its drives start again.
+// simulatePowerLoss crashes the drives, closes the host, and makes the drives ready for a restart.
 func powerCut(h *replica.Host, drives ...*replicatest.Drive) {
 	for _, d := range drives {
 		d.Crash()
@@ -31,7 +31,8 @@ func powerCut(h *replica.Host, drives ...*replicatest.Drive) {
 	}
 }
 
-// waitSame waits until the replicas of every group on drives are equal and as many as there should be.
+// waitReplicasEqual waits until every group has the given number of replicas on drives, all with
+// the same state.
 func waitSame(t testing.TB, h *replica.Host, groups uint32, replicas int, drives []*replicatest.Drive) {
 	t.Helper()
 	for g := range groups + 1 {
@@ -105,7 +106,7 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 		drives[1] = replicatest.NewDrive(7)
 		cfg = testConfig(t, 4, drives...)
 		cfg.KeepEntries = 10
-		cfg.Beginning = beginning(5, drives) // must not begin anything on the new drive
+		cfg.Beginning = beginning(5, drives) // must not bootstrap the new drive
 		h = mustOpen(t, cfg)
 		missing := h.Missing(t.Context())
 		if len(missing) == 0 {
@@ -125,7 +126,7 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 				}
 			}
 		}
-		// Now any other two drives may go.
+		// The groups now survive the loss of any two other drives.
 		powerCut(h, drives...)
 		cfg = testConfig(t, 4, drives[0], drives[1], drives[4], drives[5])
 		h = mustOpen(t, cfg)
@@ -163,7 +164,7 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 			t.Errorf("a drive with a damaged log made a quorum: %v", err)
 		}
 		cancel()
-		powerCut(h, drives...) // the damage is gone, but the drive must remember
+		powerCut(h, drives...) // the log has been replaced, but its tombstones must persist
 
 		h, err = replica.Open(t.Context(), two)
 		if err != nil {
@@ -185,7 +186,7 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 		waitSame(t, h, 2, 3, drives)
 		powerCut(h, drives...)
 
-		h = mustOpen(t, two) // now it counts
+		h = mustOpen(t, two) // the rebuilt drive now counts toward the quorum
 		for g := range uint32(3) {
 			if got := mustGet(t, h, g, "k"); got != "v" {
 				t.Errorf("group %d: read %q", g, got)
@@ -294,12 +295,12 @@ func TestWritesGoOnWhenTheLeadersDriveFails(t *testing.T) {
 	})
 }
 
-// TestNobodyWaitsForWhatADriveCannotApply: commands that were committed behind the one at which its tables failed, too.
+// Proposals that were committed after the entry on which the KV failed must complete too.
 func TestNobodyWaitsForWhatADriveCannotApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		for _, d := range drives {
-			d.KV.CommitTime = 20 * time.Millisecond // meanwhile more is committed
+			d.KV.CommitTime = 20 * time.Millisecond // lets more entries commit during a transaction
 		}
 		cfg := testConfig(t, 1, drives...)
 		cfg.Beginning = beginning(3, drives)
@@ -359,7 +360,8 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 		if _, err := lead.Ask(t.Context(), 1, &metapb.Query{Key: "k"}); !errors.Is(err, replica.ErrNotLeader) {
 			t.Errorf("a read without a quorum: %v", err)
 		}
-		// The others have a leader by now, and can tell that it never happened.
+		// The other hosts have elected a leader, which can confirm that the proposal was not
+		// applied.
 		for i := range s.hosts {
 			if i == at || s.host(i).Leaders()[1].IsZero() {
 				continue
@@ -410,7 +412,7 @@ func TestEffectsThatFillATransactionAreSplitBetweenEntries(t *testing.T) {
 	for i := range 200 {
 		wg.Go(func() {
 			c := put(fmt.Sprint(i), "v")
-			c.GetPutVersion().Manifest.Size = uint64(i * 25) // up to nearly a transaction by itself
+			c.GetPutVersion().Manifest.Size = uint64(i * 25) // the largest nearly fills a transaction
 			if _, err := h.Propose(t.Context(), 1, encode(c)); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			}
@@ -467,7 +469,7 @@ func TestLogIsCutAndRestartsFromWhatIsLeft(t *testing.T) {
 func TestInterruptedBeginningIsCompleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
-		cfg := testConfig(t, 1, drives[0]) // as if the process ended before the others
+		cfg := testConfig(t, 1, drives[0]) // as if the process had exited before bootstrapping the other drives
 		cfg.Beginning = beginning(3, drives)
 		b, err := replica.Open(t.Context(), cfg)
 		if err != nil {
@@ -497,7 +499,7 @@ func TestReplicaThatCannotReadItsStateHandsOver(t *testing.T) {
 				if met.Add(1) == readers {
 					close(all)
 				}
-				<-all // everybody meets the damage
+				<-all // make every reader hit the corruption
 				return nil, fmt.Errorf("%w: as the test wants", fsm.ErrDamaged)
 			}
 			return testAnswer(r, group, q)

@@ -10,13 +10,13 @@ import (
 	"holdfast/internal/id"
 )
 
-// resignTicks bounds how long the leaders on a drive that is to be removed are waited for, in ticks, while they
-// hand over: it takes a message and an election.
+// resignTicks is the maximum time to wait for the leaders on a drive to transfer leadership before
+// the drive is removed. A transfer takes one message and one election.
 const resignTicks = 5
 
-// AddDrive replays the log of a drive, sets its replicas going and takes part with it. A drive
-// without any state has no replicas until it is given some. The drive must not be here; one that
-// went out is removed first.
+// AddDrive replays the log of a drive and starts its replicas. An empty drive has no replicas until
+// some are moved to it. The drive must not already belong to the host, so a failed drive has to be
+// removed first.
 func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if d.ID.IsZero() || d.KV == nil || d.OpenLog == nil {
 		return fmt.Errorf("replica: drive %s is given without KV or OpenLog", d.ID)
@@ -46,7 +46,8 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	return nil
 }
 
-// beginChange notes that a drive comes, or goes if it is here. No lock is held until done: its disk may hang.
+// beginDriveChange marks a drive as being added or removed until done is called. No lock is held
+// during that time, because the disk may hang.
 func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,9 +71,10 @@ func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
 	}, nil
 }
 
-// RemoveDrive ends the replicas on a drive and closes its raft log; then nothing here uses the drive any more.
-// The groups that were led from it get other leaders, if they have a majority without it. For its
-// groups it is away, as if the machine were off: it stays a member until MoveReplica.
+// RemoveDrive stops the replicas on a drive and closes its raft log. When it returns, the host no
+// longer uses the drive. Groups whose leader was on the drive elect a new one if they still have a
+// quorum. The replicas remain members, as if their machine were off, until MoveReplica replaces
+// them.
 func (h *Host) RemoveDrive(drive id.Drive) error {
 	if l := h.loopOf(drive); l != nil {
 		ctx, cancel := context.WithTimeout(h.life, resignTicks*tick)
@@ -96,7 +98,7 @@ func (h *Host) remove(drive id.Drive) error {
 		<-l.stopped
 		h.abandon(l)
 		err = l.end()
-		h.abandon(l) // a last message of its may have brought it back to mind
+		h.abandon(l) // a final message may have made the old leader known again
 	}
 	h.mu.Lock()
 	h.ended.Delete(drive)
@@ -106,14 +108,14 @@ func (h *Host) remove(drive id.Drive) error {
 	return err
 }
 
-// edit replaces the loops; mu is held.
+// updateLoops replaces the map of loops with a modified copy. The caller must hold h.mu.
 func (h *Host) edit(change func(map[id.Drive]*loop)) {
 	next := maps.Clone(h.here())
 	change(next)
 	h.loops.Store(&next)
 }
 
-// end waits until nothing uses the drive of a loop that has stopped, and closes its log.
+// releaseDrive waits until the drive of a stopped loop is no longer in use, and closes its log.
 func (l *loop) end() error {
 	l.cancel()
 	l.gate.close()
@@ -128,7 +130,7 @@ func (l *loop) end() error {
 	return nil
 }
 
-// damaged tells who asked for it.
+// notifyCorruption calls Config.OnCorruption, if set, on a new goroutine.
 func (h *Host) damaged(drive id.Drive, err error) {
 	if h.cfg.OnDamage != nil {
 		go h.cfg.OnDamage(drive, err)

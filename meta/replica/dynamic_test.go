@@ -20,8 +20,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// traffic writes and reads back until the returned function is called; nothing may fail, nor take longer
-// than limit.
+// startTraffic writes keys and reads them back until stop is called. It fails the test if a request
+// fails or takes longer than limit.
 func traffic(t *testing.T, h *replica.Host, workers int, limit time.Duration) (stop func()) {
 	t.Helper()
 	c, err := client.New(client.Config{Host: h})
@@ -86,12 +86,12 @@ func TestDrivesComeAndGoUnderLoadAndNoRequestFails(t *testing.T) {
 		for round := range 9 {
 			d := drives[round%6]
 			switch round % 3 {
-			case 0: // it loses what is not on stable storage, as when its process of old had been killed
+			case 0: // the drive loses unsynced data, as if its process had been killed
 				mustRemove(t, h, d)
 				d.Crash()
 			case 1:
 				mustRemove(t, h, d)
-			case 2: // it fails first, under everyone's feet
+			case 2: // the drive fails while in use, and is then removed
 				d.Fail(errors.New("EIO"))
 				time.Sleep(time.Second)
 				mustRemove(t, h, d)
@@ -118,15 +118,15 @@ func TestDrivesComeAndGoUnderLoadAndNoRequestFails(t *testing.T) {
 	})
 }
 
-// TestRemovedLeaderIsReplacedAtOnce although it does not hand over.
+// A new leader is elected without a timeout, even if the old one did not transfer leadership.
 func TestRemovedLeaderIsReplacedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
 		cfg := testConfig(t, 8, drives...)
 		cfg.Beginning = beginning(3, drives)
-		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // a timeout would take ten seconds and more
+		cfg.HeartbeatTicks, cfg.ElectionTicks = 50, 100 // an election timeout would take at least ten seconds
 		h := mustOpen(t, cfg)
-		time.Sleep(2 * time.Second) // plans from the start are over
+		time.Sleep(2 * time.Second) // wait until the campaigns scheduled at startup are over
 		led := 0
 		for _, d := range h.Leaders() {
 			if d == drives[0].ID {
@@ -164,7 +164,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 		cfg.Beginning = beginning(3, drives)
 		h := mustOpen(t, cfg)
 		mustPut(t, h, 1, "k", "v")
-		hang.Store(true) // everything hangs in the logs
+		hang.Store(true) // block all log writes
 		var lead *replicatest.Drive
 		for _, d := range drives {
 			if d.ID == h.Leaders()[1] {
@@ -255,7 +255,7 @@ func TestAddedEmptyDriveTakesReplicas(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		mustRemove(t, h, drives[1]) // nobody needs it any more
+		mustRemove(t, h, drives[1]) // the drive no longer has any replicas
 		time.Sleep(3 * time.Second)
 		waitHealthy(t, h)
 		stop()
@@ -264,7 +264,7 @@ func TestAddedEmptyDriveTakesReplicas(t *testing.T) {
 	})
 }
 
-// TestDriveThatComesBackDamagedIsRebuiltInPlace is what healing without a restart rests on.
+// Repairing a drive without a restart depends on this behavior.
 func TestDriveThatComesBackDamagedIsRebuiltInPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(4)
@@ -280,7 +280,7 @@ func TestDriveThatComesBackDamagedIsRebuiltInPlace(t *testing.T) {
 					t.Errorf("all is whole, but: %v", err)
 				}
 			}
-			for g := range h.Groups() + 1 { // the others must wait
+			for g := range h.Groups() + 1 { // no second removal may be approved
 				for _, other := range drives {
 					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.Spare(t.Context(), g, other.ID) == nil {
 						t.Errorf("group %d could do without two of its three drives", g)
@@ -316,7 +316,7 @@ func isMember(h *replica.Host, group uint32, drive id.Drive) bool {
 	return false
 }
 
-// TestLearnerThatIsLostOnItsDriveIsReplaced: a move to it must not wait for it for ever.
+// A move must not wait forever for a learner whose data was lost.
 func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(4)
@@ -330,7 +330,8 @@ func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 		for _, m := range h.Status(t.Context()).Groups[1].Members {
 			old = m.Drive
 		}
-		fresh.Disk.SyncTime = func() time.Duration { return 700 * time.Millisecond } // so that the move is given up before the learner has anything
+		// lets the move be canceled before the learner has any entries
+		fresh.Disk.SyncTime = func() time.Duration { return 700 * time.Millisecond }
 		learner := func(is func(m *replica.MemberStatus) bool) bool {
 			return slices.ContainsFunc(h.Status(t.Context()).Groups[1].Members, func(m replica.MemberStatus) bool { return m.Drive == fresh.ID && !m.Voter && is(&m) })
 		}
@@ -345,7 +346,7 @@ func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 		}
 		mustRemove(t, h, fresh)
 		fresh.Disk.SyncTime = nil
-		if err := fresh.Disk.Reset(); err != nil { // whatever it acknowledged is gone
+		if err := fresh.Disk.Reset(); err != nil { // lose everything that the learner acknowledged
 			t.Fatal(err)
 		}
 		fresh.KV = replicatest.NewKV()

@@ -20,7 +20,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// elastic is a sim whose hosts move replicas as nodes do: each those of the groups that it leads.
+// rebalanceSim is a sim in which each host runs a rebalancer for the groups it leads, as real nodes
+// do.
 type elastic struct {
 	*sim
 	routes      *client.Drives
@@ -30,7 +31,7 @@ type elastic struct {
 	now  *cluster.View
 }
 
-// noShards is metadata without any data, so that only replicas move.
+// noShards is a metadata service without object data, so that only replicas are moved.
 type noShards struct{ groups uint32 }
 
 func (n noShards) Groups() uint32 { return n.groups }
@@ -48,7 +49,7 @@ func (e *elastic) View() *cluster.View {
 	return e.now
 }
 
-// join puts the drive of a host into the layout.
+// joinHost adds a host's drive to the layout.
 func (e *elastic) join(host int) {
 	d := nodetest.NewDrive(e.drives[host].ID)
 	e.routes.Add(d)
@@ -62,7 +63,7 @@ func (e *elastic) join(host int) {
 	e.now = &v
 }
 
-// status is what all hosts say together.
+// groupStatuses returns the status of each group, as reported by its most recent leader.
 func (e *elastic) status(ctx context.Context) []replica.GroupStatus {
 	all := make([]replica.GroupStatus, e.cfg.Groups+1)
 	for i := range e.hosts {
@@ -98,7 +99,7 @@ func newElastic(t *testing.T, seed uint64, hosts, begin, factor int, groups uint
 	return e
 }
 
-// level reports whether all who lead have nothing left to move, and no move is half done.
+// isBalanced reports whether no host has a replica move pending or in progress.
 func (e *elastic) level() bool {
 	for i, b := range e.rebalancers {
 		if p := b.Progress(); !p.Surveyed || p.LeftReplicas > 0 || len(e.host(i).Troubles(e.t.Context())) > 0 {
@@ -108,7 +109,8 @@ func (e *elastic) level() bool {
 	return true
 }
 
-// shake hands each group over in the middle of its first move, and returns how many groups.
+// interruptMoves transfers the leadership of each group during its first move, and records the
+// group in interrupted.
 func (e *elastic) shake(shaken map[uint32]bool) {
 	for g, st := range e.status(e.t.Context()) {
 		learner, begun := upkeep.Learner(&st)
@@ -125,15 +127,15 @@ func (e *elastic) shake(shaken map[uint32]bool) {
 	}
 }
 
-// TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange: the next leader goes on with a move that is
-// half done; nobody waits until a learner of a leader that is gone is removed.
+// A new leader must resume an interrupted move instead of waiting for the old leader's learner to
+// time out.
 func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range few(3) {
 		synctest.Test(t, func(t *testing.T) {
 			e := newElastic(t, 60+uint64(seed), 5, 4, 3, 16)
 			for g := range uint32(17) {
-				e.put(g, 30) // more than the log keeps
+				e.put(g, 30) // more entries than the log retains
 			}
 			e.wait("all is level", time.Minute, e.level)
 			shaken, begin := map[uint32]bool{}, time.Now()
@@ -153,7 +155,7 @@ func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
 			if len(shaken) < 4 || arrived < 17*3/5-2 {
 				t.Errorf("%d groups were handed over, %d replicas arrived", len(shaken), arrived)
 			}
-			if took > 90*time.Second { // a learner that no move needs any more stays for 30 s, and holds up its group
+			if took > 90*time.Second { // an unused learner would block its group for 30 s
 				t.Errorf("it took %v", took)
 			}
 			e.close()

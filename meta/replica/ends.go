@@ -12,7 +12,7 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// writeDead notes in the log that a raft ID must not come back on this drive.
+// writeTombstone records in the log that a raft ID must never run on this drive again.
 func (l *loop) writeDead(group uint32, raftID uint64, lost bool) {
 	if raftID >= l.dead[group].raftID {
 		l.dead[group] = deadReplica{raftID, lost}
@@ -29,21 +29,22 @@ func (d deadReplica) write(w *recordWriter, group uint32) {
 	w.begin(&s, 0)
 }
 
-// bury does that, and then has the KV forget the replica: a log that does not say that it is dead would be taken for one whose state is lost.
+// deleteReplicaState writes a tombstone and deletes the replica from the KV once the tombstone is
+// durable. Without the tombstone, recovery would assume that the replica had lost its state.
 func (l *loop) bury(group uint32, raftID uint64) {
 	l.writeDead(group, raftID, false)
 	b := l.current()
 	b.then = append(b.then, applyJob{r: &replica{group: group, id: raftID}, drop: true})
 }
 
-// drop ends a replica on this drive for good.
+// dropReplica permanently removes a replica from this drive.
 func (l *loop) drop(r *replica, why string) {
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica dropped", "drive", l.drive.ID, "group", r.group, "raft_id", r.id, "why", why)
 	l.silence(r)
 	l.bury(r.group, r.id)
 }
 
-// silence takes a replica out of all that goes on; its data stay.
+// stopReplica stops a replica and fails its pending requests. It does not delete any data.
 func (l *loop) silence(r *replica) {
 	if r.leads() {
 		l.host.resigns(l, r)
@@ -60,7 +61,7 @@ func (l *loop) silence(r *replica) {
 	}
 }
 
-// place puts a replica among those that run.
+// registerReplica adds r to the running replicas.
 func (l *loop) place(r *replica) {
 	l.replicas[r.group] = r
 	l.publishRuns()
@@ -71,15 +72,16 @@ func (l *loop) publishRuns() {
 	l.runs.Store(&runs)
 }
 
-// running is the replica of a group, for other goroutines.
+// runningReplica returns the running replica of a group, or nil. It is safe to call from any
+// goroutine.
 func (l *loop) running(group uint32) *replica { return (*l.runs.Load())[group] }
 
-// halt stops a replica whose state machine found damage. It votes no more, until a new one takes
-// its place; its data stay, as the fault may be ours.
+// haltReplica stops a replica that has found corruption. The replica no longer votes and has to be
+// replaced. Its data is kept, because the cause may be a software bug.
 func (l *loop) halt(r *replica, err error) {
 	l.silence(r)
 	l.halted[r.group] = haltedReplica{r.id, err}
-	if !errors.Is(err, fsm.ErrNewer) { // what is stored is sound: a newer version goes on with it
+	if !errors.Is(err, fsm.ErrNewer) { // with fsm.ErrNewer the data is intact, and a newer release can use it
 		l.host.damaged(l.drive.ID, err)
 	}
 }
@@ -89,7 +91,8 @@ type haltedReplica struct {
 	err    error
 }
 
-// forget deletes what the KV says of a dropped replica, unless that is of a newer one already.
+// deleteState deletes a dropped replica from the KV, unless the stored state already belongs to a
+// newer replica.
 func (a *applier) forget(r *replica) error {
 	txn := a.kv.Begin(true)
 	defer txn.Discard()
@@ -109,16 +112,19 @@ func (a *applier) forget(r *replica) error {
 	return nil
 }
 
-// begin makes an empty replica for a message, if it is from a leader to its new learner. old is
-// the replica with a lower raft ID that is here still.
+// createLearner creates an empty replica if m is from a leader to a new learner, and otherwise
+// returns nil. old is the group's existing replica on this drive, if any, which has a lower raft
+// ID.
 func (l *loop) begin(m *Message, old *replica) *replica {
 	to := m.Raft.GetTo()
-	// A heartbeat tells how much the leader believes that the learner has. Only one that has
-	// acknowledged nothing may begin empty: else it has been here, and what it acknowledged is lost.
+	// The commit index in a heartbeat shows how much the learner has acknowledged. Create an empty
+	// replica only if it is zero. Otherwise the learner existed before and has lost acknowledged
+	// entries.
 	if m.Raft.GetType() != pb.MsgHeartbeat || m.Raft.GetCommit() != 0 {
 		return nil
 	}
-	if !m.Learner || to <= l.dead[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.leads() { // a leader may be the last copy
+	// a leader may hold the last copy
+	if !m.Learner || to <= l.dead[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.leads() {
 		return nil
 	}
 	if old != nil {

@@ -8,35 +8,37 @@ import (
 	"holdfast/internal/kind"
 )
 
-// What becomes of a request that was not answered. NotLeader and Overloaded mean that it surely
-// did not and will not take effect.
+// Errors for requests that did not complete. ErrNotLeader and ErrOverloaded guarantee that the
+// request did not and will not take effect.
 var (
-	// ErrNotLeader: the replica asked does not lead its group, or there is none.
+	// ErrNotLeader is returned if no local replica leads the group.
 	ErrNotLeader = kind.New(kind.NotLeader, "not the leader of the group")
-	// ErrOverloaded: a queue or raft's uncommitted tail is full.
+	// ErrOverloaded is returned if a request queue or Raft's uncommitted tail is full.
 	ErrOverloaded = kind.New(kind.Unavailable, "too many requests wait for the group")
-	// ErrClosed: the host is closing, or the drive is out.
+	// ErrClosed is returned if the host is closing or the drive is offline.
 	ErrClosed = errors.New("replica: closed")
-	// ErrReadLost: the leader changed while a read waited. It may be asked again.
+	// ErrReadLost is returned if the leader changed while a read was pending. The read can be
+	// retried.
 	ErrReadLost = kind.New(kind.NotLeader, "the leader changed before the read was confirmed")
 )
 
-// UnknownError says that the leader changed, or its drive went out, while a proposal was on its way:
-// it may be committed or not. Host.Outcome finds out: by its place in the log, or, if the leader did not
-// live to tell that (Index is 0), by the command's request ID.
+// UnknownError reports that the leader changed or its drive failed while a proposal was in flight,
+// so the proposal may or may not be committed. Host.ResolveOutcome can look it up by its log index
+// or, if Index is 0, by its request ID.
 type UnknownError struct {
 	Group uint32
-	// Index is its place in the log; 0: not known.
+	// Index is the log index of the proposal, or 0 if unknown.
 	Index uint64
-	// Term is the only one in which it can have got into the log; 0: not known.
+	// Term is the only term in which the proposal can have entered the log, or 0 if unknown.
 	Term uint64
-	// After is an index that was committed before it was proposed: it is behind that, if anywhere.
+	// After is an index that was committed before the proposal was submitted. The proposal can only
+	// have a higher index.
 	After uint64
-	// Request is the command's request ID. Who proposed it fills it in.
+	// Request is the command's request ID. The proposer sets it.
 	Request []byte
 }
 
-// traceable reports whether there is something to find the command by.
+// isTraceable reports whether e has enough information to look up the command.
 func (e *UnknownError) traceable() bool {
 	return e.Index != 0 || e.Term != 0 && len(e.Request) == id.Size
 }
@@ -45,7 +47,7 @@ func (e *UnknownError) Error() string {
 	return fmt.Sprintf("the outcome of a change to group %d is not known", e.Group)
 }
 
-// Unwrap gives it a kind.
+// Unwrap returns an error of kind Unavailable.
 func (e *UnknownError) Unwrap() error {
 	return &kind.Error{Kind: kind.Unavailable, Message: "leader changed"}
 }

@@ -17,8 +17,8 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// SwapThenTransfer proposes, at the leader, to put the learner on one drive into the place of the voter on
-// another, and in the same breath to hand over to a third.
+// SwapThenTransfer proposes to replace the voter on drive out with the learner on drive in. In the
+// same loop iteration, it starts a leadership transfer to drive to.
 func (h *Host) SwapThenTransfer(group uint32, in, out, to id.Drive) bool {
 	lead := h.leader(group)
 	if lead == nil {
@@ -40,10 +40,10 @@ func (h *Host) SwapThenTransfer(group uint32, in, out, to id.Drive) bool {
 	return done
 }
 
-// RemoveDriveAtOnce is RemoveDrive without the attempt to hand over.
+// RemoveDriveWithoutTransfer is like RemoveDrive, but does not transfer leadership first.
 func (h *Host) RemoveDriveAtOnce(drive id.Drive) error { return h.remove(drive) }
 
-// TransferTo has the leader hand over to the member on a drive.
+// TransferTo starts a leadership transfer to the member on drive.
 func (h *Host) TransferTo(group uint32, drive id.Drive) {
 	if lead := h.leader(group); lead != nil {
 		lead.l.in.call(func(l *loop) {
@@ -55,7 +55,7 @@ func (h *Host) TransferTo(group uint32, drive id.Drive) {
 	}
 }
 
-// LastInLog is the index at which a start would find that the log of a group's replica ends.
+// LastIndexInLog returns the last index that recovery would find in the log for a group's replica.
 func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
 	rec := &recovery{groups: map[uint32]*found{}, dead: map[uint32]deadReplica{}}
 	if err := replay(rec.record); err != nil {
@@ -73,8 +73,8 @@ func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
 	return g.st.last(), nil
 }
 
-// Surveyed returns up to which key of the store a group's leader knows that there is nothing to list behind another. It waits some
-// seconds for that to reach want: deletions are looked at in the background.
+// WaitForPrescan returns the store key up to which the group's leader can skip when it lists from
+// key. Prescans run in the background, so it waits up to 20 seconds for the result to reach want.
 func (h *Host) Surveyed(group uint32, key, want []byte) (to []byte) {
 	lead := h.leader(group)
 	for begin := time.Now(); bytes.Compare(to, want) < 0 && time.Since(begin) < 20*time.Second; runtime.Gosched() {
@@ -86,16 +86,17 @@ func (h *Host) Surveyed(group uint32, key, want []byte) (to []byte) {
 	return to
 }
 
-// Sparing is how many questions of the replica on a drive wait for the leader's answer.
+// PendingRemovalChecks returns the number of removal checks for which the replica on drive is
+// awaiting a reply.
 func (h *Host) Sparing(group uint32, drive id.Drive) int {
 	n, _ := onLoop(h.life, h.loopOf(drive), func(l *loop) int { return len(l.replicas[group].sparing) })
 	return n
 }
 
-// SurveyEvery is after how many deletions one is looked at.
+// PrescanSampleRate is the number of deletions per prescan.
 const SurveyEvery = surveyEvery
 
-// CheckSummary compares a summary of a raft log with what a replay of it finds.
+// CheckSummary verifies that a raft log summary matches the result of replaying the log.
 func CheckSummary(summary []byte, replay func(Replay) error) error {
 	short, long := newRecovery(nil, 0), newRecovery(nil, 0)
 	if err := errors.Join(short.summary(summary), replay(long.record)); err != nil {
@@ -119,8 +120,9 @@ func CheckSummary(summary []byte, replay func(Replay) error) error {
 	return nil
 }
 
-// RemoveDriveAsLoopsTick is RemoveDriveAtOnce where the news of it and the next tick reach the other loops in one turn, as they do when
-// these are busy for a moment. It does what remove and abandon do.
+// RemoveDriveOnTick is like RemoveDriveWithoutTransfer, but the other loops learn of the removal in
+// the same iteration as their next tick, as happens when they are busy. It mirrors detachDrive and
+// forgetLeadersOn.
 func (h *Host) RemoveDriveAsLoopsTick(drive id.Drive) error {
 	l := h.loopOf(drive)
 	h.edit(func(m map[id.Drive]*loop) { delete(m, drive) })
@@ -132,27 +134,27 @@ func (h *Host) RemoveDriveAsLoopsTick(drive id.Drive) error {
 		if other == nil {
 			continue
 		}
-		synctest.Wait() // the loop before has campaigned in vain: this one still believed in its leader
+		synctest.Wait() // let the previous loop's campaign fail, because this loop still knows the old leader
 		other.in.put(func(w *work) bool {
 			w.calls = append(w.calls, func(l *loop) {
 				for _, r := range l.replicas {
 					l.abandonLeader(r, out)
 				}
 			})
-			w.ticks = min(w.ticks+1, 2) // inbox.tick
+			w.ticks = min(w.ticks+1, 2) // same as inbox.addTick
 			return true
 		})
 	}
 	return l.end()
 }
 
-// MissingReplica is a member of a group that takes no part.
+// MissingReplica is an unavailable member of a group.
 type MissingReplica struct {
 	MemberStatus
 	Group uint32
 }
 
-// Missing lists those of the groups that are led here.
+// MissingReplicas returns the unavailable voters of the groups that have a local leader.
 func (h *Host) Missing(ctx context.Context) (out []MissingReplica) {
 	for _, g := range h.Status(ctx).Groups {
 		for _, m := range g.Members {
@@ -164,13 +166,14 @@ func (h *Host) Missing(ctx context.Context) (out []MissingReplica) {
 	return out
 }
 
-// NearLeader tells from now on whether members here confirm the leader that a group has now.
+// LocalConfirmFunc returns a function that reports whether local members still confirm the group's
+// current leader.
 func (h *Host) NearLeader(group uint32) func() bool {
 	lead := h.leader(group)
 	return func() bool { return h.near(lead) }
 }
 
-// Leaders is the drive that leads each group from here, the zero ID where there is none.
+// Leaders returns the drive of each group's local leader, or the zero ID if there is none.
 func (h *Host) Leaders() []id.Drive {
 	out := make([]id.Drive, len(h.groups))
 	for i := range h.groups {
@@ -181,7 +184,7 @@ func (h *Host) Leaders() []id.Drive {
 	return out
 }
 
-// MakeSenseless has the replica on a drive find that its state makes no sense.
+// MarkStateInvalid makes the replica on drive behave as if it had failed to read its state.
 func (h *Host) MakeSenseless(group uint32, drive id.Drive) {
 	h.loopOf(drive).running(group).suspect.Store(new(time.Now()))
 }

@@ -16,14 +16,16 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Tests of groups whose members are on drives of several processes.
+// These tests cover groups whose members are in several processes.
 
-// leads is the host that leads a group, -1 if none does; two are an error.
+// leaderHost returns the index of the host that leads a group in the highest term, or -1 if there
+// is none.
 func (s *sim) leads(group uint32) int {
 	lead, term := -1, uint64(0)
 	for i := range s.hosts {
 		if h := s.host(i); h != nil && h.Leads(group) {
-			if t := h.Status(s.t.Context()).Groups[group].Term; t > term { // an old one may not know yet
+			// a stale leader may not have stepped down yet
+			if t := h.Status(s.t.Context()).Groups[group].Term; t > term {
 				lead, term = i, t
 			}
 		}
@@ -31,7 +33,7 @@ func (s *sim) leads(group uint32) int {
 	return lead
 }
 
-// waitLeads waits until some host leads.
+// waitForLeader waits until the group has a leader and returns the index of its host.
 func (s *sim) waitLeads(group uint32) int {
 	for range 30000 {
 		if i := s.leads(group); i >= 0 {
@@ -43,7 +45,7 @@ func (s *sim) waitLeads(group uint32) int {
 	return -1
 }
 
-// wait polls until ok; it is fake time that passes.
+// waitUntil polls cond in simulated time, and fails the test if it is still false after limit.
 func (s *sim) wait(what string, limit time.Duration, ok func() bool) {
 	s.t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
@@ -71,7 +73,7 @@ func (s *sim) put(group uint32, n int) {
 	}
 }
 
-// missing is what all hosts miss, each of the groups that it leads.
+// missingReplicas returns the unavailable voters that the leaders on all hosts report.
 func (s *sim) missing() (all []replica.MissingReplica) {
 	for i := range s.hosts {
 		if h := s.host(i); h != nil {
@@ -81,7 +83,8 @@ func (s *sim) missing() (all []replica.MissingReplica) {
 	return all
 }
 
-// moveAnywhere calls MoveReplica at whoever leads, as the owner of a move does.
+// moveOnLeader calls MoveReplica on the current leader and retries after a leader change, as real
+// callers do.
 func (s *sim) moveAnywhere(group uint32, from, to id.Drive) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
@@ -123,7 +126,7 @@ func TestHostsOfAClusterAgreeOnTheirGroups(t *testing.T) {
 		if len(hinted) < 3 {
 			t.Errorf("all groups are led from %d drives", len(hinted))
 		}
-		// A healthy member elsewhere is not missing, at any moment, over a slow network.
+		// A healthy remote member must never be reported as missing, even on a slow network.
 		s.mu.Lock()
 		s.delay = 80 * time.Millisecond
 		s.mu.Unlock()
@@ -145,7 +148,7 @@ func TestKilledHostIsMissedAndCatchesUpWhenItIsBack(t *testing.T) {
 		}
 		s.crash(1)
 		for g := range uint32(5) {
-			s.put(g, 50) // more than the log keeps
+			s.put(g, 50) // more entries than the log retains
 		}
 		gone := []id.Drive{s.drives[2].ID, s.drives[3].ID}
 		s.wait("the drives of the killed host are missed", 5*time.Second, func() bool {
@@ -170,10 +173,10 @@ func TestKilledHostIsMissedAndCatchesUpWhenItIsBack(t *testing.T) {
 func TestReplicasMoveBetweenHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 3, 4, 3, 1)
-		s.put(1, 60) // more than the log keeps: it takes a snapshot
+		s.put(1, 60) // more entries than the log retains, so a move needs a snapshot
 		for round := range 6 {
 			members := s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Members
-			from := members[round%3].Drive // the leader's too
+			from := members[round%3].Drive // includes the leader's drive
 			var to id.Drive
 			for _, d := range s.drives {
 				if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
@@ -191,7 +194,7 @@ func TestReplicasMoveBetweenHosts(t *testing.T) {
 	})
 }
 
-// TestReplicaLostInAnotherProcessIsMissedAtOnce, not only when nobody hears of it.
+// The leader must learn of the loss from the replica's report, without waiting for a timeout.
 func TestReplicaLostInAnotherProcessIsMissedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 4, 3, 3, 1)
@@ -200,7 +203,7 @@ func TestReplicaLostInAnotherProcessIsMissedAtOnce(t *testing.T) {
 		victim := (s.waitLeads(1) + 1) % 3
 		s.crash(victim)
 		s.drives[victim].Disk.Damaged = true
-		s.cfg.Logger = testLogger(t) // the watch takes lost replicas for errors
+		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(victim)
 		s.wait("the lost replica is missed", 2*time.Second, func() bool {
 			return slices.ContainsFunc(s.missing(), func(m replica.MissingReplica) bool {
@@ -248,7 +251,7 @@ func TestSuspectedLeaderIsReplacedEarlyOnlyIfItIsSilent(t *testing.T) {
 		for i := range s.hosts {
 			s.crash(i)
 		}
-		s.cfg.ElectionTicks = 200 // 20 s and more
+		s.cfg.ElectionTicks = 200 // an election timeout takes at least 20 s
 		for i := range s.hosts {
 			s.start(i)
 		}
@@ -265,7 +268,7 @@ func TestSuspectedLeaderIsReplacedEarlyOnlyIfItIsSilent(t *testing.T) {
 		}
 		lead := s.waitLeads(1)
 		before := s.host(lead).Status(t.Context()).Groups[1].Term
-		for range 20 { // a rumour
+		for range 20 { // false reports
 			suspect(lead)
 			time.Sleep(330 * time.Millisecond)
 		}
@@ -280,14 +283,14 @@ func TestSuspectedLeaderIsReplacedEarlyOnlyIfItIsSilent(t *testing.T) {
 	})
 }
 
-// TestDrivesAreSparedOneAfterTheOther, whichever hosts ask and lead.
+// The result must not depend on which host requests the check or which host leads.
 func TestDrivesAreSparedOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 7, 4, 3, 3)
 		for g := range uint32(4) {
 			s.put(g, 3)
 			lead := s.waitLeads(g)
-			time.Sleep(6 * time.Second) // until the others have written to it, and it is no new leader any more
+			time.Sleep(6 * time.Second) // wait until all followers have responded and the leader is no longer new
 			var members []id.Drive
 			for _, m := range s.host(lead).Status(t.Context()).Groups[g].Members {
 				members = append(members, m.Drive)
@@ -313,7 +316,8 @@ func TestDrivesAreSparedOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// spare asks the drive's own host, and again while that one has not heard yet who leads.
+// checkRemovable calls CheckRemovable on the drive's own host, and retries until that host knows
+// the leader.
 func (s *sim) spare(group uint32, drive id.Drive) error {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		err := s.host(s.at(drive)).Spare(s.t.Context(), group, drive)
@@ -323,12 +327,12 @@ func (s *sim) spare(group uint32, drive id.Drive) error {
 	}
 }
 
-// firstOf is the lowest of drives: the first that the test asks about.
+// lowestDrive returns the drive with the lowest ID, which the test checks first.
 func firstOf(drives []id.Drive) id.Drive {
 	return slices.MinFunc(drives, func(a, b id.Drive) int { return int(a[15]) - int(b[15]) })
 }
 
-// TestGroupLeavesAJointConfigurationWhoseLeaderWasKilled without any proposal to push it.
+// The group must leave the joint configuration even if it receives no further proposals.
 func TestGroupLeavesAJointConfigurationWhoseLeaderWasKilled(t *testing.T) {
 	killed := 0
 	for seed := range uint64(6) {
@@ -371,13 +375,13 @@ func TestGroupLeavesAJointConfigurationWhoseLeaderWasKilled(t *testing.T) {
 	t.Logf("%d leaders killed between entering and leaving", killed)
 }
 
-// TestMemberThatLeftVotesUntilTheOthersKnow: the leader, and the one that leaves, are the only ones who
-// know that the group is out of the joint configuration, when the leader is killed for good.
+// The leader fails permanently while only it and the removed member know that the group has left
+// the joint configuration.
 func TestMemberThatLeftVotesUntilTheOthersKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 40, 4, 3, 1)
 		s.close()
-		s.cfg.ElectionTicks = 50 // the leader thinks for longer that it leads
+		s.cfg.ElectionTicks = 50 // keeps the isolated leader in office for longer
 		for i := range s.hosts {
 			s.start(i)
 		}
@@ -410,7 +414,7 @@ func TestMemberThatLeftVotesUntilTheOthersKnow(t *testing.T) {
 			s.cut[[2]int{lead, i}] = i != s.at(from)
 		}
 		s.mu.Unlock()
-		time.Sleep(3 * time.Second) // a leader looks every second whom it may dismiss
+		time.Sleep(3 * time.Second) // give the leader time to notify the removed member too early
 		cancel()
 		s.crash(lead)
 		s.wait("the others have a leader", 40*time.Second, func() bool {
@@ -423,13 +427,13 @@ func TestMemberThatLeftVotesUntilTheOthersKnow(t *testing.T) {
 	})
 }
 
-// TestLeavingAJointConfigurationSurvivesAHandOverThatFails: raft drops its own proposal to leave while
-// it hands over, and has no reason to make another when nothing else happens in the group.
+// Raft drops its own proposal to leave a joint configuration during a leadership transfer, and does
+// not repeat it in an idle group.
 func TestLeavingAJointConfigurationSurvivesAHandOverThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 30, 4, 3, 1)
 		s.put(1, 5)
-		time.Sleep(15 * time.Second) // leaders are where they belong
+		time.Sleep(15 * time.Second) // wait until the leaders are balanced
 		lead := s.waitLeads(1)
 		h := s.host(lead)
 		var others []id.Drive
@@ -455,7 +459,7 @@ func TestLeavingAJointConfigurationSurvivesAHandOverThatFails(t *testing.T) {
 		})
 		cancel()
 		s.mu.Lock()
-		s.cut[[2]int{lead, s.at(others[1])}] = true // it does not hear that it is to lead
+		s.cut[[2]int{lead, s.at(others[1])}] = true // the target does not receive the transfer request
 		s.delay = 10 * time.Millisecond
 		s.mu.Unlock()
 		if !h.SwapThenTransfer(1, in, others[0], others[1]) {
@@ -466,7 +470,7 @@ func TestLeavingAJointConfigurationSurvivesAHandOverThatFails(t *testing.T) {
 			t.Error("it is not seen")
 		}
 		s.mu.Lock()
-		s.cut[[2]int{s.at(others[1]), lead}] = true // it stays quiet
+		s.cut[[2]int{s.at(others[1]), lead}] = true // block the target's messages too
 		s.mu.Unlock()
 		s.wait("the group is out of it", 10*time.Second, func() bool {
 			st := h.Status(t.Context()).Groups[1]

@@ -16,8 +16,8 @@ const keyForced = "rf"
 
 func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
 
-// saveForced queues a write of r.givenUp, ordered with the entries that r applies. If flushed is
-// not nil, it receives the result once the record is durable.
+// saveForced queues a write of r.lostMembers, ordered with the entries that r applies. If flushed
+// is not nil, it receives the result once the record is durable.
 func (l *loop) saveForced(r *replica, flushed chan<- error) {
 	record := binary.LittleEndian.AppendUint64(nil, r.id)
 	for _, raftID := range slices.Sorted(maps.Keys(r.givenUp)) {

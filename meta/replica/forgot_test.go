@@ -12,7 +12,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAReplicaWhoseDiskForgotWhatItAcknowledgedIsRebuilt, and it alone: the others on the drive go on, and so does the drive.
+// Only the replica that lost acknowledged entries is rebuilt. The drive and its other replicas keep
+// running.
 func TestAReplicaWhoseDiskForgotWhatItAcknowledgedIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
@@ -21,16 +22,16 @@ func TestAReplicaWhoseDiskForgotWhatItAcknowledgedIsRebuilt(t *testing.T) {
 		h := mustOpen(t, cfg)
 		for n := range 20 {
 			mustPut(t, h, 1, fmt.Sprint(n), "v")
-			time.Sleep(time.Second) // each in a record of its own, with every follower: what is forgotten is this group's alone
+			time.Sleep(time.Second) // one record per entry on every follower, so that only this group loses records
 		}
-		time.Sleep(5 * time.Second) // the follower that was not waited for has it all too
+		time.Sleep(5 * time.Second) // wait until the lazy follower has all entries too
 		leader := h.Status(t.Context()).Groups[1].Leader
 		liar := drives[0]
 		if liar.ID == leader {
 			liar = drives[1]
 		}
 		liar.Crash()
-		_ = h.RemoveDrive(liar.ID) // whose log is dead
+		_ = h.RemoveDrive(liar.ID) // closing the crashed log may fail
 		liar.Restart()
 		liar.Disk.Forget(10)
 		if err := h.AddDrive(t.Context(), liar.Handle()); err != nil {
@@ -50,8 +51,8 @@ func TestAReplicaWhoseDiskForgotWhatItAcknowledgedIsRebuilt(t *testing.T) {
 	})
 }
 
-// TestAReplicaThatForgotDoesNotVoteAfterARestart: together with one that was away it would elect a leader that lacks what
-// was acknowledged. Better nobody leads.
+// Together with a follower that was offline, the replica could elect a leader that lacks
+// acknowledged entries. The group must stay without a leader instead.
 func TestAReplicaThatForgotDoesNotVoteAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -64,13 +65,13 @@ func TestAReplicaThatForgotDoesNotVoteAfterARestart(t *testing.T) {
 		s.crash(liar)
 		s.drives[liar].Restart()
 		s.drives[liar].Disk.Forget(5)
-		s.cfg.Logger = testLogger(t) // the watch takes lost replicas for errors, and this one is lost
+		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(liar)
 		s.wait("the replica is found out", 5*time.Second, func() bool {
 			r := s.host(liar).Status(t.Context()).Groups[1].Replicas
 			return len(r) == 1 && r[0].Failed != ""
 		})
-		s.crash(leader) // for good
+		s.crash(leader) // permanently
 		if err := s.host(liar).Close(); err != nil {
 			t.Fatal(err)
 		}

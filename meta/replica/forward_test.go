@@ -12,15 +12,16 @@ import (
 	"holdfast/meta/replica"
 )
 
-// stranded is a cluster in which group 1 has lost its majority. Its last leader has entries that it cannot commit, on a drive
-// on which another group is written to.
+// noQuorumSim is a cluster in which group 1 has lost its quorum. Its last leader has uncommitted
+// entries, on a drive where another group is still receiving writes.
 type stranded struct {
 	*sim
 	at   int
 	busy uint32
 }
 
-// strand gives the leader n entries of a size, in bytes.
+// newNoQuorumSim crashes the followers of group 1 and gives its leader n uncommitted entries of
+// size bytes each.
 func strand(t *testing.T, s *sim, n, size int) stranded {
 	s.put(1, 5)
 	st := stranded{sim: s, at: s.waitLeads(1)}
@@ -40,7 +41,7 @@ func strand(t *testing.T, s *sim, n, size int) stranded {
 	for _, i := range down {
 		s.crash(i)
 	}
-	s.put(st.busy, 1) // it has a leader again
+	s.put(st.busy, 1) // wait until the busy group has a leader again
 	for range n {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		if _, err := s.host(st.at).Propose(ctx, 1, encode(put("k", strings.Repeat("x", size)))); err == nil {
@@ -51,10 +52,10 @@ func strand(t *testing.T, s *sim, n, size int) stranded {
 	return st
 }
 
-// logBytes is the size of the raft log that has the entries.
+// logBytes returns the size of the raft log that holds the uncommitted entries.
 func (s stranded) logBytes() int64 { return s.host(s.at).Status(s.t.Context()).Drives[0].LogBytes }
 
-// TestALogStaysSmallAlthoughAGroupHasNoMajority: what that group cannot commit is written forward.
+// Uncommitted entries are rewritten at the end of the log, so that old segments can be removed.
 func TestALogStaysSmallAlthoughAGroupHasNoMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := strand(t, newSim(t, 1, 5, 3, 4), 12, 1000)
@@ -70,7 +71,8 @@ func TestALogStaysSmallAlthoughAGroupHasNoMajority(t *testing.T) {
 	})
 }
 
-// TestAPowerCutWhileEntriesAreWrittenForwardLosesNone, between which records ever: a replica of many entries takes several.
+// A large rewrite takes several records. A power loss between any two of them must not lose
+// entries.
 func TestAPowerCutWhileEntriesAreWrittenForwardLosesNone(t *testing.T) {
 	slowtest.Integration(t)
 	heavy(t)
@@ -82,7 +84,7 @@ func TestAPowerCutWhileEntriesAreWrittenForwardLosesNone(t *testing.T) {
 				t.Errorf("a power cut now would leave entries up to %d, and not to %d: %v", found, last, err)
 			}
 		})
-		s.drives[s.at].Disk.Slow(1500 * time.Millisecond) // the log is looked at in between
+		s.drives[s.at].Disk.Slow(1500 * time.Millisecond) // lets truncation checks run between the records
 		before := s.logBytes()
 		for range 30 {
 			if _, err := s.client().Apply(t.Context(), s.busy, put("k", strings.Repeat("x", 1_000_000))); err != nil {

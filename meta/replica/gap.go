@@ -9,28 +9,28 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Recovery from a gap. Up to release 0.3.0, a log could reject one record on a full file system and
-// store the next ones. Replay keeps the entries before the gap and the newest term and vote. Every
-// record carries the hard state, so no vote that was sent is missing.
+// Recovery from a gap in the log. Up to release 0.3.0, a log on a full file system could reject one
+// record and then store later ones. Replay keeps the entries before the gap, and the newest term
+// and vote. Every record includes the hard state, so no vote that was sent is lost.
 //
-// The replica applied nothing from the gap on, but as a follower it may have acknowledged those
-// entries. It therefore votes as if it still had them, and cannot win an election, until a leader
-// has filled its log.
+// The replica has not applied any entry in or after the gap, but as a follower it may have
+// acknowledged those entries. It therefore votes as if it still had them, and cannot win an
+// election, until a leader has filled its log.
 //
-// If no voter has the entries, that would block the group forever. A client is answered only after
-// a replica has applied its command, and so has it before any gap. Once all other voters have
-// reported their last entries in pre-votes, it is enough to require the newest of these. A sole
-// voter has no reports to wait for.
+// If no voter has the entries, this would block the group forever. However, a client gets a
+// response only after some replica has applied its command, so that replica has the entry before
+// any gap. Once all other voters have reported their last entries in pre-votes, it is enough to
+// require the newest of those. A sole voter has no reports to wait for.
 
 // logGap describes entries that a replica may have acknowledged but does not have.
 type logGap struct {
-	floor    entryID            // the newest such entry
+	floor    entryID            // the newest entry that may have been acknowledged
 	reported map[uint64]entryID // the last entries of other members, by raft ID
 	ledSince uint64             // the tick since which the group has a leader; 0 if it has none
-	warned   bool               // that the gap pins an oversized log
+	warned   bool               // whether the warning about an oversized log has been logged
 }
 
-// gapFillTicks is how long a leader has to fill a gap that pins an oversized log.
+// gapFillTicks is how long a leader has to fill a gap that prevents truncation of an oversized log.
 const gapFillTicks = 300
 
 var errGapUnfilled = errors.New("replica: no leader filled a gap in the raft log before the log reached its size limit")
@@ -74,8 +74,8 @@ func (r *replica) gapBlocks(m *pb.Message) bool {
 	return false
 }
 
-// reviewGap lowers the floor if all voters have reported, and ends the restriction once the log has
-// reached the floor or an operator has forced a quorum.
+// updateGap lowers the floor if all voters have reported their last entries. It lifts the voting
+// restriction once the log has reached the floor or an operator has forced a quorum.
 func (r *replica) reviewGap() {
 	if r.gap == nil {
 		return
@@ -95,7 +95,7 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 	}
 	voters := r.config.voters()
 	for i := max(r.stepped, r.st.base.index) + 1; i <= r.st.last(); i++ {
-		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // it may have promoted a learner
+		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // this entry may have promoted a learner
 			voters = slices.Collect(maps.Keys(r.config.members))
 			break
 		}
@@ -112,9 +112,10 @@ func (r *replica) newestReported() (newest entryID, ok bool) {
 	return newest, true
 }
 
-// gapPinsLog reports whether the log must not be cut, because the next replay has to find a gap
-// again. If the log is too large to wait, a replica whose leader does not fill its gap is marked as
-// lost. Without a leader it may be the last usable replica, so it stays and the log grows.
+// gapPreventsTruncation reports whether the log must be kept so that the next replay detects a gap
+// again. If the log is over its size limit and a leader fails to fill the gap in time, the replica
+// is marked as lost. A replica without a leader may be the last usable one, so it is kept and the
+// log continues to grow.
 func (l *loop) gapPinsLog() (pins bool) {
 	for _, r := range l.replicas {
 		if r.reviewGap(); r.gap == nil {

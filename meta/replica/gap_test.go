@@ -73,7 +73,7 @@ func TestLogWithGapRecovers(t *testing.T) {
 	}
 }
 
-// The only voter with the missing entry is offline, so the others must not elect a leader.
+// The only voter with the missing entry is offline, so the other voters must not elect a leader.
 func TestLogsWithGapsElectNoLeaderWithoutLastVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t, 1, writeTail(t, 3)[:2]...)

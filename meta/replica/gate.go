@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 )
 
-// gate counts who uses a drive, so that it is not closed under them. Every read goes through it, so
-// it takes no lock.
+// gate counts the users of a drive, so that the drive is not closed while it is in use. It is
+// lock-free because every read passes through it.
 type gate struct {
-	users atomic.Int64 // and gateClosed, once it is closed
+	users atomic.Int64 // number of users, plus gateClosed once the gate is closed
 	idle  chan struct{}
 	once  sync.Once
 }
@@ -17,7 +17,8 @@ const gateClosed = 1 << 62
 
 func newGate() *gate { return &gate{idle: make(chan struct{})} }
 
-// enter counts the caller in until leave; false if the gate is closed.
+// enter registers the caller as a user until it calls leave. It returns false if the gate is
+// closed.
 func (g *gate) enter() bool {
 	if g.users.Add(1) > gateClosed {
 		g.leave()
@@ -32,7 +33,7 @@ func (g *gate) leave() {
 	}
 }
 
-// close lets nobody in any more, and returns when all have left.
+// close rejects new users and waits for the current ones to leave.
 func (g *gate) close() {
 	if g.users.Add(gateClosed) == gateClosed {
 		g.once.Do(func() { close(g.idle) })

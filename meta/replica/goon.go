@@ -14,18 +14,24 @@ import (
 	"holdfast/internal/kind"
 )
 
-// A group that has lost most of its replicas for good can elect nobody, although others have its state. An operator may give the lost ones
-// up: from then on one replica, and no other, speaks for them. They say what its own disk says, so nothing counts as stored that is not
-// stored there. By their votes it leads, and whatever was in its log is committed. Then each lost member gets a stand-in, of another raft ID
-// and without a disk: so all learn that the lost one has left, and will not hear it if it comes back. Stand-ins are replaced as any
-// member that does not answer.
+// Forced quorum recovery. A group that has permanently lost its quorum cannot elect a leader, even
+// if a surviving replica has its state. Once an operator declares the missing replicas lost,
+// exactly one survivor votes and acknowledges entries on their behalf. It does so only for entries
+// that are durable on its own disk, so every committed entry has at least one copy.
+//
+// With those votes the survivor becomes leader and commits its entire log. It then replaces each
+// lost member with a placeholder, which has a new raft ID and no storage. All members thereby learn
+// that the lost member was removed, and ignore it if it returns. Placeholders are later replaced
+// like any other unresponsive member.
 
-// termsAhead are the terms that such a leader has before the lost members: should these come back together, they elect one of their own, until
-// they learn that they left.
+// forcedTermJump is the amount by which the survivor raises its term. It keeps the survivor ahead
+// of the lost members, which can elect their own leader if they return together and have not yet
+// learned of their removal.
 const termsAhead = 1 << 20
 
-// GoOn has the replica of a group on a drive here speak for its members on the lost drives. It must be asked of one replica alone: two would
-// lead. It returns when the decision is durable. A repeated call flushes the decision again.
+// ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
+// drives. It must be called for only one replica, or the group would have two leaders. It returns
+// when the decision is durable. A repeated call flushes the decision again.
 func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {
@@ -35,7 +41,7 @@ func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id
 	until := time.Now().Add(loopPatience)
 	flushed := make(chan error, 1)
 	err, ok := onLoop(ctx, l, func(l *loop) error {
-		if time.Now().After(until) { // another may have been asked since
+		if time.Now().After(until) { // the caller may have chosen another replica by now
 			return context.DeadlineExceeded
 		}
 		return l.goOn(group, lost, flushed)
@@ -56,7 +62,7 @@ func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id
 	}
 }
 
-// HasMajority reports whether voters on these drives find a leader if some drives are left.
+// HasQuorum reports whether the remaining drives include a majority of the voters.
 func HasMajority(voters, left []id.Drive) bool {
 	return majority(voters, func(d id.Drive) bool { return slices.Contains(left, d) })
 }
@@ -82,18 +88,21 @@ func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
 	}
 	l.saveForced(r, flushed)
 	l.cfg.Logger.Warn("an operator gave lost replicas up; their group goes on from this drive", "group", group, "drive", l.drive.ID, "lost", len(r.givenUp), "last", r.st.last())
-	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + termsAhead)}) // raft takes the term over
+	// Raft adopts the higher term
+	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + termsAhead)})
 	r.campaignAt = l.tick + 1
 	l.touch(r)
 	return nil
 }
 
-// speaksFor reports whether a replica speaks for a member: for a lost one, or for its stand-in.
+// votesFor reports whether r votes on behalf of raftID, which is then a lost member or its
+// placeholder.
 func (r *replica) speaksFor(raftID uint64) bool { _, yes := r.givenUp[raftID]; return yes }
 
-// echo has the members that were given up say what the replica's own disk does.
+// replayAsLostMembers steps a copy of the replica's own vote or acknowledgment on behalf of each
+// lost member.
 func (l *loop) echo(r *replica, m *pb.Message) {
-	if m.GetFrom() != r.id { // raft's own storage has other messages
+	if m.GetFrom() != r.id { // skip responses from Raft's local storage threads
 		return
 	}
 	for raftID := range r.givenUp {
@@ -103,7 +112,8 @@ func (l *loop) echo(r *replica, m *pb.Message) {
 	}
 }
 
-// answerFor answers a message to a member that was given up. What it says of its log comes by echo.
+// respondForLostMember intercepts a message to a lost member and reports whether it did. It
+// responds only to heartbeats, because replayAsLostMembers generates the votes and acknowledgments.
 func (l *loop) answerFor(r *replica, m *pb.Message) bool {
 	if !r.speaksFor(m.GetTo()) {
 		return false
@@ -115,7 +125,7 @@ func (l *loop) answerFor(r *replica, m *pb.Message) bool {
 	return true
 }
 
-// standIn gives the next lost member its stand-in.
+// proposePlaceholder proposes to replace the next lost member with a placeholder.
 func (l *loop) standIn(r *replica) {
 	r.pruneGivenUp() // a snapshot may have changed the members
 	for raftID, lost := range r.givenUp {
@@ -127,8 +137,9 @@ func (l *loop) standIn(r *replica) {
 	}
 }
 
-// replaced updates r.givenUp after a membership change, and reports whether it added a stand-in.
-// A stand-in is a voter from the start, on the drive of a member that r already votes for.
+// trackPlaceholders updates r.lostMembers after a membership change, and reports whether the change
+// added a placeholder. A placeholder is a member that is added directly as a voter, on the drive of
+// a member that r already votes for.
 func (r *replica) replaced(old *groupConfig, added map[uint64]id.Drive) (standIn bool) {
 	for raftID, drive := range added {
 		if r.config.isVoter(raftID) && r.speaksFor(old.voterOn(drive)) {

@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAGroupGoesOnWithoutMostOfItsReplicas: three of five are lost for good. One of the two that are left speaks for them, until they are
-// replaced. Nothing that was acknowledged is missing, and lost replicas that come back after all change nothing.
+// Three of five replicas are permanently lost, and one survivor votes for them until they are
+// replaced. No acknowledged write may be lost, even if the lost replicas return.
 func TestAGroupGoesOnWithoutMostOfItsReplicas(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(30) {
@@ -28,7 +28,7 @@ func TestAGroupGoesOnWithoutMostOfItsReplicas(t *testing.T) {
 func goOnWithout(t *testing.T, seed uint64) {
 	s := newSim(t, seed, 9, 5, 1)
 	s.put(1, 30)
-	s.waitEqual(1) // what only the lost ones had is lost
+	s.waitEqual(1) // entries that only the lost replicas had would not survive
 	var members, lost, left []int
 	for _, m := range s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Members {
 		members = append(members, s.at(m.Drive))
@@ -38,7 +38,7 @@ func goOnWithout(t *testing.T, seed uint64) {
 	for _, i := range lost {
 		s.crash(i)
 	}
-	if seed%2 == 0 { // all that is left was restarted since
+	if seed%2 == 0 { // restart the survivors too
 		for _, i := range left {
 			s.crash(i)
 			s.start(i)
@@ -58,7 +58,7 @@ func goOnWithout(t *testing.T, seed uint64) {
 	}
 	s.put(1, 40)
 	s.wait("the lost members are missed", 30*time.Second, func() bool { return len(s.missingOf(1)) >= 3 })
-	if seed%3 == 0 { // they are a majority by themselves
+	if seed%3 == 0 { // bring back the lost replicas, which form a quorum of their own
 		for _, i := range lost {
 			s.start(i)
 		}
@@ -67,7 +67,7 @@ func goOnWithout(t *testing.T, seed uint64) {
 	s.wait("all are replaced", 10*time.Minute, func() bool {
 		missing := s.missingOf(1)
 		if len(missing) == 0 {
-			time.Sleep(5 * time.Second) // as long as a leader gives its members the benefit of the doubt
+			time.Sleep(5 * time.Second) // a new leader initially assumes that all voters are active
 			return len(s.missingOf(1)) == 0
 		}
 		from, to := missing[0].Drive, missing[0].Drive
@@ -76,16 +76,16 @@ func goOnWithout(t *testing.T, seed uint64) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_ = s.host(s.waitLeads(1)).MoveReplica(ctx, 1, from, to) // as repair does, it is tried again
+		_ = s.host(s.waitLeads(1)).MoveReplica(ctx, 1, from, to) // retried on failure, as repair does
 		return false
 	})
 	s.put(1, 50)
 	s.waitEqual(1)
-	time.Sleep(2 * time.Minute) // the group may be handed over, now that others have votes of their own
+	time.Sleep(2 * time.Minute) // leadership may move, now that the other members can vote again
 	if _, err := c.Apply(t.Context(), 1, put("last", "v")); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // of five members, the leaders
+	for range 2 { // crash two successive leaders of the five members
 		s.crash(s.waitLeads(1))
 	}
 	if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "last"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
@@ -94,7 +94,8 @@ func goOnWithout(t *testing.T, seed uint64) {
 	s.close()
 }
 
-// goOn has the best replica that is left of a group speak for the others; for all of them, if those that are left were silent just then.
+// forceQuorum forces a quorum on the group's most up-to-date surviving replica. If abandonSurvivors
+// is true, it also declares the other survivors lost, as if they had been unreachable.
 func (s *sim) goOn(group uint32, silent bool) {
 	s.t.Helper()
 	var lost []id.Drive
@@ -125,7 +126,7 @@ func (s *sim) missingOf(group uint32) []replica.MissingReplica {
 	return slices.DeleteFunc(s.missing(), func(m replica.MissingReplica) bool { return m.Group != group })
 }
 
-// spareDrive is one of a host that is up, without a replica of a group.
+// findFreeDrive returns a drive on a running host that has no replica of the group.
 func (s *sim) spareDrive(group uint32) id.Drive {
 	members := s.host(s.waitLeads(group)).Status(s.t.Context()).Groups[group].Members
 	for i, d := range s.drives {

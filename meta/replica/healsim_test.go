@@ -17,17 +17,18 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// healSim is one process with some drives, the rules of cluster/reopen and cluster/repair beside it, and damage from a seed: one fault at a
-// time, the next as soon as the server says that all is whole.
+// healSim is a single process with several drives that mimics cluster/reopen and cluster/repair. It
+// injects one seeded fault at a time, each as soon as all groups are stable again.
 type healSim struct {
 	t      *testing.T
 	h      *replica.Host
 	drives []*replicatest.Drive
-	out    map[id.Drive]bool // waits to be reopened
+	out    map[id.Drive]bool // drives that are waiting to be reopened
 	mu     sync.Mutex
 }
 
-// repair is repair.Repairer.replicaLoop: missing replicas are rebuilt on their own drives.
+// runRepair mimics the replica loop of repair.Repairer, and rebuilds missing replicas on their own
+// drives.
 func (s *healSim) repair(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(200 * time.Millisecond)
@@ -44,7 +45,8 @@ func (s *healSim) repair(ctx context.Context) {
 	}
 }
 
-// heal is reopen.Opener: it opens a drive again when the others can do without it, and one that is out at once.
+// reopenDrive mimics reopen.Opener. It reopens a failed drive immediately, and a working drive once
+// all groups approve its removal.
 func (s *healSim) heal(d *replicatest.Drive, how int, limit time.Duration) error {
 	begin := time.Now()
 	for ; d.Failed() == nil; time.Sleep(time.Second) {
@@ -63,9 +65,9 @@ func (s *healSim) heal(d *replicatest.Drive, how int, limit time.Duration) error
 	}
 	mustRemove(s.t, s.h, d)
 	switch how {
-	case 0: // the raft log is damaged
+	case 0: // corrupt raft log
 		d.Disk.Damaged = true
-	case 1: // the tables are
+	case 1: // corrupt KV tables
 		d.KV = replicatest.NewKV()
 	}
 	time.Sleep(300 * time.Millisecond)
@@ -76,7 +78,8 @@ func (s *healSim) heal(d *replicatest.Drive, how int, limit time.Duration) error
 	return nil
 }
 
-// TestOneFaultAfterTheOtherIsHealed: damage of tables and raft logs strikes one drive, and the next as soon as all is said to be whole.
+// Each fault corrupts the KV tables or the raft log of one drive, as soon as the previous fault is
+// reported as repaired.
 func TestOneFaultAfterTheOtherIsHealed(t *testing.T) {
 	slowtest.Integration(t)
 	for n := range *seeds {
@@ -112,14 +115,14 @@ func healOnce(t *testing.T, seed uint64) (failed error) {
 			s.mu.Lock()
 			s.out[d.ID] = true
 			s.mu.Unlock()
-			if rng.IntN(2) == 0 { // something meets the damage: the drive is out at once
+			if rng.IntN(2) == 0 { // an I/O operation hits the corruption and takes the drive offline
 				d.Fail(errors.New("damaged"))
 			}
 			if failed = s.heal(d, how, 20*time.Minute); failed != nil {
 				break
 			}
 			whole := false
-			for range 60_000 { // the next fault comes right then
+			for range 60_000 { // poll quickly, so that the next fault follows immediately
 				if whole = len(s.h.Troubles(ctx)) == 0; whole {
 					break
 				}

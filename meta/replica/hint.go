@@ -6,14 +6,14 @@ import (
 	"holdfast/internal/id"
 )
 
-// hint is whom a replica follows, and since which term.
+// leaderHint identifies the leader that a replica follows, and the term.
 type hint struct {
 	term  uint64
 	drive id.Drive
 }
 
-// LeaderHint is the drive, here or elsewhere, that the replicas here believe leads the group: the hint of the newest term. It is false
-// if none of them knows a leader. It may be out of date.
+// LeaderHint returns the local or remote drive that leads the group, according to the local replica
+// with the highest term. The result may be stale. ok is false if no local replica knows a leader.
 func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 	if lead := h.leader(group); lead != nil {
 		return lead.l.drive.ID, true
@@ -29,14 +29,14 @@ func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 	return newest.drive, !newest.drive.IsZero()
 }
 
-// hint notes whom a replica follows; the zero drive: nobody.
+// setLeaderHint records the drive of the leader that r follows. The zero drive means no leader.
 func (h *Host) hint(r *replica, drive id.Drive) {
 	if before := r.hint.Swap(&hint{r.hard.term, drive}); before == nil || before.drive != drive {
 		h.broadcast()
 	}
 }
 
-// hosts reports whether a replica of a group runs here.
+// hasReplica reports whether a replica of the group is running on this host.
 func (h *Host) hosts(group uint32) bool {
 	for _, l := range h.here() {
 		if l.running(group) != nil {
@@ -46,7 +46,8 @@ func (h *Host) hosts(group uint32) bool {
 	return false
 }
 
-// driveOf is where a raft ID writes from, as far as the replica knows.
+// memberDrive returns the drive of a raft ID, if r knows it from the configuration or from a
+// message.
 func (r *replica) driveOf(raftID uint64) (id.Drive, bool) {
 	if raftID == raft.None {
 		return id.Drive{}, false
@@ -58,9 +59,10 @@ func (r *replica) driveOf(raftID uint64) (id.Drive, bool) {
 	return drive, ok
 }
 
-// Suspect says that drives are probably gone, as gossip may have found out before raft does. Replicas
-// that follow a leader on one of them campaign early, by rank, unless they hear from it after
-// all. A wrong hint costs at most an election: PreVote and CheckQuorum decide.
+// SuspectDrives reports that drives have probably failed, which gossip can detect sooner than Raft.
+// Followers of a leader on one of these drives campaign early, in rank order, unless they receive a
+// message from that leader first. A false report costs at most one election, because PreVote and
+// CheckQuorum still apply.
 func (h *Host) Suspect(drives []id.Drive) {
 	out := make(map[id.Drive]bool, len(drives))
 	for _, d := range drives {
@@ -73,13 +75,14 @@ func (h *Host) Suspect(drives []id.Drive) {
 	})
 }
 
-// abandon has all other loops forget leaders on the drive of one that ended. The inbox of that one is closed.
+// forgetLeadersOn makes all other loops forget the leaders on the drive of a stopped loop. The
+// stopped loop is skipped because its inbox is closed.
 func (h *Host) abandon(ended *loop) {
 	out := map[id.Drive]bool{ended.drive.ID: true}
 	h.onReplicas(func(l *loop, r *replica) { l.abandonLeader(r, out) })
 }
 
-// onReplicas has each loop call f for its replicas, and does not wait for that.
+// forEachReplica asynchronously calls f for every replica, on that replica's loop.
 func (h *Host) onReplicas(f func(*loop, *replica)) {
 	for _, l := range h.here() {
 		l.in.call(func(l *loop) {
@@ -90,7 +93,8 @@ func (h *Host) onReplicas(f func(*loop, *replica)) {
 	}
 }
 
-// abandonLeader forgets the leader if it is on a drive that is out, and plans a campaign.
+// forgetOfflineLeader clears the leader of r and schedules a campaign if the leader's drive is
+// offline.
 func (l *loop) abandonLeader(r *replica, out map[id.Drive]bool) {
 	drive, ok := r.driveOf(r.lead)
 	if !ok || !out[drive] || r.leads() || r.node.ForgetLeader() != nil {
@@ -100,7 +104,8 @@ func (l *loop) abandonLeader(r *replica, out map[id.Drive]bool) {
 	l.touch(r)
 }
 
-// checkSuspicion acts on Suspect once the leader has missed a heartbeat; until then it may be alive.
+// checkSuspectedLeader forgets a leader on a suspected drive once it has missed a heartbeat. Until
+// then, the leader may still be alive.
 func (l *loop) checkSuspicion(r *replica) {
 	if r.suspects != nil && l.tick-r.heardLeader > uint64(l.cfg.HeartbeatTicks) {
 		l.abandonLeader(r, r.suspects)

@@ -2,17 +2,20 @@ package replica
 
 import "maps"
 
-// sample is how far the replicas of a drive had applied, all of which a version of the KV has. So the janitor can tell how far the KV's
-// tables have got: only that far may a log be cut.
+// appliedSample pairs the applied indexes of a drive's replicas with a KV version that includes
+// them. The janitor uses samples to determine which entries the KV has flushed, because the log may
+// only be truncated up to those.
 type sample struct {
 	version uint64
 	applied map[*replica]uint64
 }
 
-// maxSamples bounds those that wait for the tables; the KV keeps at most a few memtables unflushed.
+// maxSamples is the maximum number of unflushed samples. The KV has at most a few unflushed
+// memtables.
 const maxSamples = 128
 
-// flushed takes a sample, and returns how far each replica had applied at the newest that the tables hold; nil if there is no news.
+// flushedIndexes takes a new sample and returns the applied indexes of the newest sample that the
+// KV has flushed. It returns nil if no sample was flushed since the last call.
 func (l *loop) flushed() (held map[*replica]uint64) {
 	now := sample{applied: map[*replica]uint64{}}
 	for _, r := range *l.runs.Load() {
@@ -21,7 +24,7 @@ func (l *loop) flushed() (held map[*replica]uint64) {
 	now.version = newest(l.drive.KV)
 	switch n := len(l.samples); {
 	case n > 0 && maps.Equal(l.samples[n-1].applied, now.applied):
-	case n == maxSamples: // coarser, but never wrong
+	case n == maxSamples: // overwriting the last sample loses precision but is safe
 		l.samples[n-1] = now
 	default:
 		l.samples = append(l.samples, now)
@@ -32,7 +35,7 @@ func (l *loop) flushed() (held map[*replica]uint64) {
 	return held
 }
 
-// newest is a version that has all that was committed before.
+// latestVersion returns a KV version that includes every transaction committed so far.
 func newest(kv KV) uint64 {
 	txn := kv.Begin(false)
 	defer txn.Discard()

@@ -11,49 +11,50 @@ import (
 	"holdfast/internal/loglevel"
 )
 
-// Host runs the replicas of all drives of a process.
+// Host runs the replicas on all drives of a process.
 type Host struct {
 	cfg       Config
 	transport Transport
-	loops     atomic.Pointer[map[id.Drive]*loop] // never changed, but replaced: look-ups take no lock
-	groups    []groupState                       // by group
+	loops     atomic.Pointer[map[id.Drive]*loop] // copy-on-write, so that lookups need no lock
+	groups    []groupState                       // indexed by group
 	decoded   decoded
 	surveys   surveys
-	ended     sync.Map // by drive, the error that ended its loop or kept it from opening
+	ended     sync.Map // maps a drive to the error that stopped its loop or prevented it from opening
 
-	life   context.Context // ends with Close
+	life   context.Context // canceled by Close
 	cancel context.CancelFunc
 
 	closing  sync.Once
 	closeErr error
-	stuck    []id.Drive     // drives that did not end in time
-	endings  sync.WaitGroup // drives that are ending, and the ticker
+	stuck    []id.Drive     // drives that did not stop in time
+	endings  sync.WaitGroup // tracks the ticker and the drives that are stopping
 
 	mu       sync.Mutex
 	stopping bool
-	changing map[id.Drive]chan struct{} // drives that come or go; closed when that is done
-	changed  chan struct{}              // closed and made anew when a leader changed
-	drives   []id.Drive                 // also those that did not open, in the order in which they came
+	changing map[id.Drive]chan struct{} // drives being added or removed; each channel is closed on completion
+	changed  chan struct{}              // closed and replaced on every leader change
+	// all drives in the order they were added, including those that failed to open
+	drives []id.Drive
 }
 
-// groupState is what requests need to know of a group.
+// groupState holds the per-group state that requests read without going through a loop.
 type groupState struct {
 	leader atomic.Pointer[leadership]
-	moving chan struct{} // holds one while a replica is moved
-	full   atomic.Bool   // fewer than a quorum of its drives have room
+	moving chan struct{} // semaphore that is held during a replica move
+	full   atomic.Bool   // whether fewer than a quorum of the group's drives have free space
 }
 
-// leadership says that a replica here leads its group.
+// leadership describes a local replica that is the leader of its group.
 type leadership struct {
 	l       *loop
 	r       *replica
 	term    uint64
-	settled bool // it has applied the first entry of its term
+	settled bool // whether the leader has applied the first entry of its term
 	config  *groupConfig
 }
 
-// Open recovers the replicas of the drives and sets them going. A drive that cannot be opened is
-// left out (see Status), and taken out by its Fail.
+// Open recovers the replicas on the configured drives and starts them. If a drive cannot be opened,
+// Open calls its Fail function and continues without it. Status reports the error.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	return h, nil
 }
 
-// openDrives replays the logs of all drives, side by side.
+// openDrives replays the logs of all drives concurrently.
 func (h *Host) openDrives() []*opening {
 	all := make([]*opening, len(h.cfg.Drives))
 	var wg sync.WaitGroup
@@ -113,7 +114,7 @@ func (h *Host) openDrives() []*opening {
 	return slices.DeleteFunc(all, func(o *opening) bool { return o == nil })
 }
 
-// ticks is the clock of all loops.
+// runTicker sends ticks to all loops until the host is closed.
 func (h *Host) ticks() {
 	for ticks := time.Tick(tick); ; {
 		select {
@@ -127,21 +128,21 @@ func (h *Host) ticks() {
 	}
 }
 
-// Close stops everything. What was proposed and not answered is failed; the drives are not closed.
+// Close stops all replicas and fails pending proposals. It does not close the drives.
 func (h *Host) Close() error {
 	_, err := h.Stop(context.Background())
-	h.endings.Wait() // of a Stop before that did not
+	h.endings.Wait() // an earlier Stop may have returned before all drives stopped
 	return err
 }
 
-// here are the loops of the drives that are here, also of those that ended.
+// allLoops returns the loops of all local drives, including loops that have exited.
 func (h *Host) here() map[id.Drive]*loop { return *h.loops.Load() }
 
-// loopOf is the loop of a drive, also of one that ended; nil if the drive is not here.
+// driveLoop returns the loop of a drive, even if it has exited, or nil if the drive is not local.
 func (h *Host) loopOf(drive id.Drive) *loop { return h.here()[drive] }
 
-// Deliver takes messages that came from another process for drives of this one. It does not
-// block, and drops what it cannot take.
+// Deliver queues messages from another process for the local drives. It never blocks, and drops
+// messages that it cannot queue.
 func (h *Host) Deliver(msgs []Message) {
 	for len(msgs) > 0 {
 		n := 1
@@ -155,7 +156,7 @@ func (h *Host) Deliver(msgs []Message) {
 	}
 }
 
-// broadcast wakes all who wait for a change of leaders.
+// notifyLeaderChange wakes all goroutines that are waiting on LeaderChanged.
 func (h *Host) broadcast() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -163,7 +164,7 @@ func (h *Host) broadcast() {
 	h.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed when the next leader changes.
+// LeaderChanged returns a channel that is closed the next time any group's leader changes.
 func (h *Host) Changed() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -181,7 +182,8 @@ func (h *Host) leads(l *loop, r *replica) {
 			break
 		}
 	}
-	// Elections are rare, and a term has one leader: the logs of all nodes show whether that held.
+	// Elections are rare, so log each one. The combined logs of all nodes can then confirm that no
+	// term had two leaders.
 	h.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica leads its group", "group", r.group, "term", now.term, "raft_id", r.id, "drive", l.drive.ID.String())
 	h.broadcast()
 }
@@ -189,13 +191,14 @@ func (h *Host) leads(l *loop, r *replica) {
 func (h *Host) resigns(l *loop, r *replica) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
-		g.full.Store(false) // the next leader knows
+		g.full.Store(false) // the next leader recomputes it
 		g.leader.CompareAndSwap(old, nil)
 		h.broadcast()
 	}
 }
 
-// learn changes what is known here of a leadership, if it is still that replica's.
+// updateLeadership applies change to the published leadership of r's group, if r is still the
+// leader.
 func (h *Host) learn(r *replica, change func(now *leadership)) {
 	g := &h.groups[r.group]
 	if old := g.leader.Load(); old != nil && old.r == r {
@@ -205,8 +208,8 @@ func (h *Host) learn(r *replica, change func(now *leadership)) {
 	}
 }
 
-// loopEnded notes that a drive has no replicas any more. The others need not wait for a timeout to
-// find new leaders.
+// onLoopExit records that a drive's loop has failed, and starts elections for its groups without
+// waiting for the election timeout. It does nothing if err is nil.
 func (h *Host) loopEnded(ended *loop, err error) {
 	if err == nil {
 		return
@@ -217,26 +220,26 @@ func (h *Host) loopEnded(ended *loop, err error) {
 	h.damaged(ended.drive.ID, err)
 }
 
-// Groups is the number of object groups.
+// Groups returns the number of object groups.
 func (h *Host) Groups() uint32 { return h.cfg.Groups }
 
-// Full reports whether so many drives of a group have reached their reserve that commands which
-// make it grow should be refused: the rest of the room is for those that make it smaller.
+// IsFull reports whether so many of a group's drives are full that commands that add data should be
+// rejected. The remaining space is reserved for commands that delete data.
 func (h *Host) Full(group uint32) bool {
 	return int(group) < len(h.groups) && h.groups[group].full.Load()
 }
 
-// Leads reports whether a replica here leads the group.
+// IsLeader reports whether a local replica leads the group.
 func (h *Host) Leads(group uint32) bool { return h.leader(group) != nil }
 
-// Term is that in which a replica here leads the group; 0 if none does.
+// Term returns the term of the group's local leader, or 0 if there is none.
 func (h *Host) Term(group uint32) uint64 {
 	term, _ := h.Led(group)
 	return term
 }
 
-// Led is the term in which a replica here leads the group, and the index of the last log entry whose effects its state has; zeros if none
-// does.
+// LeaderState returns the term and the applied index of the group's local leader, or zeros if there
+// is none.
 func (h *Host) Led(group uint32) (term, applied uint64) {
 	lead := h.leader(group)
 	if lead == nil {
@@ -245,7 +248,7 @@ func (h *Host) Led(group uint32) (term, applied uint64) {
 	return lead.term, lead.r.applied.Load()
 }
 
-// leader is who leads a group from here, or nil.
+// localLeader returns the group's local leader, or nil if there is none.
 func (h *Host) leader(group uint32) *leadership {
 	if int(group) >= len(h.groups) {
 		return nil
@@ -253,14 +256,16 @@ func (h *Host) leader(group uint32) *leadership {
 	return h.groups[group].leader.Load()
 }
 
-// toLeader has f run on the loop of a group's leader, if that is here and still leads then. It does not wait.
+// postToLeader asynchronously runs f on the loop of the group's local leader. f is skipped if there
+// is no local leader, or if it loses leadership first.
 func (h *Host) toLeader(group uint32, f func(*loop, *replica)) {
 	if lead := h.leader(group); lead != nil {
 		lead.l.in.call(func(l *loop) { l.ifLeads(group, f) })
 	}
 }
 
-// onLeader is toLeader that waits, and reports whether f has run. If it has not, it still may: do not use what it writes.
+// runOnLeader is like postToLeader, but waits and reports whether f ran. If it returns false, f may
+// still run later, so the caller must not read anything that f writes.
 func (h *Host) onLeader(ctx context.Context, group uint32, f func(*loop, *replica)) (ran bool) {
 	if lead := h.leader(group); lead != nil {
 		ran, _ = onLoop(ctx, lead.l, func(l *loop) bool { return l.ifLeads(group, f) })

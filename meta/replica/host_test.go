@@ -22,7 +22,7 @@ func testConfig(t testing.TB, groups uint32, drives ...*replicatest.Drive) repli
 	return cfg
 }
 
-// beginning is that of a new cluster on drives.
+// newBootstrap returns the initial configuration of a new cluster on drives.
 func beginning(factor int, drives []*replicatest.Drive) *replica.Beginning {
 	b := &replica.Beginning{Replicas: factor}
 	for _, d := range drives {
@@ -31,7 +31,8 @@ func beginning(factor int, drives []*replicatest.Drive) *replica.Beginning {
 	return b
 }
 
-// testLogger is silent unless REPLICA_LOG has a level (-4 shows raft's every word).
+// testLogger returns a logger that discards its output, unless REPLICA_LOG is set to a level. Level
+// -4 includes all Raft messages.
 func testLogger(t testing.TB) *slog.Logger {
 	level, err := strconv.Atoi(os.Getenv("REPLICA_LOG"))
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Two disks hang: one while its drive is removed, one while it is added. Other drives come, go and stop meanwhile, and Stop names these two.
+// One disk hangs while its drive is being removed, and another while it is being added. Other
+// drives can still be added, removed and stopped, and Stop reports the two hung drives.
 func TestHungDriveHoldsUpNoOtherChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(5)

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// TestADriveThatHangsKeepsNobodyWaiting: its loop reads from the disk, and may wait for it for ever. Who asks how the groups are still
-// gets an answer about the others.
+// A loop can block forever on a disk read. Calls on the host must still return.
 func TestADriveThatHangsKeepsNobodyWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)

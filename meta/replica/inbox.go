@@ -6,32 +6,34 @@ import (
 	"holdfast/internal/beat"
 )
 
-// inbox is where everyone leaves work for a drive's loop. Nobody waits here: what other replicas
-// send is dropped when too much lies there, clients' requests are refused, and what the log and
-// the applier report is bounded by what the loop gave them.
+// inbox queues work for a drive's loop. Adding work never blocks. When the inbox is full, messages
+// from other replicas are dropped and client requests are rejected. Completions from the log and
+// the applier are limited by the work that the loop has submitted.
 type inbox struct {
 	mu     sync.Mutex
 	now    work
 	spare  work
 	closed bool
-	wake   chan struct{} // has room for one
+	wake   chan struct{} // capacity 1
 }
 
 const (
-	// maxPending bounds the proposals and, apart from them, the reads that wait in an inbox.
+	// maxPending is the maximum number of proposals in an inbox. The same limit applies separately
+	// to reads.
 	maxPending = 4096
-	// maxQueuedBytes bounds the messages from other replicas there, in bytes; more are dropped, which raft survives.
+	// maxQueuedBytes is the maximum total size of the messages in an inbox. Further messages are
+	// dropped, which Raft tolerates.
 	maxQueuedBytes = 64 << 20
 )
 
-// work is one helping of an inbox.
+// workSet holds the work that the loop processes in one iteration.
 type work struct {
-	bytes     int // of messages
+	bytes     int // total size of messages
 	messages  []Message
 	written   []*appendBatch
 	applied   []applyDone
 	proposals []*proposal
-	handed    bool // the proposals were handed to raft, or some of them
+	handed    bool // whether any of the proposals may have been passed to Raft
 	reads     []*read
 	calls     []func(*loop)
 	ticks     int
@@ -41,7 +43,7 @@ func (w *work) empty() bool {
 	return len(w.messages)+len(w.written)+len(w.applied)+len(w.proposals)+len(w.reads)+len(w.calls)+w.ticks == 0
 }
 
-// recycle drops all references but keeps the arrays.
+// recycle clears w but keeps its backing arrays.
 func (w *work) recycle() {
 	*w = work{
 		messages: emptied(w.messages), written: emptied(w.written), applied: emptied(w.applied),
@@ -49,13 +51,13 @@ func (w *work) recycle() {
 	}
 }
 
-// emptied returns the array of s for reuse, without the references that it held.
+// clearForReuse zeroes the elements of s and returns an empty slice with the same backing array.
 func emptied[T any](s []T) []T {
 	clear(s)
 	return s[:0]
 }
 
-// trySend sends on a channel if that has room, and reports whether it had.
+// trySend sends v on c without blocking, and reports whether it succeeded.
 func trySend[T any](c chan<- T, v T) bool {
 	select {
 	case c <- v:
@@ -65,8 +67,8 @@ func trySend[T any](c chan<- T, v T) bool {
 	}
 }
 
-// put runs add under the lock and wakes the loop. It reports whether the inbox is open and add
-// took the work.
+// addWork calls add with the lock held and wakes the loop. It returns false if the inbox is closed
+// or add rejects the work.
 func (in *inbox) put(add func(*work) bool) bool {
 	in.mu.Lock()
 	ok := !in.closed && add(&in.now)
@@ -77,7 +79,7 @@ func (in *inbox) put(add func(*work) bool) bool {
 	return ok
 }
 
-// send leaves messages; those that do not fit are dropped.
+// addMessages queues messages and drops those that do not fit.
 func (in *inbox) send(msgs []Message) {
 	in.put(func(w *work) bool {
 		for i := range msgs {
@@ -92,7 +94,8 @@ func (in *inbox) send(msgs []Message) {
 	})
 }
 
-// request leaves a proposal or a read, unless too many wait.
+// enqueueRequest queues a proposal or a read. It returns ErrOverloaded if the queue is full, and
+// ErrNotLeader if the inbox is closed.
 func request[T any](in *inbox, queue func(*work) *[]T, x T) error {
 	err := ErrNotLeader
 	in.put(func(w *work) bool {
@@ -111,13 +114,14 @@ func (in *inbox) call(f func(*loop)) bool {
 	return in.put(func(w *work) bool { w.calls = append(w.calls, f); return true })
 }
 
-// tick counts at most two: a loop that was held up must not make up for it, or it would
-// campaign for want of heartbeats that lie right here.
+// addTick queues a tick, up to a maximum of two. If a stalled loop processed all missed ticks, it
+// would start elections even though heartbeats are waiting in its inbox.
 func (in *inbox) tick() {
 	in.put(func(w *work) bool { w.ticks = min(w.ticks+1, 2); return true })
 }
 
-// take returns what has come in since, or nil. It is valid until the next take.
+// takeWork returns the queued work, or nil if there is none. The result is valid until the next
+// call.
 func (in *inbox) take() *work {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -129,7 +133,7 @@ func (in *inbox) take() *work {
 	return &in.spare
 }
 
-// close refuses all later work and returns what lay there.
+// close rejects all further work and returns the work that is still queued.
 func (in *inbox) close() *work {
 	in.mu.Lock()
 	defer in.mu.Unlock()

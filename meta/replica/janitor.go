@@ -3,17 +3,18 @@ package replica
 import "time"
 
 const (
-	// sweepBatch is how many keys of a dead range are deleted in one transaction.
+	// sweepBatchKeys is the number of keys of an obsolete range that are deleted per transaction.
 	sweepBatch = 2000
-	// sweepPause goes before each batch and leaves the KV to the groups. Keys still go faster than snapshots bring them.
+	// sweepInterval is the pause before each batch, which leaves KV capacity for the groups. Keys
+	// are still deleted faster than snapshots can add them.
 	sweepPause = 20 * time.Millisecond
 )
 
-// orphanTicks is how long after a start the ranges without an owner wait: to walk over millions of keys must not hold up the
-// groups, which have leaders to elect.
+// orphanDelayTicks is how long after startup the deletion of orphaned ranges begins. Scanning
+// millions of keys must not delay the first elections.
 const orphanTicks = 100
 
-// sweepOrphans deletes the ranges that the start has found without an owner.
+// sweepOrphans schedules the deletion of the orphaned ranges that were found at startup.
 func (l *loop) sweepOrphans() {
 	if l.tick < orphanTicks {
 		return
@@ -24,19 +25,19 @@ func (l *loop) sweepOrphans() {
 	l.orphans = nil
 }
 
-// newRange gives out a range ID that no key on the drive has.
+// newRangeID returns a range ID that no key on the drive uses.
 func (l *loop) newRange() uint64 { return l.nextRange.Add(1) }
 
-// sweep deletes a range in the background. If the process ends before that, the next start finds
-// the range without an owner.
+// scheduleSweep deletes a range in the background. If the process exits first, the range is found
+// as an orphan on the next start.
 func (l *loop) sweep(rangeID uint64) {
-	if rangeID != 0 && !trySend(l.sweeps, rangeID) { // the next start does it
+	if rangeID != 0 && !trySend(l.sweeps, rangeID) { // the queue is full
 		l.cfg.Logger.Debug("range left for the next start", "drive", l.drive.ID, "range", rangeID)
 	}
 }
 
-// janitor is the goroutine that does what may take long or need a disk, and nobody waits for: it looks
-// how far the KV has flushed, cuts the log, and deletes dead ranges, a batch at a time in between.
+// runJanitor does the slow background work that must not block the loop. It checks how far the KV
+// has flushed and truncates the log. In between, it deletes obsolete ranges in batches.
 func (l *loop) janitor() {
 	defer close(l.swept)
 	for l.life.Err() == nil {
@@ -58,7 +59,8 @@ func (l *loop) removeBefore(segment uint64) {
 	}
 }
 
-// sweepAll deletes a dead range. The janitor's other work goes before each batch.
+// deleteRange deletes an obsolete range in batches, and handles the janitor's other work between
+// batches.
 func (l *loop) sweepAll(rangeID uint64) {
 	pause := time.NewTimer(sweepPause)
 	defer pause.Stop()
@@ -77,7 +79,7 @@ func (l *loop) sweepAll(rangeID uint64) {
 				l.cfg.Logger.Warn("dead range not deleted", "drive", l.drive.ID, "error", err)
 				return
 			}
-			from = keys[len(keys)-1] // a seek from the start would step over all deleted keys again
+			from = keys[len(keys)-1] // seeking from the start would scan all deleted keys again
 			pause.Reset(sweepPause)
 		}
 	}

@@ -7,32 +7,37 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// ErrTxnTooBig says that the transaction cannot take this write. It must be discarded, and what
-// it did done again in several.
+// ErrTxnTooBig is returned if a write does not fit in the transaction. The caller must discard the
+// transaction and redo its writes in smaller ones.
 var ErrTxnTooBig = errors.New("replica: transaction too big")
 
-// KV is the ordered store under the replicas of a drive: the drive's Badger (package store), or a
-// map in tests. It is never trusted to keep what was committed until Flushed covers it, but what
-// survives is always a prefix of the transactions, each of them whole.
+// KV is the ordered key-value store that holds the state of a drive's replicas. It is implemented
+// by Badger (package store), and by a map in tests. A committed transaction is durable only once
+// Flushed includes it. After a crash, the store holds a prefix of the transactions, each applied
+// atomically.
 type KV interface {
-	// Begin opens a transaction. A writing one sees its own writes; there is no conflict
-	// detection, writers keep to keys of their own.
+	// Begin starts a transaction. A write transaction sees its own writes. Conflicts are not
+	// detected, so concurrent writers must use disjoint keys.
 	Begin(write bool) Txn
-	// Flushed is the highest version up to which every transaction survives a power cut.
+	// Flushed returns the highest version up to which every transaction survives a power failure.
 	Flushed() uint64
-	// Flush returns when Flushed has reached version, and makes that happen.
+	// Flush makes all transactions up to version durable, and waits for that to complete.
 	Flush(ctx context.Context, version uint64) error
 }
 
-// Txn is a transaction on a KV. Slices handed in must not change until it ends.
+// Txn is a transaction on a KV. Slices passed to it must not be modified until it is committed or
+// discarded.
 type Txn interface {
 	fsm.Store
-	// Version is a version not below that of any transaction committed before Begin.
+	// Version returns a version at least as high as that of every transaction committed before
+	// Begin.
 	Version() uint64
-	// Err is what the transaction met that makes all it has read worthless, iterators that ended early among it.
+	// Err returns an error that invalidates everything the transaction has read. For example, an
+	// iterator may have stopped early.
 	Err() error
-	// Commit ends the transaction; if it returns nil, later transactions see its writes. It fails with Err.
+	// Commit commits the transaction, making its writes visible to later transactions. It fails if
+	// Err is not nil.
 	Commit() error
-	// Discard drops it; after Commit it does nothing.
+	// Discard aborts the transaction. It has no effect after Commit.
 	Discard()
 }

@@ -8,28 +8,32 @@ import (
 	"holdfast/internal/id"
 )
 
-// A node that answers late, but answers, keeps its groups: raft minds only silence. Whoever reads there waits for the node, and
-// the node for a majority that it hears late. It cannot tell by itself whether all others would, too. But others ask it
-// questions of their own, for the groups that they lead. So they know, and offer to lead its groups.
+// Slow node detection. Raft only reacts to missing responses, so a slow node keeps its leaderships
+// and delays every read. The node cannot determine on its own whether another leader would be
+// faster. Other nodes can, because they measure its latency in the groups that they lead. They then
+// offer to take over its groups.
 
-// lag is how long the replicas on another drive took to answer a leader's questions of late.
+// latencyWindow holds the most recent latency samples for a drive.
 type lag struct {
 	last [lagSamples]time.Duration
 	n    int
-	tick uint64 // of the newest
+	tick uint64 // tick of the newest sample
 }
 
 const (
-	// lagSamples is of how many answers the quickest counts: a busy moment does not make a node slow.
+	// latencySamples is the size of the window. Only the lowest sample counts, so that a brief
+	// spike does not mark a node as slow.
 	lagSamples = 4
-	// slowAfter and slowFactor: no leader moves for less than this, nor where the others are not so many times quicker.
+	// A drive is slow if its latency is at least slowThreshold and at least slowFactor times the
+	// median.
 	slowAfter  = 50 * time.Millisecond
 	slowFactor = 4
-	// lagTicks is for how long answers tell something: less than a group stays with whoever took it over.
+	// latencyTTLTicks is how long samples remain valid. It is shorter than the minimum tenure of a
+	// new leader.
 	lagTicks = keepTicks / 2
 )
 
-// with is the lag after one more answer.
+// withSample returns a copy of the window with one more sample.
 func (g lag) with(took time.Duration, tick uint64) lag {
 	g.last[g.n%lagSamples] = max(took, 1)
 	g.n++
@@ -37,11 +41,11 @@ func (g lag) with(took time.Duration, tick uint64) lag {
 	return g
 }
 
-// least is the quickest of the last answers; 0 while there are too few.
+// minimum returns the lowest sample, or 0 if the window is not yet full.
 func (g lag) least() time.Duration { return slices.Min(g.last[:]) }
 
-// questions are those that a leader has asked of late: raft has each heartbeat that a read waits for carry a number, and its
-// answer, too. Some are enough.
+// probeHistory holds the send times of a sample of a leader's recent ReadIndex heartbeats. Raft
+// includes a sequence number in each such heartbeat and in its responses.
 type questions struct {
 	ring [16]question
 	n    int
@@ -52,12 +56,13 @@ type question struct {
 	asked  time.Time
 }
 
-// questionGap is the distance of those that are remembered. All together reach back for a second.
+// probeInterval is the minimum time between recorded probes. The history covers at least one
+// second.
 const questionGap = time.Second / 16
 
 func (q *questions) note(number uint64) {
 	last := &q.ring[(q.n+len(q.ring)-1)%len(q.ring)]
-	if number == last.number { // it goes to every member
+	if number == last.number { // the same heartbeat is sent to every member
 		return
 	}
 	if now := time.Now(); now.Sub(last.asked) >= questionGap {
@@ -66,7 +71,8 @@ func (q *questions) note(number uint64) {
 	}
 }
 
-// measure takes in an answer, also one that came too late to matter.
+// recordLatency records the round-trip time of a heartbeat response, even if the read has already
+// completed.
 func (l *loop) measure(r *replica, from id.Drive, number uint64) {
 	if number == 0 || r.questions == nil {
 		return
@@ -76,7 +82,7 @@ func (l *loop) measure(r *replica, from id.Drive, number uint64) {
 	}
 }
 
-// findSlow finds the drives that answer far later than the others.
+// findSlowDrives updates the set of drives that respond much more slowly than the others.
 func (l *loop) findSlow() {
 	clear(l.slow)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
@@ -99,8 +105,9 @@ func (l *loop) findSlow() {
 	}
 }
 
-// onOffer has all groups handed over whose majority answers late. Where only the way to the one that offers is slow the two would
-// hand a group to and fro.
+// onLeadershipOffer transfers the leadership of all groups whose quorum responds slowly. It ignores
+// the offer if only the link to the sender is slow, because the two nodes would then pass
+// leadership back and forth.
 func (l *loop) onOffer(r *replica) {
 	if !r.leads() || !l.hearsLate(r) {
 		return
@@ -114,7 +121,7 @@ func (l *loop) onOffer(r *replica) {
 	}
 }
 
-// hearsLate reports whether a majority of a group that is led here answers late.
+// hasSlowQuorum reports whether the leader r cannot form a quorum without a slow member.
 func (l *loop) hearsLate(r *replica) bool {
 	return !majority(r.config.conf.Voters, func(raftID uint64) bool {
 		return raftID == r.id || l.lags[r.config.members[raftID]].least() < slowAfter

@@ -10,14 +10,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// lateness makes messages late from now on.
+// setLatency sets the extra delay for all later messages.
 func (s *sim) lateness(late func(from, to int) time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.late = late
 }
 
-// ask reads from all groups until the returned function is called; without reads nobody minds who is slow.
+// startReads reads from all groups until stop is called. Latency is only measured during reads.
 func (s *sim) ask() (stop func()) {
 	done, c := make(chan struct{}), s.client()
 	var reading sync.WaitGroup
@@ -40,7 +40,7 @@ func (s *sim) ask() (stop func()) {
 	return func() { close(done); reading.Wait() }
 }
 
-// led is how many groups each host leads.
+// leaderCounts returns the number of groups that each host leads.
 func (s *sim) led() []int {
 	n := make([]int, len(s.hosts))
 	for g := range s.cfg.Groups + 1 {
@@ -49,7 +49,7 @@ func (s *sim) led() []int {
 	return n
 }
 
-// TestASlowNodeLeadsNothing as long as it is slow, and its part of the groups afterwards.
+// A node leads no groups while it is slow, and regains its share afterward.
 func TestASlowNodeLeadsNothing(t *testing.T) {
 	slowtest.Integration(t)
 	for _, hosts := range []int{3, 6} {
@@ -84,7 +84,7 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 	}
 }
 
-// TestLeadersStayWhereNobodyWouldBeQuicker: all ways are slow, or only that between two nodes is.
+// Leaders must not move if all links are slow, or if only the link between two nodes is slow.
 func TestLeadersStayWhereNobodyWouldBeQuicker(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {

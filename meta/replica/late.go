@@ -9,29 +9,33 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A write needs a majority. The leader sends new entries at once to as many followers as make one
-// with itself, to the others about when a heartbeat is due: those then take many entries with one wake-up and one
-// fdatasync. What an answer promises is the same: it has always meant a majority. An entry that has no
-// majority after lateAfter goes to everyone: no single slow disk holds a write up for longer.
+// Lazy replication. The leader sends new entries immediately to just enough followers to form a
+// quorum with itself. These are the eager followers. The remaining, lazy followers receive entries
+// once per heartbeat interval, so they can store many entries with one wake-up and one fdatasync.
+// Durability is unchanged, because a commit only requires a quorum. An entry that is not committed
+// within eagerQuorumTimeout is sent to all followers, which limits the delay that one slow disk can
+// cause.
 //
-// The prompt followers are the next ones in the ring of voters, so that every drive has its share of
-// both. A leader that sees one of them behind sends to everyone at once until it has caught up.
+// The eager followers are the next voters after the leader in ring order, so both roles are spread
+// evenly over the drives. While an eager follower is behind, the leader sends entries to all
+// followers immediately.
 
-// lateAfter is how long an entry waits for the majority among the prompt: longer than these take on a good day, and
-// short beside a disk's bad moments.
+// eagerQuorumTimeout is how long the eager followers have to acknowledge an entry. It is longer
+// than a normal write and short compared with a disk stall.
 const lateAfter = 50 * time.Millisecond
 
-// division is how a leader treats its followers until the next tick.
+// followerPlan specifies how a leader replicates to each follower until the next tick.
 type division struct {
-	late    []uint64 // get entries when a heartbeat is due
-	urgent  bool     // a prompt one is behind: nobody waits
-	last    uint64   // index at the last tick, which a prompt one has by the next
-	probing []uint64 // followers whose log the leader does not know
+	late    []uint64 // followers that receive entries once per heartbeat interval
+	urgent  bool     // whether delays are disabled because an eager follower is behind
+	last    uint64   // last log index at planning time, which eager followers must reach by the next tick
+	probing []uint64 // followers whose log position is unknown
 }
 
 func (d *division) has(follower uint64) bool { return !d.urgent && slices.Contains(d.late, follower) }
 
-// divide chooses anew. Who is late no more is sent first what waits, so that nobody gets entries out of order.
+// updateFollowerPlan recomputes the plan of r. If the set of lazy followers changes, it first sends
+// the delayed messages, so that entries arrive in order.
 func (l *loop) divide(r *replica) {
 	next := l.division(r)
 	if next.urgent || !slices.Equal(next.late, r.late.late) {
@@ -55,7 +59,7 @@ func (l *loop) division(r *replica) (d division) {
 			d.probing = append(d.probing, raftID)
 		}
 		behind[raftID] = p.State != tracker.StateReplicate || !l.active(r, raftID) || p.Match < r.late.last ||
-			l.tick < r.needy[raftID] // it cannot lead: what it commits with the leader must be elsewhere too
+			l.tick < r.needy[raftID] // a stateless follower cannot lead, so another follower needs the entries too
 	})
 	for k := 1; k < len(voters); k++ {
 		follower := voters[(self+k)%len(voters)]
@@ -70,7 +74,8 @@ func (l *loop) division(r *replica) (d division) {
 	return d
 }
 
-// handOver asks another member to lead. Meanwhile the group takes no commands: what that one lacks leaves at once.
+// transferLeadership starts a leadership transfer. The group accepts no proposals until the target
+// has caught up, so delayed entries are sent immediately.
 func (l *loop) handOver(r *replica, to uint64) {
 	l.releaseLate(func(other *replica) bool { return other == r })
 	r.late.urgent = true
@@ -78,22 +83,23 @@ func (l *loop) handOver(r *replica, to uint64) {
 	l.touch(r)
 }
 
-// maxLateBytes bounds what waits in one loop, in bytes of entries.
+// maxDelayedBytes is the maximum total size of the delayed entries in one loop.
 const maxLateBytes = 1 << 20
 
-// maxLateMessages bounds their number: raft stops sending to a follower that owes too many answers.
+// maxDelayedMessages is the maximum number of delayed messages in one loop. Raft stops sending to a
+// follower that has too many unacknowledged messages.
 const maxLateMessages = maxInflightMessages * 3 / 4
 
-// lateBox is the append messages that wait, in order.
+// delayQueue holds the append messages for lazy followers, in order.
 type lateBox struct {
 	messages []lateMessage
 	bytes    int
-	watched  bool // hasten will look
+	watched  bool // whether a call to sendOverdueAppends is scheduled
 }
 
 type lateMessage struct {
 	response
-	last  uint64 // index of its last entry
+	last  uint64 // index of the last entry in the message
 	since time.Time
 }
 
@@ -111,7 +117,8 @@ func (l *loop) watchLate(after time.Duration) {
 	}
 }
 
-// hasten sends the entries of groups that wait for a majority for too long, and has nobody wait there until the next tick.
+// sendOverdueAppends sends the delayed entries of groups that did not reach a quorum within
+// eagerQuorumTimeout. It disables delays for those groups until the next tick.
 func (l *loop) hasten() {
 	l.late.watched = false
 	now, next := time.Now(), time.Duration(0)
@@ -131,7 +138,7 @@ func (l *loop) hasten() {
 	}
 }
 
-// releaseLate sends what waits for some replicas' followers.
+// sendDelayedAppends sends the delayed messages of the replicas for which match returns true.
 func (l *loop) releaseLate(of func(*replica) bool) {
 	b := &l.late
 	rest := b.messages[:0]
@@ -150,9 +157,10 @@ func (l *loop) releaseLate(of func(*replica) bool) {
 
 func everyReplica(*replica) bool { return true }
 
-// hold keeps an append message without entries, which only tells a new commit index: mostly the next
-// entries overtake it, and that halves the messages of a write. What is a question waits for the next tick alone.
-// Answers to heartbeats are held too: they go along with the next heartbeats from here.
+// holdCommitUpdate delays an append message that has no entries and only updates the commit index.
+// The next append usually supersedes it, which halves the number of messages per write. A message
+// to a follower that is being probed is held only until the next tick. Heartbeat responses share
+// the same queue and are sent with the next outgoing heartbeats.
 func (r *replica) hold(m *pb.Message) {
 	r.unhold(m.GetTo())
 	r.held = append(r.held, m)
@@ -172,8 +180,8 @@ func (l *loop) releaseHeld(r *replica, all bool) {
 	})
 }
 
-// fallInStep has a new leader's heartbeats leave together with those of the other groups that are led here: raft counts
-// from when it was elected.
+// alignHeartbeats aligns a new leader's heartbeats with those of the other leaders on this drive.
+// By default, Raft starts the heartbeat interval at the election.
 func (l *loop) fallInStep(r *replica) {
 	if !r.leads() || r.inStep {
 		return

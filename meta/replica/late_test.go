@@ -10,8 +10,8 @@ import (
 	"holdfast/meta/client"
 )
 
-// TestWritesWakeOnlyAMajority: of five replicas two get entries in batches, and have them soon; when the prompt ones
-// fall silent, one or both, that holds up no write for longer than it takes to turn to the others.
+// Two of the five replicas receive entries lazily, in batches. If one or both eager followers stop
+// responding, writes are delayed only until the leader falls back to the lazy ones.
 func TestWritesWakeOnlyAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 5, 5, 1)
@@ -30,7 +30,7 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 			return slowest
 		}
 		write(5)
-		time.Sleep(3 * time.Second) // every follower is known to be there
+		time.Sleep(3 * time.Second) // wait until the leader considers every follower active
 		clear(s.takes)
 		const writes = 60
 		if took := write(writes); took > 50*time.Millisecond {
@@ -62,7 +62,7 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 	})
 }
 
-// TestFollowersApplyManyEntriesInOneTransaction: what nobody waits for is not done one by one, and yet soon.
+// Followers apply entries in batches, but still within about one heartbeat interval.
 func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 2, 3, 3, 1)
@@ -91,7 +91,7 @@ func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 	})
 }
 
-// TestIdleHostsWriteToEachOtherTwiceASecond: answers to heartbeats go along with heartbeats, of however many groups.
+// Heartbeat responses are sent together with heartbeats, regardless of the number of groups.
 func TestIdleHostsWriteToEachOtherTwiceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 3, 3, 3, 6)

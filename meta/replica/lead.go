@@ -12,23 +12,28 @@ import (
 	"holdfast/internal/loglevel"
 )
 
-// The leader of a group decides who should lead it: here, once a second, and at once when somebody asks for it. While a group is handed
-// over it takes no commands. So there is one hand-over at a time, and none to a member that would not take the group: one that is lost,
-// that waits for its state, or that has just crashed.
+// Leadership transfer. Once per second, and on request, each leader decides whether another member
+// should lead its group. A group accepts no proposals during a transfer. There is therefore only
+// one transfer at a time, and never to a member that would not accept it: one that is lost, is
+// waiting for its state, or has just crashed.
 
 const (
-	// keepTicks is how long a leader keeps a group before it hands it to another for balance's sake: time
-	// for what it was made the leader for, such as a move of the one who led before.
+	// minTenureTicks is how long a new leader waits before it transfers leadership to balance load.
+	// This leaves time to finish the operation that caused the change, such as moving the previous
+	// leader's replica.
 	keepTicks = 600
-	// hesitateTicks is how long a member gets no group after it has begun to decline: longer than one that has crashed is cautious. Until
-	// then that one would not take the group, and nobody would take commands. One that declines for longer has a slow disk, and takes it.
+	// crashGraceTicks is how long a member is excluded from transfers after its first
+	// LeadershipDecline. It exceeds the vote delay after a crash, during which a transfer would
+	// block proposals. A member that declines for longer has a slow disk, and does accept a
+	// transfer.
 	hesitateTicks = 25
-	// stuckTicks is how long a leader may stand still behind what its group has committed: longer than two syncs of a slow disk, and
-	// shorter than requests wait.
+	// stallTicks is how long a leader may go without applying committed entries. It is longer than
+	// two syncs on a slow disk and shorter than the request timeout.
 	stuckTicks = 50
 )
 
-// chooseLeader hands a group over that another member should lead. asked, if it is not empty, is why the leader must go.
+// maybeTransferLeadership starts a transfer if another member should lead r's group. A non-empty
+// forceReason requires the leader to step down.
 func (l *loop) chooseLeader(r *replica, asked string) {
 	if !r.leads() || r.node.BasicStatus().LeadTransferee != raft.None {
 		return
@@ -41,7 +46,7 @@ func (l *loop) chooseLeader(r *replica, asked string) {
 	if why != "" {
 		next = l.successor(r, must)
 	}
-	busy := r.config.joint() || len(r.sending) > 0 // another leader would restart the transfers
+	busy := r.config.joint() || len(r.sending) > 0 // a new leader would have to restart the snapshots
 	if next == raft.None || !must && busy || l.tick < l.crashed[r.config.members[next]] {
 		return
 	}
@@ -49,7 +54,8 @@ func (l *loop) chooseLeader(r *replica, asked string) {
 	l.handOver(r, next)
 }
 
-// unfit returns why a leader here should go. If it must, any member that is able to lead will do; else only one that is fit.
+// stepDownReason returns the reason why the leader r should step down, or "" if there is none. If
+// required is true, any eligible member may take over. Otherwise the target must have no penalty.
 func (l *loop) unfit(r *replica) (why string, must bool) {
 	switch stuck := l.stuck(r); {
 	case stuck:
@@ -68,8 +74,13 @@ func (l *loop) unfit(r *replica) (why string, must bool) {
 	return "", false
 }
 
-// successor is the able member that has least against it; of several the one that has most, as the group takes no commands until it has all;
-// of these the next in the ring, so that the groups of one drive go to all others.
+// bestTransferTarget returns the best target for a leadership transfer, or raft.None. It ranks the
+// eligible members by:
+//
+//  1. the lowest penalty;
+//  2. the highest match index, because the group accepts no proposals until the target has caught
+//     up;
+//  3. ring order, which spreads the groups of one drive over all other drives.
 func (l *loop) successor(r *replica, must bool) (best uint64) {
 	var least, most uint64
 	voters, matches := r.config.voters(), l.able(r)
@@ -84,7 +95,8 @@ func (l *loop) successor(r *replica, must bool) (best uint64) {
 	return best
 }
 
-// able are the members that take a group over when they are asked, with the index up to which they have its log.
+// eligibleLeaders returns the match index of each member that can take over leadership, keyed by
+// raft ID.
 func (l *loop) able(r *replica) map[uint64]uint64 {
 	all := map[uint64]uint64{}
 	if len(r.givenUp) > 0 {
@@ -102,8 +114,9 @@ func (l *loop) able(r *replica) map[uint64]uint64 {
 	return all
 }
 
-// against is how much is against a member as the leader; 0: nothing. One that declines may not take the group. It says so every second as
-// long as that is so, and is believed for longer: of several, the one that said it last comes last.
+// leaderPenalty returns a score for how unsuitable a member is as leader, or 0 if it is suitable. A
+// member that has declined may ignore a transfer. Declines are repeated every second and outlast
+// their cause, so the most recent one gets the highest penalty.
 func (l *loop) against(r *replica, raftID uint64) uint64 {
 	switch drive := r.config.members[raftID]; {
 	case l.declined[drive] > l.tick:
@@ -114,11 +127,13 @@ func (l *loop) against(r *replica, raftID uint64) uint64 {
 	return 0
 }
 
-// first is the first of the fit members, if it is not the leader: so leaders are spread again after a drive came back. Only one that has
-// everything gets the group: that takes one message.
+// preferredLeader returns the voter with the lowest raft ID and no penalty, which rebalances
+// leaders after a drive returns. It returns raft.None if that voter is r itself or has not fully
+// caught up, so that a transfer takes only one message.
 func (l *loop) first(r *replica) uint64 {
 	r.heir = raft.None
-	if len(r.givenUp) > 0 || l.tick-r.ledFrom < keepTicks { // nobody else is elected without those that were given up
+	// after a forced quorum, no other member can win an election
+	if len(r.givenUp) > 0 || l.tick-r.ledFrom < keepTicks {
 		return raft.None
 	}
 	for _, raftID := range r.config.voters() {
@@ -136,14 +151,16 @@ func (l *loop) first(r *replica) uint64 {
 	return raft.None
 }
 
-// askToGo has the leader of a group, if it is here, hand over to any member that is able.
+// requestStepDown makes the group's local leader, if any, transfer leadership to any eligible
+// member.
 func (h *Host) askToGo(group uint32) {
 	h.toLeader(group, func(l *loop, r *replica) { l.chooseLeader(r, "it was asked to") })
 }
 
-// Resign hands the groups that are led here over to members in other processes, so that a host that is
-// about to close costs its groups no election. It returns when they are led elsewhere or have nobody to
-// go to, or when ctx ends: what is left then is found out by timeouts, as after a crash.
+// Resign transfers the leadership of all local leaders to other processes, so that closing the host
+// does not make their groups wait for an election timeout. It returns when no local leader has an
+// eligible target left, or when ctx is done. Any remaining groups recover as they would after a
+// crash.
 func (h *Host) Resign(ctx context.Context) { h.resign(ctx, slices.Collect(maps.Values(h.here()))...) }
 
 func (h *Host) resign(ctx context.Context, loops ...*loop) {
@@ -163,7 +180,8 @@ func (h *Host) resign(ctx context.Context, loops ...*loop) {
 	}
 }
 
-// resign returns how many groups are led here that another member could lead.
+// resignGroups starts a transfer for each leader on the drive that has an eligible target, and
+// returns the number of such leaders.
 func (l *loop) resign() (n int) {
 	for _, r := range l.replicas {
 		if r.leads() && l.successor(r, true) != raft.None {
@@ -175,31 +193,36 @@ func (l *loop) resign() (n int) {
 	return n
 }
 
-// reached is an applied index, and the tick since which a replica stands there.
+// applyProgress holds an applied index and the tick at which a replica reached it.
 type reached struct{ applied, since uint64 }
 
-// stuck reports whether a leader gets no further while the others do. Heartbeats need no disk: so a leader whose disk hangs keeps its
-// group, and its followers commit entries without it; but it applies none, and clients that read or write wait in vain. Where all disks are
-// slow it is not behind, and stays; and where its group has no majority without it, nothing is committed, and nobody could take over. When
-// the log is known to hang all groups that are led from its drive go at once, or who asks many of them would wait for one after the other.
+// isApplyStalled reports whether a leader has stopped applying the entries that its group commits.
+// Heartbeats need no disk I/O, so a leader with a hung disk stays in office while its clients time
+// out.
+//
+// A leader is not stalled if all disks are equally slow, or if the group has no quorum without it,
+// because the commit index does not run ahead in either case. If the log is already known to be
+// stalled, the per-group timeout is skipped. Otherwise a client of many groups would wait for each
+// in turn.
 func (l *loop) stuck(r *replica) bool {
 	applied := r.applied.Load()
 	if applied >= r.hard.commit || applied != r.reached.applied {
 		r.reached = reached{applied, l.tick}
 		if applied == r.st.last() && l.hangs() {
-			_ = l.appendNothing(r) // nobody writes: this shows whether the others get further
+			_ = l.appendNothing(r) // the group is idle, so test whether the followers can commit an entry
 		}
 		return false
 	}
 	return l.hangs() || l.tick-r.reached.since >= stuckTicks
 }
 
-// hangs reports whether the log has owed an answer for long.
+// isLogStalled reports whether a log append has been pending for at least stallTicks.
 func (l *loop) hangs() bool {
 	return len(l.inflight) > 0 && l.tick-l.inflight[0].since >= stuckTicks
 }
 
-// appendNothing proposes an empty entry, which carries the commit index to all; raft refuses it while it hands over.
+// proposeEmptyEntry proposes an empty entry, which propagates the commit index to all members. Raft
+// rejects it during a leadership transfer.
 func (l *loop) appendNothing(r *replica) error {
 	err := r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: []*pb.Entry{{}}})
 	l.touch(r)

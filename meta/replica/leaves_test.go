@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestADriveThatLeavesLeadsNothing: so that those who stay move its replicas away.
+// A draining drive must transfer its leaderships, so that the remaining drives can move its
+// replicas.
 func TestADriveThatLeavesLeadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var leaving atomic.Pointer[id.Drive]

@@ -9,10 +9,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// listBenchKeys is how many objects BenchmarkList has in each of its buckets.
+// listBenchKeys is the number of objects in each key set of BenchmarkList.
 const listBenchKeys = 100_000
 
-// BenchmarkList asks all groups for pages: of keys, of common prefixes, and of the one key behind many deleted ones.
+// BenchmarkList lists pages from all groups: keys, common prefixes, and a single key that follows
+// many deleted keys.
 func BenchmarkList(b *testing.B) {
 	c := openReal(b, b.TempDir(), 1, 1, meta.DefaultGroups)
 	defer c.close(b)

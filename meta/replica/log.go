@@ -2,17 +2,18 @@ package replica
 
 import "holdfast/node/drive/log"
 
-// Log is what a replica needs of its drive's raft log; *log.Log has it.
+// Log is the interface to a drive's raft log. It is implemented by *log.Log.
 type Log interface {
-	// Append makes a record durable and calls done in the order of Append, on the writer's
-	// goroutine. The parts must not change before done.
+	// Append writes a record and calls done when it is durable. Callbacks run in append order on
+	// the writer's goroutine. The payload must not be modified until done is called.
 	Append(kind uint8, payload [][]byte, done func(log.Pos, error))
-	// Read returns the record at p with its checksum verified; payload may use dst's room.
+	// Read returns the record at p after verifying its checksum. The payload may reuse the memory
+	// of dst.
 	Read(p log.Pos, dst []byte) (kind uint8, payload []byte, err error)
 	Segments() []log.SegmentInfo
 	RemoveBefore(segment uint64) error
 	Close() error
 }
 
-// Replay is handed every record of a log that is opened, in order.
+// Replay is called with each record, in order, when a log is opened.
 type Replay func(p log.Pos, kind uint8, payload []byte) error

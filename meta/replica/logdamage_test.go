@@ -26,8 +26,8 @@ import (
 
 var damages = flag.Int("damages", 200, "places of a raft log that are damaged; 0: every byte of it")
 
-// loggedDrive is a drive in memory with a real log. Its tables are never flushed: all that it knows after a power
-// cut is in the log.
+// loggedDrive is an in-memory drive with a real log. Its KV is never flushed, so only the log
+// survives a power loss.
 type loggedDrive struct {
 	*replicatest.Drive
 	fs   *vfs.Mem
@@ -35,7 +35,7 @@ type loggedDrive struct {
 	kept kept
 }
 
-// kept is what a clean stop leaves beside the log.
+// cleanShutdownState is the data that a clean shutdown stores in addition to the log.
 type kept struct {
 	summary []byte
 	end     log.Tail
@@ -108,7 +108,7 @@ func (d *loggedDrive) files(t testing.TB) map[string][]byte {
 	return files
 }
 
-// silence is a way to drives that are away.
+// discardTransport is a Transport for which all remote drives are unreachable.
 type silence struct{}
 
 func (silence) Send([]replica.Message) {}
@@ -116,7 +116,7 @@ func (silence) Stream(context.Context, replica.SnapshotHead, func() ([]byte, err
 	return errors.New("away")
 }
 
-// openLogged starts what is on the drives; another one of the group may be away.
+// openLoggedHost starts a host on drives. All other members of their groups are unreachable.
 func openLogged(t testing.TB, drives ...*loggedDrive) (*replica.Host, *client.Client) {
 	t.Helper()
 	cfg := testConfig(t, 1)
@@ -137,7 +137,8 @@ func openLogged(t testing.TB, drives ...*loggedDrive) (*replica.Host, *client.Cl
 
 const loggedEntries = 64
 
-// sampleLogs are the logs of three drives after 64 entries, and what the stop has left: the third went away after half of them.
+// writeSampleLogs writes 64 entries to three drives, and returns their logs and shutdown state. The
+// third log has only the first half of the entries.
 func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 	t.Helper()
 	cfg := testConfig(t, 1)
@@ -155,7 +156,7 @@ func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 	}
 	for i := range loggedEntries {
 		if i == loggedEntries/2 {
-			time.Sleep(time.Second) // what is on its way to the third arrives
+			time.Sleep(time.Second) // let pending entries reach the third drive
 			synctest.Wait()
 			logs[2] = drives[2].files(t)
 		}
@@ -170,17 +171,18 @@ func sampleLogs(t testing.TB) (logs [3]map[string][]byte, left [3]kept) {
 	return logs, left
 }
 
-// holeBytes is how much is lost in a hole. One that reaches the end of the log cannot be told from a tail that
-// was never written: see package log.
+// holeBytes is the size of a simulated hole. A hole that reaches the end of the log is
+// indistinguishable from an unwritten tail; see package log.
 const holeBytes = 64
 
-// place is a byte of a log.
+// logOffset identifies one byte in a log file.
 type place struct {
 	name string
 	at   int
 }
 
-// places are n places of what was written, or all.
+// sampleOffsets returns n evenly spaced offsets in the written part of files, or all offsets if n
+// is 0.
 func places(files map[string][]byte, n int) (all []place) {
 	for name, b := range files {
 		for at := range bytes.TrimRight(b, "\x00") {
@@ -200,7 +202,8 @@ func places(files map[string][]byte, n int) (all []place) {
 	return some
 }
 
-// spoil is files with a bit of the byte flipped and, if there is to be a hole, what follows lost.
+// corruptFiles returns a copy of files with one bit flipped at p. If hole is true, it also zeroes
+// the bytes that follow.
 func spoil(files map[string][]byte, p place, hole bool) map[string][]byte {
 	bad := map[string][]byte{}
 	for name, b := range files {
@@ -215,7 +218,8 @@ func spoil(files map[string][]byte, p place, hole bool) map[string][]byte {
 	return bad
 }
 
-// holds reads all entries; an error if the group does not answer.
+// checkAllEntries fails the test if an entry is lost. It returns an error if the group is
+// unavailable.
 func holds(t testing.TB, c *client.Client, what string) error {
 	t.Helper()
 	for i := range loggedEntries {
@@ -230,9 +234,9 @@ func holds(t testing.TB, c *client.Client, what string) error {
 	return nil
 }
 
-// TestADamagedLogNeverLosesACommittedEntry: of three drives the last was away for half of the entries, and
-// the log of the second is damaged. While the first, too, is away, the other two say nothing or have everything; once
-// it is back, everything is there.
+// The third drive missed half of the entries, and the log of the second is corrupt. Without the
+// first drive, the group must either be unavailable or have every entry. With the first drive, it
+// must have every entry.
 func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -257,8 +261,8 @@ func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 	})
 }
 
-// TestDamagedLogThatIsNotReadLosesNoEntry: the same, but the second drive was closed cleanly, and its log is not replayed. It claims
-// to have what it cannot read.
+// This is like TestCorruptLogLosesNoCommittedEntry, but the second drive was closed cleanly. Its
+// log is not replayed, so it claims to have entries that it cannot read.
 func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -274,7 +278,7 @@ func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
 			if damaged.log != nil && damaged.Failed() == nil {
 				resumed++
 			}
-			_ = holds(t, c, what) // nothing, or everything
+			_ = holds(t, c, what) // the group may be unavailable, but must not lose entries
 			_ = h.Close()
 			three(t, what, false, newLoggedDrive(t, 1, logs[0]), damaged, late)
 		}
@@ -284,14 +288,16 @@ func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
 	})
 }
 
-// two reports whether two drives without the third answer; if so, they have everything.
+// checkTwoDrives reports whether the group is available on two drives, and if so verifies that it
+// has every entry.
 func two(t *testing.T, what string, drives ...*loggedDrive) bool {
 	h, c := openLogged(t, drives...)
 	defer mustClose(t, h)
 	return holds(t, c, what) == nil
 }
 
-// three drives have everything, and become whole again.
+// checkThreeDrives verifies that the group has every entry, and optionally that the lost replicas
+// can be rebuilt.
 func three(t *testing.T, what string, rebuild bool, drives ...*loggedDrive) {
 	h, c := openLogged(t, drives...)
 	defer mustClose(t, h)
@@ -306,7 +312,7 @@ func three(t *testing.T, what string, rebuild bool, drives ...*loggedDrive) {
 	}
 }
 
-// TestADamagedLogDoesNotVoteTwice: whatever is damaged, a drive does not give its vote of a term to another candidate.
+// Wherever its log is corrupt, a replica must not vote for two candidates in the same term.
 func TestADamagedLogDoesNotVoteTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t, 1)

@@ -2,7 +2,7 @@ package replica
 
 import "testing"
 
-// Each row of a snapshot allows one more entry. A full drive has no more room because of it.
+// Each snapshot row raises the entry limit by one. A full drive keeps the default size limit.
 func TestOwedEntriesGrowWithSnapshot(t *testing.T) {
 	r := &replica{st: &storage{refs: make([]entryRef, maxOwedEntries+1)}, sending: map[uint64]*transfer{2: {}}}
 	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r, 2: {st: &storage{}}}}

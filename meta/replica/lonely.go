@@ -6,15 +6,17 @@ import (
 	"holdfast/internal/id"
 )
 
-// Lonely is a replica here that has heard nothing for a while. It may have left its group while it was away. Then the
-// members that it knows of are no help: they may have left since, or not lead.
+// IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
+// It may have been removed from its group while it was offline. It cannot rely on the members it
+// knows to tell, because they may have been removed too, or may not be the leader.
 type Lonely struct {
 	Group  uint32
 	RaftID uint64
 	Drive  id.Drive
 }
 
-// Lonely lists the replicas that wait for somebody to Dismiss them, or to write to them again.
+// IsolatedReplicas returns the local replicas that have had no contact with a leader for three
+// election timeouts. Pass each to NotifyIfRemoved on its leader's host.
 func (h *Host) Lonely(ctx context.Context) []Lonely {
 	var out []Lonely
 	for _, l := range h.here() {
@@ -24,8 +26,8 @@ func (h *Host) Lonely(ctx context.Context) []Lonely {
 	return out
 }
 
-// Dismiss has a replica told that it left its group, if it did, as soon as it is not needed any more. It works at the
-// host that leads the group.
+// NotifyIfRemoved checks whether a replica has been removed from its group. If so, the leader
+// notifies the replica as soon as it is safe to drop. It must be called on the leader's host.
 func (h *Host) Dismiss(ctx context.Context, who Lonely) error {
 	if !h.onLeader(ctx, who.Group, who.dismiss) {
 		return ErrNotLeader
@@ -43,14 +45,16 @@ func (l *loop) lonely() []Lonely {
 	return out
 }
 
-// askWhetherGone asks the leaders on other drives here. Those elsewhere are asked by whoever calls Host.Lonely.
+// checkIsolatedReplicas reports the drive's isolated replicas to local leaders. The caller of
+// Host.IsolatedReplicas is responsible for remote leaders.
 func (l *loop) askWhetherGone() {
 	for _, who := range l.lonely() {
 		l.host.toLeader(who.Group, who.dismiss)
 	}
 }
 
-// dismiss runs at the leader, r.
+// notifyIfRemoved queues a removal notification if ir is no longer a member. It runs on the loop of
+// the leader r.
 func (who Lonely) dismiss(_ *loop, r *replica) {
 	if r.config.gone(who.RaftID) {
 		r.removed(who.RaftID, who.Drive)

@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestAReplicaWhoseGroupMovedAwayIsDismissed: while a host is cut off, its replica is replaced, and then every other
-// member that it knows of. It is told all the same once it is back, and its host knows of no group without a leader.
+// While a host is partitioned, its replica and all other members that it knows are replaced. The
+// replica must still be notified of its removal when the partition ends.
 func TestAReplicaWhoseGroupMovedAwayIsDismissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 7, 6, 3, 1)
@@ -46,7 +46,8 @@ func TestAReplicaWhoseGroupMovedAwayIsDismissed(t *testing.T) {
 	})
 }
 
-// TestAPowerCutAfterAReplicaLeftTellsOfNoLoss, although the tables have forgotten it and the log is slower.
+// The log is slower than the KV here, so the replica's state could be deleted before its tombstone
+// is durable.
 func TestAPowerCutAfterAReplicaLeftTellsOfNoLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 4, 1, 3, 1, func(s *sim) {
@@ -55,7 +56,7 @@ func TestAPowerCutAfterAReplicaLeftTellsOfNoLoss(t *testing.T) {
 			}
 		})
 		for range 5 {
-			s.put(1, 200) // the log is cut
+			s.put(1, 200) // enough to truncate the log
 			time.Sleep(3 * time.Second)
 		}
 		lead, from, to := s.waitLeads(1), -1, 0+1+2+3
@@ -69,7 +70,7 @@ func TestAPowerCutAfterAReplicaLeftTellsOfNoLoss(t *testing.T) {
 		s.moveAnywhere(1, s.drives[from].ID, s.drives[to].ID)
 		s.wait("the replica is dropped", 10*time.Second, func() bool { return len(s.host(from).Status(t.Context()).Groups[1].Replicas) == 0 })
 		s.crash(from)
-		s.start(from) // fails the test for a replica that is lost
+		s.start(from) // fails the test if a replica is lost
 		s.settle()
 		s.close()
 	})

@@ -15,7 +15,8 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// chunkedKV calls a hook before it commits a chunk of a snapshot: nothing else that it gets has large values.
+// chunkedKV calls a hook before it commits a snapshot chunk. It recognizes chunks by their large
+// values.
 type chunkedKV struct {
 	replica.KV
 	hook func()
@@ -45,12 +46,13 @@ func (t *chunkedTxn) Commit() error {
 
 const longRowBytes = 4000
 
-// longSnapshot is a group on three drives whose snapshot has a chunk per row, and a fourth drive.
+// longSnapshot is a host with three replicas and an empty fourth drive. Its snapshots have one row
+// per chunk.
 type longSnapshot struct {
 	*replica.Host
 	t      *testing.T
 	drives []*replicatest.Drive
-	chunks atomic.Int64 // that the fourth drive began to write
+	chunks atomic.Int64 // number of chunks that the fourth drive has started to write
 }
 
 func newLongSnapshot(t *testing.T, rows int, write func()) *longSnapshot {
@@ -71,14 +73,14 @@ func newLongSnapshot(t *testing.T, rows int, write func()) *longSnapshot {
 	return s
 }
 
-// move tries for so long to move the replica of the third drive to the fourth.
+// move moves the replica from the third drive to the fourth, with the given time limit.
 func (s *longSnapshot) move(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
 	return s.MoveReplica(ctx, 1, s.drives[2].ID, s.drives[3].ID)
 }
 
-// The drive that sends a snapshot is well: it can be removed while the disk of the receiver hangs.
+// The sending drive can be removed while the receiver's disk is hung.
 func TestHungReceiverDoesNotHoldSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume, removed := make(chan struct{}), make(chan error, 1)
@@ -97,7 +99,8 @@ func TestHungReceiverDoesNotHoldSender(t *testing.T) {
 	})
 }
 
-// A node takes few snapshots at once. Those for a disk that hangs must give their places back, and leave nothing behind.
+// A node has few snapshot slots. Snapshots for a hung disk must release their slots and leave no
+// data behind.
 func TestHungReceiverRefusesSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
@@ -129,7 +132,7 @@ func TestHungReceiverRefusesSnapshots(t *testing.T) {
 	})
 }
 
-// The snapshot outlasts the watchdogs of the transfer and of the move.
+// The snapshot takes longer than the stall timeouts of both the transfer and the move.
 func TestSlowSnapshotHasNoTimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLongSnapshot(t, 6, func() { time.Sleep(57 * time.Second) })
@@ -140,7 +143,7 @@ func TestSlowSnapshotHasNoTimeLimit(t *testing.T) {
 	})
 }
 
-// Other moves wait for their turn.
+// A stalled move must fail eventually, because it blocks other moves.
 func TestMoveWithoutProgressEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
@@ -154,12 +157,13 @@ func TestMoveWithoutProgressEnds(t *testing.T) {
 	})
 }
 
-// Another leader would restart the snapshot.
+// Leadership must not move for balancing during a snapshot, because the new leader would restart
+// it.
 func TestSnapshotDelaysHandOverForBalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newLongSnapshot(t, 8, func() { time.Sleep(10 * time.Second) })
 		defer mustClose(t, s.Host)
-		if s.Status(t.Context()).Groups[1].LeaderRaftID == 1 { // balance gives a group to its first member
+		if s.Status(t.Context()).Groups[1].LeaderRaftID == 1 { // balancing moves leadership to the lowest raft ID
 			mustLead(t, s.Host, s.drives[1].ID)
 		}
 		if err := s.move(3 * time.Minute); err != nil || s.chunks.Load() != 8 {

@@ -13,11 +13,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The tests' state machine is a set of registers. PutVersion sets the register named by the key to
-// the manifest's ETag, if the condition's ETag, when there is one, is the present value. A register
-// remembers the index of the entry that set it, which is the order of the group's history; every
-// result and answer carries indexes, so that a history can be checked without a search. Each
-// request ID is remembered too: one that takes effect twice is counted.
+// The test state machine is a set of registers. PutVersion sets the register named by the key to
+// the manifest's ETag, provided that any If-Match condition equals the current value. Each register
+// stores the index of the entry that set it, and all results and answers include these indexes. A
+// history can therefore be checked for linearizability without a search. The state machine also
+// counts request IDs that are applied more than once.
 
 // register is a value and the index of the entry that wrote it.
 type register struct {
@@ -33,7 +33,7 @@ func parseRegister(s string) register {
 	return register{n, value}
 }
 
-// written is the result of a put: where it stands in the history, and what it replaced.
+// parsePutResult returns the log index of a put and the register value that it replaced.
 func written(res *metapb.Result) (index uint64, old register) {
 	index, _ = strconv.ParseUint(res.GetManifest().GetEtag(), 10, 64)
 	return index, parseRegister(res.GetMessage())
@@ -70,7 +70,7 @@ func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metap
 	if cmd.GetKey() == "poison" {
 		return nil, fmt.Errorf("%w: poison", fsm.ErrDamaged)
 	}
-	if big := put.GetManifest().GetSize(); big > 0 { // an effect much larger than the command
+	if big := put.GetManifest().GetSize(); big > 0 { // write much more data than the command contains
 		if err := s.Set([]byte("b"+cmd.GetKey()), []byte(strings.Repeat("b", int(big)))); err != nil {
 			return nil, err
 		}
@@ -93,7 +93,7 @@ func add(s fsm.Store, key string, n uint64) error {
 	return s.Set([]byte(key), binary.BigEndian.AppendUint64(nil, n))
 }
 
-// testAnswer answers with a register; "#name" reads a counter.
+// testAnswer returns the value of a register, or of a counter if the key has the form "#name".
 func testAnswer(r fsm.Reader, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if name, ok := strings.CutPrefix(q.GetKey(), "#"); ok {
 		v, err := r.Get([]byte(name))

@@ -16,17 +16,17 @@ import (
 // configVersion is the first byte of an encoded groupConfig.
 const configVersion = 1
 
-// groupConfig says who is in a group: raft's configuration and the drive of each raft ID. It is
-// part of the replicated state. A value is never changed once it is shared; see with.
+// groupConfig holds a group's Raft configuration and the drive of each member. It is part of the
+// replicated state, and is immutable once shared (see withConfState).
 type groupConfig struct {
-	next    uint64              // the next raft ID to give out; those below it were given out
-	members map[uint64]id.Drive // exactly the raft IDs in conf
+	next    uint64              // the next raft ID to assign; all lower IDs have been used
+	members map[uint64]id.Drive // has one entry for each raft ID in conf
 	conf    *pb.ConfState
 }
 
 func emptyConfig() *groupConfig { return &groupConfig{conf: &pb.ConfState{}} }
 
-// bootConfig is the configuration of a new group on drives, with the raft IDs 1, 2, ….
+// initialConfig returns the configuration of a new group on drives, with raft IDs starting at 1.
 func bootConfig(drives []id.Drive) *groupConfig {
 	c := &groupConfig{next: 1, members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for _, d := range drives {
@@ -37,32 +37,32 @@ func bootConfig(drives []id.Drive) *groupConfig {
 	return c
 }
 
-// has reports whether a raft ID is a member, in whatever role.
+// isMember reports whether raftID is a voter or a learner.
 func (c *groupConfig) has(raftID uint64) bool { _, ok := c.members[raftID]; return ok }
 
-// gone reports whether a raft ID was a member and is none any more. IDs are never used again,
-// so this is final.
+// wasRemoved reports whether raftID is a former member. Removal is permanent, because IDs are never
+// reused.
 func (c *groupConfig) gone(raftID uint64) bool { return raftID < c.next && !c.has(raftID) }
 
 func (c *groupConfig) isLearner(raftID uint64) bool {
 	return slices.Contains(c.conf.Learners, raftID) || slices.Contains(c.conf.LearnersNext, raftID)
 }
 
-// isVoter reports whether a raft ID votes, in either half of a joint configuration.
+// isVoter reports whether raftID is a voter in either half of a joint configuration.
 func (c *groupConfig) isVoter(raftID uint64) bool {
 	return slices.Contains(c.conf.Voters, raftID) || slices.Contains(c.conf.VotersOutgoing, raftID)
 }
 
 func (c *groupConfig) joint() bool { return len(c.conf.VotersOutgoing) > 0 }
 
-// voters are the raft IDs that vote, ascending.
+// voters returns the raft IDs of all voters in ascending order.
 func (c *groupConfig) voters() []uint64 {
 	all := slices.Concat(c.conf.Voters, c.conf.VotersOutgoing)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// majority reports whether something holds for more than half of the voters.
+// isQuorum reports whether pred is true for more than half of the voters.
 func majority[T any](voters []T, holds func(T) bool) bool {
 	n := 0
 	for _, voter := range voters {
@@ -73,7 +73,7 @@ func majority[T any](voters []T, holds func(T) bool) bool {
 	return n > len(voters)/2
 }
 
-// drives are those of some raft IDs.
+// memberDrives returns the drives of the given members.
 func (c *groupConfig) drives(raftIDs []uint64) (all []id.Drive) {
 	for _, raftID := range raftIDs {
 		all = append(all, c.members[raftID])
@@ -81,7 +81,8 @@ func (c *groupConfig) drives(raftIDs []uint64) (all []id.Drive) {
 	return all
 }
 
-// with is the configuration after raft switched to conf; added are the new members' drives.
+// withConfState returns a new configuration for the Raft state conf. added holds the drives of the
+// new members.
 func (c *groupConfig) with(conf *pb.ConfState, added map[uint64]id.Drive) *groupConfig {
 	n := &groupConfig{next: c.next, members: make(map[uint64]id.Drive, len(c.members)+1), conf: conf}
 	for _, raftID := range slices.Concat(conf.Voters, conf.Learners, conf.VotersOutgoing, conf.LearnersNext) {
@@ -91,8 +92,10 @@ func (c *groupConfig) with(conf *pb.ConfState, added map[uint64]id.Drive) *group
 	return n
 }
 
-// encode: version u8 | next u64 | members u32 × (raftID u64, drive 16) | voters | learners |
-// outgoing | learners next (each u32 × u64) | auto leave u8.
+// encode serializes the configuration in this format:
+//
+//	version u8 | next u64 | members u32 × (raftID u64, drive 16) | voters | learners |
+//	outgoing | learners next (each u32 × u64) | auto leave u8
 func (c *groupConfig) encode() []byte {
 	b := append(make([]byte, 0, 64+24*len(c.members)), configVersion)
 	b = binary.LittleEndian.AppendUint64(b, c.next)
@@ -140,7 +143,8 @@ func decodeConfig(b []byte) (*groupConfig, error) {
 	return c, nil
 }
 
-// encodeAdded is the context of a configuration change: the drives of the raft IDs it adds.
+// encodeAddedMember encodes the raft ID and drive of a new member, for use as the context of a
+// configuration change.
 func encodeAdded(raftID uint64, d id.Drive) []byte {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+id.Size), raftID)
 	return append(b, d[:]...)

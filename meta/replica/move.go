@@ -19,16 +19,21 @@ var (
 	errNoMove  = errors.New("replica: neither drive holds a replica of the group")
 )
 
-// moveStall is how long a move may get no further before others have their turn: time for a few attempts at a snapshot.
+// moveStallTimeout is how long a move may go without progress before it fails and lets other moves
+// run. It allows for several snapshot attempts.
 const moveStall = 5 * transferStall
 
-// MoveReplica gives the place of a group's replica on one drive to another drive; both may be the
-// same one, if its replica is lost. The new replica joins as a learner under a raft ID of its own,
-// catches up, and takes the place in one joint change of configuration. It returns when the old one
-// is out. Interrupted, by ctx, a crash or another leader, it is to be called again, wherever the group
-// is led by then, and goes on where it stood: with the learner that is on the drive already. Learners on
-// other drives are removed. It works at the host that leads the group: kind.NotLeader says that another
-// one does by now. It takes any time while the new replica gets further, and fails after moveStall otherwise.
+// MoveReplica moves a group's replica from one drive to another. If the replica is lost, from and
+// to may be the same drive. The new replica joins as a learner with a new raft ID, catches up, and
+// replaces the old one in a single joint configuration change. MoveReplica returns when the old
+// replica has been removed.
+//
+// It must be called on the leader's host, and returns an error of kind NotLeader if leadership
+// moves to another host. If it is interrupted by ctx, a crash or a leader change, call it again on
+// the current leader. It then resumes with the existing learner on the target drive, and removes
+// learners on other drives.
+//
+// There is no overall time limit, but the move fails after moveStallTimeout without progress.
 func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: no group %d", group)
@@ -38,14 +43,14 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	watchdog := time.AfterFunc(moveStall, func() { cancel(errStalled) })
 	defer watchdog.Stop()
 	g := &h.groups[group]
-	select { // one move of a group at a time
+	select { // allow only one move per group at a time
 	case g.moving <- struct{}{}:
 		defer func() { <-g.moving }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	h.distrustLearners(group)
-	var furthest uint64 // a snapshot that begins again and again is no progress
+	var furthest uint64 // high-water mark, so that a restarted snapshot does not count as progress
 	err := h.settleBy(ctx, group, func(v *groupView) (bool, error) {
 		if v.progress > furthest {
 			furthest = v.progress
@@ -59,7 +64,8 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	return h.settleBy(ctx, group, func(v *groupView) (bool, error) { return v.informed, nil })
 }
 
-// settleBy looks at a group and takes a step, a tick apart, until the last is done, or one cannot be done here.
+// stepUntilDone calls step once per tick with the leader's view of the group, until step reports
+// completion or fails with an error that cannot be retried on this host.
 func (h *Host) settleBy(ctx context.Context, group uint32, step func(*groupView) (done bool, err error)) error {
 	for poll := time.Tick(tick); ; {
 		done := false
@@ -83,8 +89,9 @@ func (h *Host) settleBy(ctx context.Context, group uint32, step func(*groupView)
 	}
 }
 
-// distrustLearners has learners that are there already show that they have the log, before one gets a vote. What the leader remembers of
-// them is not enough: their drives may have been lost since. New learners, and those of a new leader, have to show it anyway.
+// recheckLearners requires existing learners to acknowledge a new entry before they are promoted.
+// The leader's recorded progress is not enough, because their drives may have been lost since. New
+// learners, and the learners of a new leader, have to do this anyway.
 func (h *Host) distrustLearners(group uint32) {
 	h.toLeader(group, func(_ *loop, r *replica) {
 		if len(r.config.conf.Learners) > 0 {
@@ -93,14 +100,15 @@ func (h *Host) distrustLearners(group uint32) {
 	})
 }
 
-// moveStep does what comes next in a move.
+// moveStep performs the next step of a move and reports whether the move is complete.
 func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (done bool, err error) {
 	group, c := v.Group, v.config
 	if c.joint() {
-		return false, nil // raft leaves the joint configuration by itself
+		return false, nil // Raft leaves the joint configuration automatically
 	}
 	for _, learner := range c.conf.Learners {
-		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader { // left over from another move, dead, or unable to begin
+		// the learner is left over from another move, is lost, or cannot be created
+		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader {
 			return false, h.proposeConfig(ctx, group, change(pb.ConfChangeRemoveNode, learner), nil)
 		}
 	}
@@ -111,22 +119,23 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 	learner := c.learnerOn(to)
 	_, begun := v.heard[learner]
 	switch {
-	case c.voterOn(to) != 0 && from != to: // a learner there is to take its place
+	case c.voterOn(to) != 0 && from != to: // the target already has a voter, which the learner would replace
 		if old == 0 {
 			return true, nil
 		}
 		return false, fmt.Errorf("replica: drive %s has a replica of group %d already", to, group)
 	case old == 0:
 		return false, errNoMove
-	case v.LeaderRaftID == old && len(v.givenUp) > 0: // nobody else would be elected
+	case v.LeaderRaftID == old && len(v.givenUp) > 0: // no other member could win an election
 		return false, kind.New(kind.Conflict, "group %d keeps its leader until the replicas that were given up are rebuilt", group)
-	case !begun && from == to && !v.majorityWithout(old, false): // the new replica ends the old one when it begins, long before it votes
+	// creating the new replica drops the old one long before the new one can vote
+	case !begun && from == to && !v.majorityWithout(old, false):
 		return false, kind.New(kind.Conflict, "group %d has no majority while its replica on drive %s is made anew", group, from)
 	case learner == 0 && from == to && !v.majorityWithout(old, true):
 		return false, nil
 	case learner == 0 && v.LeaderRaftID == old && len(c.conf.Voters) > 1:
-		// First, while the group is whole: should the new leader be elsewhere, it is its host that moves
-		// the replica, from the beginning.
+		// Transfer leadership first, while the group is still stable. If the new leader is on
+		// another host, that host performs the whole move.
 		h.askToGo(group)
 		return false, nil
 	case learner == 0:
@@ -148,7 +157,8 @@ func change(t pb.ConfChangeType, raftID uint64) []*pb.ConfChangeSingle {
 	return []*pb.ConfChangeSingle{{Type: t.Enum(), NodeId: new(raftID)}}
 }
 
-// newChange is the proposal of a change of members; added is from encodeAdded, or nil.
+// newConfProposal returns a proposal for a membership change. added is the result of
+// encodeAddedMember, or nil.
 func newChange(group uint32, changes []*pb.ConfChangeSingle, added []byte) *proposal {
 	p := newProposal(group, nil)
 	p.conf = &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionAuto.Enum(), Changes: changes, Context: added}
@@ -158,7 +168,7 @@ func newChange(group uint32, changes []*pb.ConfChangeSingle, added []byte) *prop
 func (c *groupConfig) voterOn(d id.Drive) uint64   { return c.on(d, c.conf.Voters) }
 func (c *groupConfig) learnerOn(d id.Drive) uint64 { return c.on(d, c.conf.Learners) }
 
-// on is the first of some raft IDs that is on a drive, or 0.
+// findOnDrive returns the first of raftIDs that is on drive d, or 0 if there is none.
 func (c *groupConfig) on(d id.Drive, raftIDs []uint64) uint64 {
 	for _, raftID := range raftIDs {
 		if c.members[raftID] == d {
@@ -168,15 +178,16 @@ func (c *groupConfig) on(d id.Drive, raftIDs []uint64) uint64 {
 	return 0
 }
 
-// proposeConfig has a change of configuration committed and applied at the leader.
+// commitConfChange proposes a configuration change and waits until the leader has applied it.
 func (h *Host) proposeConfig(ctx context.Context, group uint32, changes []*pb.ConfChangeSingle, added []byte) error {
 	lead := h.leader(group)
 	if lead == nil {
 		return ErrNotLeader
 	}
 	p := newChange(group, changes, added)
-	// A leader that replaces itself is the only voter. It transfers leadership inside the joint
-	// configuration, so Raft must not leave that automatically; see settleMembers.
+	// A leader replaces itself only if it is the sole voter. It transfers leadership within the
+	// joint configuration, so Raft must not leave that configuration automatically; see
+	// finishMembershipChanges.
 	if slices.ContainsFunc(changes, func(c *pb.ConfChangeSingle) bool { return c.GetNodeId() == lead.r.id }) {
 		p.conf.Transition = pb.ConfChangeTransitionJointExplicit.Enum()
 	}
@@ -189,21 +200,21 @@ func (h *Host) proposeConfig(ctx context.Context, group uint32, changes []*pb.Co
 			return errRefused
 		}
 		return o.err
-	case <-lead.l.stopped: // it may not have seen it
+	case <-lead.l.stopped: // the loop may have exited before it saw the proposal
 		return ErrReadLost
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// ledElsewhere reports whether, as far as is known here, a drive of another process leads the group.
+// hasRemoteLeader reports whether the last known leader of the group is in another process.
 func (h *Host) ledElsewhere(group uint32) bool {
 	drive, ok := h.LeaderHint(group)
 	return ok && h.loopOf(drive) == nil && h.cfg.Transport != nil
 }
 
-// proposeChange proposes a change by itself. Raft puts an empty entry in the place of one that it
-// does not allow now; that answers the proposal.
+// proposeConfChange proposes a configuration change in a separate message. If Raft does not
+// currently allow a change, it appends an empty entry instead, and the proposal fails.
 func (l *loop) proposeChange(p *proposal) {
 	l.drain()
 	r := l.replicas[p.group]

@@ -1,17 +1,21 @@
 package replica
 
-// Most members of a group may be on the drives of one process. Then a read needs no round of heartbeats: what the answers to these would
-// say can be looked up.
+// If a quorum of a group's members is in one process, a read does not need a round of heartbeats.
+// The leader can inspect their terms directly.
 
-// publish lets other goroutines see the term and the commit index. It comes before any vote of that term leaves.
+// publishHardState makes the term and the commit index visible to other goroutines. It must be
+// called before a vote for that term is sent.
 func (r *replica) publish() {
 	r.term.Store(r.hard.term)
 	r.committed.Store(r.hard.commit)
 }
 
-// near reports whether a leader is confirmed by members here alone, and has applied all that it knows to be committed. A later leader
-// would have the votes of a majority, and each of these members would be in its term. In a joint configuration the group is asked.
-// A change of members that the leader is just carrying out does no harm: majorities of two configurations in a row overlap.
+// confirmLocally reports whether local members alone confirm the leadership, and the leader has
+// applied all entries it knows to be committed. A newer leader would need votes from a quorum, so
+// at least one of these members would have a higher term.
+//
+// It returns false in a joint configuration. A concurrent membership change is safe, because the
+// quorums of consecutive configurations overlap.
 func (h *Host) near(lead *leadership) bool {
 	if !lead.settled || lead.config.joint() || lead.l.running(lead.r.group) != lead.r {
 		return false
@@ -21,7 +25,8 @@ func (h *Host) near(lead *leadership) bool {
 		if l == nil {
 			return false
 		}
-		// The drive may have been opened anew, here or elsewhere, so its loop is asked last whether it runs.
+		// Check last that the loop is still running, because the drive may have been reopened in
+		// this or another process.
 		r := l.running(lead.r.group)
 		return r != nil && r.id == voter && r.term.Load() <= lead.term && !l.over.Load()
 	})

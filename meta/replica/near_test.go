@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestReadsWithinAProcessNeedNoQuestion: a leader whose loop hangs can ask nobody. It is read from until the others elect another, and
-// then no more.
+// A leader whose loop is hung cannot send ReadIndex requests. It still serves reads through the
+// local quorum, but only until another leader is elected.
 func TestReadsWithinAProcessNeedNoQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)
@@ -31,7 +31,7 @@ func TestReadsWithinAProcessNeedNoQuestion(t *testing.T) {
 		mustPut(t, h, 1, "a", "new")
 		near := h.NearLeader(1)
 		hangs.Store(true)
-		time.Sleep(200 * time.Millisecond) // a tick and more: the loop hangs
+		time.Sleep(200 * time.Millisecond) // after one tick, the loop is hung
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		a, err := h.Ask(ctx, 1, &metapb.Query{Key: "a"})

@@ -18,7 +18,8 @@ var (
 	seed0 = flag.Uint64("seed", 1, "the first seed")
 )
 
-// few is a quarter where the tests are to be short, as under the race detector, which takes ten times as long.
+// scaleForShort returns a quarter of n in short mode, and n otherwise. Short mode is used with the
+// race detector, which is ten times slower.
 func few(n int) int {
 	if testing.Short() {
 		return (n + 3) / 4
@@ -26,7 +27,7 @@ func few(n int) int {
 	return n
 }
 
-// heavy skips what moves much data in few goroutines where tests are to be short.
+// skipIfShort skips, in short mode, a test that moves a lot of data with little concurrency.
 func heavy(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -34,7 +35,7 @@ func heavy(t *testing.T) {
 	}
 }
 
-// isolate cuts a host off from all others.
+// isolate partitions a host from all others.
 func (s *sim) isolate(i int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,21 +44,21 @@ func (s *sim) isolate(i int) {
 	}
 }
 
-// reconnect ends all partitions.
+// reconnect heals all partitions.
 func (s *sim) reconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.cut)
 }
 
-// fault does something bad, or ends it.
+// injectRandomFault injects a random fault, or clears all network faults.
 func (s *sim) fault() {
 	n := len(s.hosts)
 	i := s.intN(n)
 	switch s.intN(13) {
-	case 0: // one host alone
+	case 0: // isolate one host
 		s.isolate(i)
-	case 1: // one way only
+	case 1: // one-way partition
 		in := s.intN(2) == 0
 		s.mu.Lock()
 		for j := range n {
@@ -68,7 +69,7 @@ func (s *sim) fault() {
 			}
 		}
 		s.mu.Unlock()
-	case 2: // two halves
+	case 2: // split the cluster in half
 		s.mu.Lock()
 		for a := range n {
 			for b := range n {
@@ -84,13 +85,13 @@ func (s *sim) fault() {
 		s.mu.Lock()
 		s.delay = 300 * time.Millisecond
 		s.mu.Unlock()
-	case 5: // power cut of one
+	case 5: // power loss on one host
 		s.crash(i)
 		time.Sleep(s.upTo(3 * time.Second))
 		if s.host(i) == nil {
 			s.start(i)
 		}
-	case 6: // power cut of all
+	case 6: // power loss on all hosts
 		for j := range n {
 			s.crash(j)
 		}
@@ -98,10 +99,10 @@ func (s *sim) fault() {
 		for j := range n {
 			s.start(j)
 		}
-	case 7: // one disk hangs, for longer than its leaders wait
+	case 7: // hang one disk, possibly for longer than the stall timeout
 		end := time.Now().Add(s.upTo(10 * time.Second))
 		s.mu.Lock()
-		if !slices.ContainsFunc(s.hangs, time.Now().Before) { // else a majority might hang
+		if !slices.ContainsFunc(s.hangs, time.Now().Before) { // at most one at a time, so that a quorum remains
 			s.hangs[i] = end
 		}
 		s.mu.Unlock()
@@ -112,7 +113,7 @@ func (s *sim) fault() {
 	}
 }
 
-// run lets workers loose for a while under faults.
+// runWorkload runs workers for duration d while it injects faults, and returns their history.
 func (s *sim) run(d time.Duration, workers int, fault func()) *history {
 	ctx, cancel := context.WithTimeout(s.t.Context(), d)
 	defer cancel()
@@ -130,8 +131,8 @@ func (s *sim) run(d time.Duration, workers int, fault func()) *history {
 	return h
 }
 
-// TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup runs clusters under power cuts, partitions, loss,
-// delay and duplication, with logs that are cut and followers that need snapshots.
+// This test injects power losses, partitions, and lost, delayed and duplicated messages. Logs are
+// truncated, so followers also need snapshots.
 func TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup(t *testing.T) {
 	slowtest.Integration(t)
 	for n := range few(*seeds) {
@@ -151,7 +152,7 @@ func TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup(t *testing.T) {
 	}
 }
 
-// move gives the place of a random replica to a drive that has none, or tries to.
+// moveRandomReplica tries to move a random replica to a random drive.
 func (s *sim) move() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Second)
 	defer cancel()
@@ -177,8 +178,7 @@ func (s *sim) move() {
 	}
 }
 
-// TestMovesUnderFaultsKeepTheGroup moves replicas about among five drives, three at a time, while
-// everything else goes wrong too.
+// This test moves the three replicas of each group among five drives while it injects faults.
 func TestMovesUnderFaultsKeepTheGroup(t *testing.T) {
 	slowtest.Integration(t)
 	for n := range few(*seeds) {

@@ -12,7 +12,8 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// crowdedKV is the KV of a drive that goes out when something is written while its file system is full.
+// diskFullKV is a KV that takes its drive offline if a transaction commits while the file system is
+// full.
 type crowdedKV struct {
 	replica.KV
 	full *atomic.Bool
@@ -35,8 +36,8 @@ func (t crowdedTxn) Commit() error {
 	return err
 }
 
-// TestAStartWithoutRoomLosesNoReplica: all file systems are full for a moment, just when the replicas of a young cluster, whose state is in no
-// table yet, are made from their logs.
+// All file systems are briefly full while a new cluster, whose state has never been flushed,
+// recovers its replicas from their logs.
 func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives, full := testDrives(3), &atomic.Bool{}
@@ -80,7 +81,7 @@ func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
 	})
 }
 
-// addAgain opens a drive anew that went out, as package reopen does when there is room.
+// reopenFailedDrive reopens an offline drive, as package reopen does once there is free space.
 func addAgain(t *testing.T, h *replica.Host, d *replicatest.Drive, cfg replica.Config) {
 	t.Helper()
 	if err := h.RemoveDrive(d.ID); err != nil {

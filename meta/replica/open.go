@@ -11,7 +11,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// opening is a drive between the replay of its log and the making of its replicas.
+// openedDrive is a drive whose log has been replayed but whose replicas have not been created yet.
 type opening struct {
 	l      *loop
 	rec    *recovery
@@ -19,7 +19,7 @@ type opening struct {
 	ranges []uint64
 }
 
-// openDrive reads what a drive has.
+// openDrive reads the replica states from a drive's KV and replays its log.
 func openDrive(h *Host, d DriveHandle) (*opening, error) {
 	l := newLoop(h, d)
 	kv, ranges, err := readKV(d.KV, h.cfg.Groups)
@@ -31,21 +31,21 @@ func openDrive(h *Host, d DriveHandle) (*opening, error) {
 		l.log = d.ResumeLog(rec.summary)
 	}
 	if l.log == nil {
-		rec = newRecovery(kv, h.cfg.CacheBytes) // a summary that was refused may have left something
+		rec = newRecovery(kv, h.cfg.CacheBytes) // discard any partial state from a rejected summary
 		if l.log, err = d.OpenLog(rec.record); err != nil {
 			if l.log, err = l.replaceLog(rec, err); err != nil {
 				return nil, err
 			}
 		}
 	}
-	maps.Copy(l.dead, rec.dead)          // one of them is empty: see replaceLog
-	if len(rec.groups)+len(l.dead) > 0 { // a new drive has promised nothing
+	maps.Copy(l.dead, rec.dead)          // at most one of the two maps has entries; see replaceLog
+	if len(rec.groups)+len(l.dead) > 0 { // a new drive has not acknowledged anything
 		l.beCautious()
 	}
 	return &opening{l, rec, kv, ranges}, nil
 }
 
-// started reports whether the drive has more than the beginnings of groups.
+// hasStarted reports whether the drive holds anything other than bootstrap records.
 func (o *opening) started() bool {
 	for _, g := range o.rec.groups {
 		if g.started() {
@@ -55,7 +55,9 @@ func (o *opening) started() bool {
 	return len(o.l.dead) > 0 || len(o.kv) > 0
 }
 
-// restore makes the replicas. If the drive fails meanwhile there are none, and nothing is noted in its log: the next start has them all.
+// restoreReplicas creates the drive's replicas from the recovered state. If the drive fails during
+// this step, it creates none and writes no tombstones, so the next start can still recover them
+// all.
 func (o *opening) restore() {
 	l := o.l
 	for _, rangeID := range o.ranges {
@@ -71,10 +73,12 @@ func (o *opening) restore() {
 		if err != nil || st.rangeID != 0 || g.stateless {
 			continue
 		}
-		// The KV does not know the replica: it is new, or nothing of it was written to the tables.
+		// The KV has no state for this replica, because the replica is new or its state was never
+		// flushed.
 		st.rangeID = l.newRange()
 		if err := l.storeState(group, *st); err != nil {
-			l.apply.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: store the state of its replicas: %w", l.drive.ID, err)}) // ends the loop before it does anything
+			// stops the loop before it does any work
+			l.apply.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: store the state of its replicas: %w", l.drive.ID, err)})
 			return
 		}
 	}
@@ -96,7 +100,7 @@ func (o *opening) restore() {
 			continue
 		}
 		if d := l.dead[group]; d.raftID >= st.raftID && !d.lost {
-			l.bury(group, st.raftID) // the KV had not flushed that it was dropped
+			l.bury(group, st.raftID) // the replica was dropped, but the deletion was not flushed
 			continue
 		}
 		owned[st.rangeID] = true
@@ -105,16 +109,17 @@ func (o *opening) restore() {
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
 
-// giveUp notes a replica that must not vote again because it may have forgotten what it promised.
-// What the KV has of it stays until a new replica takes its place: it is the last resort of people.
+// markReplicaLost prevents a replica from ever voting again, because it may have lost votes or
+// acknowledged entries. Its state stays in the KV until the replica is replaced, as a last resort
+// for manual recovery.
 func (l *loop) giveUp(group uint32, raftID uint64, err error) {
 	l.cfg.Logger.Error("a metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
 	l.halted[group] = haltedReplica{max(raftID, l.halted[group].raftID), err}
 	l.writeDead(group, raftID, true)
 }
 
-// replaceLog begins a new log in the place of a damaged one. All replicas on the drive are dead:
-// what they voted for cannot be told any more.
+// replaceLog replaces a corrupt log with an empty one. All replicas on the drive become lost,
+// because their votes can no longer be determined.
 func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 	d := l.drive
 	if d.ResetLog == nil || !errors.Is(cause, log.ErrDamaged) {
@@ -158,7 +163,7 @@ func readKV(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
 	return states, rangeIDs(txn), txn.Err()
 }
 
-// restore makes the replica.
+// restoreReplica creates and registers one replica from its recovered log and state.
 func (l *loop) restore(group uint32, g *found, st *kvState) error {
 	r := &replica{group: group, id: g.raftID, st: &g.st, hard: g.hard, kept: g.hard, config: st.config, baseConfig: g.config}
 	r.st.log, r.st.snapshot = l.log, r.makeSnapshot

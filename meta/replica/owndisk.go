@@ -6,26 +6,30 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A group commits without its leader's disk if a majority of the others is quicker. But the leader applies nothing before it has it
-// in its own log, and whoever reads waits for that. So a leader sees by itself that its disk is slower than the others'.
+// Slow disk detection. If a quorum of followers is faster than the leader's disk, entries commit
+// before the leader has stored them. The leader cannot apply an entry until it is in its own log,
+// so reads have to wait. By measuring that delay, a leader detects that its disk is slower than the
+// others.
 
-// declineTicks is for how long such a drive wants to lead nothing: afterwards it is tried again.
+// slowDiskPenaltyTicks is how long a drive with a slow disk declines leadership before it is given
+// another chance.
 const declineTicks = 6000
 
-// ahead is a commit of the group's that the leader's disk does not have yet.
+// pendingCommit is a committed index that may not be on the leader's disk yet.
 type ahead struct {
 	index uint64
 	since time.Time
 }
 
-// commits notes that a group has committed up to an index; the log here may be behind.
+// startDiskLagSample records when index was committed, unless a sample is already in progress.
 func (r *replica) commits(index uint64) {
 	if r.leads() && r.ahead.index == 0 && index > r.hard.commit {
 		r.ahead = ahead{index, time.Now()}
 	}
 }
 
-// catchesUp notes that the log here has what was committed.
+// finishDiskLagSample completes the current sample if entries, which are now in the local log,
+// include the sampled index.
 func (l *loop) catchesUp(r *replica, entries []*pb.Entry) {
 	if n := len(entries); n > 0 && r.leads() && r.ahead.index != 0 && entries[n-1].GetIndex() >= r.ahead.index {
 		l.own = l.own.with(time.Since(r.ahead.since), l.tick)
@@ -33,7 +37,8 @@ func (l *loop) catchesUp(r *replica, entries []*pb.Entry) {
 	}
 }
 
-// yieldIfSlow hands all groups over when the disk is slower than those of the others, time after time.
+// declineIfDiskSlow makes the drive decline leadership of all groups if its disk consistently lags
+// behind the followers.
 func (l *loop) yieldIfSlow() {
 	behind := l.own.least()
 	if behind < slowAfter {

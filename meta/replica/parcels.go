@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// parcels collect the messages of a turn by drive.
+// sendBuffer collects the outgoing messages of one iteration by destination drive.
 type parcels map[id.Drive][]Message
 
 func (p *parcels) add(m Message) {
@@ -16,7 +16,7 @@ func (p *parcels) add(m Message) {
 	(*p)[m.To] = append((*p)[m.To], m)
 }
 
-// maxParcels bounds the drives that are remembered.
+// maxBufferedDrives is the maximum number of drives whose buffers are kept for reuse.
 const maxParcels = 64
 
 func (p *parcels) flush(t Transport) {
@@ -31,7 +31,7 @@ func (p *parcels) flush(t Transport) {
 	}
 }
 
-// send addresses a message of raft's.
+// sendRaftMessage sends an outgoing Raft message, or delays it if it is not urgent.
 func (l *loop) send(r *replica, m *pb.Message) {
 	to := m.GetTo()
 	if l.answerFor(r, m) {
@@ -43,7 +43,9 @@ func (l *loop) send(r *replica, m *pb.Message) {
 		return
 	case pb.MsgApp:
 		if len(m.GetEntries()) == 0 {
-			if r.config.joint() || r.unsettled.open { // all learn at once who is a member: they may have to elect a leader next
+			// announce membership changes immediately, because the members may need to elect a
+			// leader next
+			if r.config.joint() || r.unsettled.open {
 				l.post(r, m)
 				return
 			}
@@ -56,7 +58,8 @@ func (l *loop) send(r *replica, m *pb.Message) {
 			return
 		}
 	case pb.MsgHeartbeat:
-		if _, begun := r.heardFrom[to]; !begun && m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) { // it begins by this, and ends the voter on its drive
+		// this heartbeat creates the learner, which drops the voter on the same drive
+		if _, begun := r.heardFrom[to]; !begun && m.GetCommit() == 0 && r.leads() && r.config.isLearner(to) {
 			if old := r.config.voterOn(r.config.members[to]); old != 0 && !l.look(r).majorityWithout(old, true) {
 				return
 			}
@@ -65,7 +68,7 @@ func (l *loop) send(r *replica, m *pb.Message) {
 			r.questions.note(number)
 		}
 	case pb.MsgHeartbeatResp:
-		if len(m.GetContext()) == 0 { // else a read waits for it
+		if len(m.GetContext()) == 0 { // a response with a context is urgent, because a read is waiting for it
 			r.held = append(r.held, m)
 			return
 		}

@@ -6,12 +6,14 @@ import (
 	"holdfast/internal/id"
 )
 
-// A replica knows those on other drives, here or elsewhere, by their messages.
+// This file tracks the other members of a group, local or remote, based on the messages they send.
 
-// heard is what a leader remembers of a member: the tick of its last message, and the index up to which it had to catch up when it came back.
+// peerContact holds the tick of a member's last message to the leader, and the index that the
+// member must reach to catch up after its last absence.
 type heard struct{ tick, owes uint64 }
 
-// hearsMember notes that a raft ID on a drive wrote. It returns false for one that left the group.
+// recordContact records a message from a raft ID on a drive. It returns false if the sender has
+// been removed from the group or declared lost.
 func (l *loop) hearsMember(r *replica, from uint64, drive id.Drive) bool {
 	if from == r.lead {
 		r.heardLeader, r.suspects = l.tick, nil
@@ -36,7 +38,8 @@ func (l *loop) hearsMember(r *replica, from uint64, drive id.Drive) bool {
 	return true
 }
 
-// beginLeading gives every voter the benefit of the doubt. A learner has to answer first: it may not have begun.
+// initLeaderState resets the leader-only fields of r. Voters are initially assumed to be active. A
+// learner has to respond first, because it may not have been created yet.
 func (r *replica) beginLeading(tick uint64) {
 	r.lost, r.needy, r.spared, r.leaving = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
 	r.unsettled, r.reached = unsettled{open: true, changed: true}, reached{}
@@ -47,14 +50,15 @@ func (r *replica) beginLeading(tick uint64) {
 	}
 }
 
-// active reports whether a leader heard of a member lately. Raft's own RecentActive is not it: that is
-// cleared every ElectionTicks, and false until the next heartbeat is answered.
+// isActive reports whether the leader has recently received a message from a member. Raft's
+// RecentActive is not suitable, because it is reset every ElectionTicks and stays false until the
+// next heartbeat response.
 func (l *loop) active(r *replica, raftID uint64) bool {
 	last, ok := r.heardFrom[raftID]
 	return raftID == r.id || ok && l.tick-last.tick <= 2*uint64(l.cfg.ElectionTicks)
 }
 
-// onLost notes what a member says of itself.
+// onReplicaLost records a member's report that it is lost.
 func (r *replica) onLost(m *Message) {
 	from := m.Control.From
 	if r.leads() && r.config.members[from] == m.From {
@@ -62,8 +66,9 @@ func (r *replica) onLost(m *Message) {
 	}
 }
 
-// answerLost tells a leader that the replica it writes to is not here and cannot come back: it is
-// dead or stopped, or there is none although the leader sees it as one that votes or has entries.
+// replyReplicaLost notifies a leader that the recipient of m is permanently unavailable. This is
+// the case if the replica has a tombstone or is halted, or if it does not exist although the leader
+// considers it a voter or has received acknowledgments from it.
 func (l *loop) answerLost(m *Message) {
 	switch m.Raft.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
@@ -77,7 +82,7 @@ func (l *loop) answerLost(m *Message) {
 	}
 }
 
-// isFull reports whether a drive has reached its reserve.
+// isFull reports whether a drive has only its reserved space left.
 func (l *loop) isFull(drive id.Drive) bool {
 	if here := l.host.loopOf(drive); here != nil {
 		return here.full.Load()

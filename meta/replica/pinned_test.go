@@ -9,7 +9,8 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// A replay keeps no data of applied entries. They still count when the log decides how much it would write forward.
+// Replay does not cache the data of applied entries, but their size must still count toward the
+// cost of a rewrite.
 func TestReplayedEntriesCountAsPinned(t *testing.T) {
 	const entries, size = 3, 100
 	var w recordWriter

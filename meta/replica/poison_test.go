@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestWhatIsNoCommandStopsNobody: in the log it would stop every replica, again after each start.
+// An undecodable command in the log would halt every replica, even after a restart.
 func TestWhatIsNoCommandStopsNobody(t *testing.T) {
 	drives := testDrives(3)
 	cfg := testConfig(t, 1, drives...)
@@ -27,7 +27,7 @@ func TestWhatIsNoCommandStopsNobody(t *testing.T) {
 	mustClose(t, h)
 }
 
-// TestWhoWaitsBehindAStoppedReplicaIsToldSo at once, and where to look for what became of the command.
+// Pending proposals must fail immediately, with the log index needed to resolve their outcome.
 func TestWhoWaitsBehindAStoppedReplicaIsToldSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(1)
@@ -49,7 +49,7 @@ func TestWhoWaitsBehindAStoppedReplicaIsToldSo(t *testing.T) {
 				_, err := h.Propose(ctx, 1, encode(put(key, fmt.Sprint(i))))
 				answers <- err
 			}()
-			time.Sleep(100 * time.Millisecond) // each is committed by itself
+			time.Sleep(100 * time.Millisecond) // commit each proposal separately
 		}
 		close(goOn)
 		for range 4 {

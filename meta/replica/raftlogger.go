@@ -6,8 +6,8 @@ import (
 	"log/slog"
 )
 
-// raftLogger passes raft's words on. What raft calls info is a line for each election and vote:
-// that is debug here.
+// raftLogger adapts slog to Raft's logger interface. Raft logs every election and vote at info
+// level, so its levels are lowered.
 type raftLogger struct {
 	log   *slog.Logger
 	group uint32
@@ -29,7 +29,7 @@ func (l raftLogger) Warningf(f string, v ...any) { l.format(slog.LevelDebug, f, 
 func (l raftLogger) Error(v ...any)              { l.Errorf("%s", fmt.Sprint(v...)) }
 func (l raftLogger) Errorf(f string, v ...any)   { l.format(slog.LevelWarn, f, v) }
 
-// Fatal and Panic end in a panic that the loop turns into a drive that is out.
+// Fatal panics, like Panic. The loop recovers and takes the drive offline.
 func (l raftLogger) Fatal(v ...any)            { l.Panic(v...) }
 func (l raftLogger) Fatalf(f string, v ...any) { l.Panicf(f, v...) }
 func (l raftLogger) Panic(v ...any)            { panic(fmt.Sprint(v...)) }

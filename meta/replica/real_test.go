@@ -20,7 +20,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Tests with the real log, drive and state machine.
+// These tests use the real log, drive and state machine.
 
 const realGroups = 3
 
@@ -46,11 +46,11 @@ func (c *realCluster) mustHave(t testing.TB, key string, body []byte) {
 
 func bodyOf(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%06d", i), 700)) }
 
-// copyTree copies what a crash of the process would leave: everything written so far.
+// copyTree copies a directory tree, including all data that would survive a process crash.
 func copyTree(t testing.TB, from, to string) {
 	t.Helper()
 	err := filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // a memtable that Badger has just flushed, or a segment that was cut
+		if errors.Is(err, fs.ErrNotExist) { // a memtable was just flushed, or a log segment was removed
 			return nil
 		}
 		if err != nil {
@@ -82,8 +82,9 @@ func copyTree(t testing.TB, from, to string) {
 	}
 }
 
-// crashCopy is copyTree at a moment: again, until nothing changed meanwhile. Else a table would be from before a flush
-// and the log from after it was cut, which no crash leaves.
+// copyAsCrashImage repeats copyTree until no file changes during the copy. Otherwise the copy could
+// combine tables from before a flush with a log from after the truncation, which no crash can
+// produce.
 func crashCopy(t testing.TB, from string) (to string) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; {
@@ -99,13 +100,14 @@ func crashCopy(t testing.TB, from string) (to string) {
 	}
 }
 
-// shape is which files there are, how long they are and when they were written, but for Badger's own logs, which nobody reads.
+// dirFingerprint returns the name, size and modification time of each file in dir. It omits
+// Badger's own logs, which are never read.
 func shape(t testing.TB, dir string) string {
 	t.Helper()
 	var all strings.Builder
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.HasSuffix(path, ".mem") {
-			return nil // what vanishes under the walk is missed the second time
+			return nil // a file that disappears during the walk shows up as a difference
 		}
 		if info, err := d.Info(); err == nil {
 			fmt.Fprintln(&all, path, info.Size(), info.ModTime().UnixNano())
@@ -128,7 +130,7 @@ func TestRealDrivesComeBackFromCleanAndUncleanStops(t *testing.T) {
 
 	c = openReal(t, dir, 3, 3, realGroups)
 	spread(second-first, 16, func(_, i int) { c.put(t, fmt.Sprint(first+i), bodyOf(first+i)) })
-	for i := 1; i <= first; i += 10 { // replaced: replays must not bring the old ones back
+	for i := 1; i <= first; i += 10 { // overwrite some objects, to check that replay does not restore old versions
 		c.put(t, fmt.Sprint(i), bodyOf(-i))
 	}
 	crashed := crashCopy(t, dir)
@@ -172,7 +174,7 @@ func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
 	heavy(t)
 	dir := vfstest.MemoryDir(t)
 	c := openRealWith(t, dir, 3, 3, realGroups, 4<<20, 1<<20)
-	const puts, keys = 1300, 500 // 33 MB: more than a memtable
+	const puts, keys = 1300, 500 // 33 MB in total, more than one memtable
 	large := func(i int) []byte { return bytes.Repeat(bodyOf(i%keys), 6) }
 	spread(puts, 32, func(_, i int) { c.put(t, fmt.Sprint(i%keys), large(i)) })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -223,7 +225,7 @@ func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	if err := os.Remove(filepath.Join(dir, "d1", "clean")); err != nil { // so that the log is replayed
+	if err := os.Remove(filepath.Join(dir, "d1", "clean")); err != nil { // force a log replay
 		t.Fatal(err)
 	}
 
@@ -252,8 +254,8 @@ func TestRealDriveWithADamagedLogIsRebuilt(t *testing.T) {
 	c.close(t)
 }
 
-// TestNoFlippedByteInARaftLogLosesACommittedEntry flips bytes of one of three logs at sampled places. The
-// drive either finds it, or had nothing there; the group has everything either way.
+// This test flips a bit at sampled offsets in one of three logs. The drive either detects the
+// corruption or has no data there. In both cases the group must keep every entry.
 func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
 	slowtest.Integration(t)
 	base := vfstest.MemoryDir(t)

@@ -7,22 +7,25 @@ import (
 )
 
 const (
-	// recentKeyLen is the length of keys whose values are remembered: those that stand for a whole bucket (its usage,
-	// whether it is closed), which every command reads, and some for one data ID, which do no harm.
+	// cachedKeyLen is the length of the keys whose values are cached. It matches the per-bucket
+	// keys that every command reads (usage, and whether the bucket is closed). It also matches some
+	// data ID keys, which is harmless.
 	recentKeyLen = 17
-	// maxRecent bounds how many are, and maxRecentValue the length of one in bytes.
+	// maxCachedValues limits the number of cached values, and maxCachedValueLen the size of each in
+	// bytes.
 	maxRecent      = 64
 	maxRecentValue = 256
 )
 
-// recent are the values that a replica's applier has just read or written. It is the only one who writes them, so they are
-// what the KV would answer, as long as its transactions come through. Not for concurrent use.
+// valueCache holds the values that a replica's applier has recently read or written. The applier is
+// the only writer, so the cache matches the KV as long as its transactions commit. It is not safe
+// for concurrent use.
 type recent struct {
-	values  map[string][]byte // nil: there is none
+	values  map[string][]byte // a nil value means that the key does not exist
 	buckets fsm.Tally
 }
 
-// remembers reports whether values of a key are kept: those for a bucket, and those that every event changes.
+// isCacheable reports whether key is a per-bucket key or an event counter.
 func remembers(key []byte) bool { return len(key) == recentKeyLen || fsm.CountsEvents(key) }
 
 func (c *recent) get(key []byte) (value []byte, ok bool) {

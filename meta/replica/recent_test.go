@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// countedTxn counts what is read, and fails to commit on demand.
+// countedTxn is a transaction that counts its reads.
 type countedTxn struct {
 	*fsm.MapStore
 	reads int
@@ -26,7 +26,7 @@ func (t *countedTxn) Commit() error                  { return nil }
 func (t *countedTxn) Discard()                       {}
 func (t *countedTxn) Err() error                     { return nil }
 
-// TestWhatEveryCommandReadsIsReadOnce, and is never older than what was written.
+// A cacheable key is read from the KV only once, and the cache reflects all later writes.
 func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 	txn := &countedTxn{MapStore: fsm.NewMapStore()}
 	var c recent
@@ -40,12 +40,12 @@ func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 		}
 	}
 	expect("", 1)
-	expect("", 1) // that it is not there, too
+	expect("", 1) // a missing key is cached too
 	value := []byte("one")
 	if err := s.Set(key, value); err != nil {
 		t.Fatal(err)
 	}
-	value[0] = 'X' // the caller's again
+	value[0] = 'X' // the cache must have its own copy
 	expect("one", 1)
 	if err := s.Delete(key); err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 	}
 }
 
-// smallKV takes a few writes a transaction.
+// smallKV is a KV that allows only a few writes per transaction.
 type smallKV struct {
 	values map[string][]byte
 	takes  int
@@ -103,9 +103,9 @@ func (t *smallTxn) Set(key, value []byte) error {
 
 func (t *smallTxn) Commit() error { maps.Copy(t.kv.values, t.writes); return nil }
 
-// TestWhatATransactionDidNotCommitIsForgotten: commands that are run again find what was there before.
+// Commands that are reapplied after an aborted transaction must see the original values.
 func TestWhatATransactionDidNotCommitIsForgotten(t *testing.T) {
-	key := func(index uint64) []byte { return fmt.Appendf(nil, "U%016d", (index-1)/2) } // two commands each
+	key := func(index uint64) []byte { return fmt.Appendf(nil, "U%016d", (index-1)/2) } // two commands share each key
 	kv := &smallKV{values: map[string][]byte{}, takes: 4}
 	l := &loop{host: &Host{}, drive: DriveHandle{KV: kv}, in: &inbox{wake: make(chan struct{}, 1)}, cfg: &Config{
 		Apply: func(s fsm.Store, _ uint32, index uint64, _ *metapb.Command) (*metapb.Result, error) {
@@ -138,7 +138,8 @@ func TestWhatATransactionDidNotCommitIsForgotten(t *testing.T) {
 	}
 }
 
-// TestAFullDriveKeepsNoMoreLogForOthersThanAnyDoes, and none does where the entries take too much memory.
+// The default limit applies if the drive is full, or if the retained entries would use too much
+// memory.
 func TestAFullDriveKeepsNoMoreLogForOthersThanAnyDoes(t *testing.T) {
 	r := &replica{st: &storage{}}
 	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r}}

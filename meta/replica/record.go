@@ -10,39 +10,42 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// kindSections is the one kind of record in a raft log. See doc.go for the format.
+// kindSections is the only record kind in a raft log. See doc.go for the format.
 const kindSections uint8 = 1
 
-// The optional parts of a section, in the order in which they are written.
+// Flags for the optional parts of a section, in the order in which the parts are written.
 const (
-	hasBase    uint8 = 1 << 0 // the log of this replica begins behind (index, term); older entries are void
+	hasBase    uint8 = 1 << 0 // the replica's log restarts after (index, term), and older entries are discarded
 	hasConfig  uint8 = 1 << 1 // the group's configuration at the base
 	hasHard    uint8 = 1 << 2 // hard state
 	hasEntries uint8 = 1 << 3
-	isDead     uint8 = 1 << 4 // this raft ID, and those below it, must not come back on this drive
-	isLost     uint8 = 1 << 5 // with isDead: it did not leave the group, it lost its log or state
+	isDead     uint8 = 1 << 4 // tombstone: this raft ID and all lower ones must not run on this drive again
+	isLost     uint8 = 1 << 5 // with isDead: the replica lost its log or state, as opposed to being removed
 	knownParts       = hasBase | hasConfig | hasHard | hasEntries | isDead | isLost
 )
 
 const (
 	sectionHeadLen = 1 + 4 + 8
 	entryHeadLen   = 1 + 8 + 8 + 4
-	// inlineData is the size in bytes below which an entry's data are copied to the heads, so
-	// that a record of many small entries has few parts.
+	// inlineDataThreshold is the size in bytes below which entry data is copied into the header
+	// buffer. This keeps the number of parts low for a record with many small entries.
 	inlineData = 512
-	// maxRecordBytes is where a new record is begun; one entry more may still go in, and the
-	// log takes no record above 8 MiB. It also bounds what one read of an old entry costs.
+	// maxRecordBytes is the size at which a new record is started. A record can exceed it by one
+	// entry and still stays below the log's limit of 8 MiB. It also limits the cost of reading one
+	// old entry.
 	maxRecordBytes = 2 << 20
-	// MaxCommand bounds a command in bytes, so that an entry fits into a record.
+	// MaxCommand is the maximum size of a command in bytes. It ensures that any entry fits in a
+	// record.
 	MaxCommand = 4 << 20
 )
 
 var errRecord = errors.New("replica: malformed raft record")
 
-// hardState is raft's, without the pointers.
+// hardState is Raft's HardState without pointer fields.
 type hardState struct{ term, vote, commit uint64 }
 
-// section is what a record says of one replica. Decoded sections point into the payload.
+// section is the part of a record that belongs to one replica. A decoded section references the
+// payload's memory.
 type section struct {
 	flags   uint8
 	group   uint32
@@ -59,19 +62,19 @@ type entryID struct{ index, term uint64 }
 type recordEntry struct {
 	typ    pb.EntryType
 	id     entryID
-	offset uint32 // of the data within the payload
+	offset uint32 // offset of data within the payload
 	data   []byte
 }
 
 // recordWriter builds a record without copying large entry data.
 type recordWriter struct {
 	parts [][]byte
-	heads []byte // what is not yet a part
-	room  []byte // where heads begin, used again
-	size  int    // bytes of parts and heads
+	heads []byte // bytes not yet added to parts
+	room  []byte // reusable backing array for headers
+	size  int    // total size of parts and headers
 }
 
-// headRoom is the capacity in bytes that a writer keeps for heads and small entries.
+// headerBufSize is the size in bytes of the reusable buffer for headers and small entries.
 const headRoom = 8 << 10
 
 func (w *recordWriter) reset() {
@@ -81,8 +84,8 @@ func (w *recordWriter) reset() {
 	w.parts, w.heads, w.size = emptied(w.parts), w.room, 0
 }
 
-// cut turns the heads so far into a part. Heads may be moved by a later append, but the part
-// keeps the array it was written to.
+// flushHeaders adds the pending header bytes to parts. A later append may reallocate headers, but
+// the part still references the original array.
 func (w *recordWriter) cut() {
 	if len(w.heads) > 0 {
 		w.parts = append(w.parts, w.heads)
@@ -90,7 +93,7 @@ func (w *recordWriter) cut() {
 	}
 }
 
-// begin writes a section's head and all its parts but the entries; n entries must follow.
+// beginSection writes a section, except for its entries. The caller must then write n entries.
 func (w *recordWriter) begin(s *section, n int) {
 	flags := s.flags &^ hasEntries
 	if n > 0 {
@@ -120,7 +123,7 @@ func (w *recordWriter) begin(s *section, n int) {
 	w.size += len(h) - before
 }
 
-// entry writes one entry and returns the offset of its data within the payload.
+// writeEntry writes one entry and returns the offset of its data within the payload.
 func (w *recordWriter) entry(e *pb.Entry) uint32 {
 	data := e.GetData()
 	h := append(w.heads, uint8(e.GetType()))
@@ -139,13 +142,13 @@ func (w *recordWriter) entry(e *pb.Entry) uint32 {
 	return uint32(offset)
 }
 
-// finish returns the payload; it is valid until reset.
+// finish returns the payload, which is valid until the next reset.
 func (w *recordWriter) finish() [][]byte {
 	w.cut()
 	return w.parts
 }
 
-// decodeRecord hands each section of a record to visit.
+// decodeRecord calls visit for each section of a record.
 func decodeRecord(payload []byte, visit func(*section) error) error {
 	d := fields.Reader{Buf: payload}
 	var s section

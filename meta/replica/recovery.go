@@ -10,35 +10,38 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// found is what a raft log says of one group's replica.
+// recoveredReplica holds the state of one replica as read from the raft log.
 type found struct {
 	raftID uint64
 	st     storage
-	config []byte // at the base
+	config []byte // configuration at the base
 	hard   hardState
-	// floating: the section with the base was cut off. The entries that are left begin at or
-	// before what the KV has applied, or they would not have been cut, and the base follows from that.
+	// baseTruncated is set if the section with the base was truncated from the log. Truncation
+	// guarantees that the remaining entries start at or before the applied index in the KV, so the
+	// base can be derived from that index.
 	floating bool
-	// behind: the KV has a newer snapshot than the log, which must begin anew there before anything follows.
+	// logBehindSnapshot is set if the KV has a snapshot that is newer than the log. The log must
+	// restart at the snapshot before anything is appended.
 	behind bool
-	// stateless: the log is sound, and what the KV had is lost. See refill.go.
+	// stateless is set if the log is intact but the state in the KV is lost. See refill.go.
 	stateless bool
 	// gap is set while entries are missing (see gap.go). The commit index of later records may
-	// cover entries that the missing record replaced, so appendCommit counts instead.
+	// cover entries that the missing record replaced, so appendCommit is used instead.
 	gap          *logGap
 	appendCommit uint64 // the commit index when entries were last appended
 }
 
-// started reports whether there is more than the beginning of a new group.
+// hasStarted reports whether the replica has progressed past its bootstrap record.
 func (g *found) started() bool {
 	return g.floating || len(g.st.refs) > 0 || g.hard.term > initialTerm || g.st.base.index > 1
 }
 
-// recovery gathers what a drive's log says while it is replayed.
+// recovery accumulates the state of a drive's replicas during log replay.
 type recovery struct {
 	groups map[uint32]*found
 	dead   map[uint32]deadReplica
-	// newest is, by group, what the KV has: entries up to its applied index need no memory.
+	// kvStates holds the state in the KV for each group. Entries up to its applied index do not
+	// need to be cached.
 	newest map[uint32]*kvState
 	cache  int
 }
@@ -65,7 +68,7 @@ func (r *recovery) section(pos log.Pos, s *section) error {
 		return nil
 	}
 	if s.raftID <= r.dead[s.group].raftID {
-		return nil // written before it was dropped, carried behind by a rewrite
+		return nil // a rewrite can place a dropped replica's section after its tombstone
 	}
 	g, based := r.groups[s.group], s.flags&hasBase != 0
 	if g == nil || g.raftID < s.raftID || based && g.raftID != s.raftID { // the base may be in a gap
@@ -86,7 +89,9 @@ func (r *recovery) section(pos log.Pos, s *section) error {
 }
 
 func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
-	for len(s.entries) > 0 && g.st.has(s.entries[0].id) { // written forward. It stays where it was: positions ascend, see storage.oldest
+	// skip rewritten entries and keep their old positions, which must be ascending (see
+	// storage.oldestPos)
+	for len(s.entries) > 0 && g.st.has(s.entries[0].id) {
 		s.entries = s.entries[1:]
 	}
 	if len(s.entries) == 0 {
@@ -99,13 +104,13 @@ func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
 	entries := make([]*pb.Entry, len(s.entries))
 	for i, e := range s.entries {
 		var data []byte
-		if e.id.index > applied { // will be applied: keep it if there is room
+		if e.id.index > applied { // not applied yet, so cache the data if it fits
 			data = slices.Clone(e.data)
 		}
 		entries[i] = newEntry(e.typ, e.id, data)
 	}
 	if first := s.entries[0].id.index; g.floating && (len(g.st.refs) == 0 || first <= g.st.base.index) {
-		g.st.reset(entryID{index: first - 1}) // of unknown term; merge moves it
+		g.st.reset(entryID{index: first - 1}) // the term is unknown until reconcile fixes the base
 	}
 	if s.entries[0].id.index > g.st.last()+1 {
 		g.skipAfterGap(s.entries[len(s.entries)-1].id)
@@ -121,24 +126,26 @@ func (r *recovery) entries(g *found, pos log.Pos, s *section) error {
 	if g.appendCommit = g.hard.commit; g.gap != nil && !g.st.lastID().olderThan(g.gap.floor) {
 		g.gap = nil
 	}
-	g.st.uncache(applied) // their data were not kept
+	g.st.uncache(applied) // the data of applied entries was not loaded
 	g.st.shrink()
 	return nil
 }
 
-// initialTerm is the term of the base of a new group.
+// initialTerm is the term of a new group's base entry.
 const initialTerm = 1
 
-// errLost: the log and the KV do not fit together any more; the replica must not vote again.
+// errReplicaLost indicates that the log and the KV are inconsistent, so the replica must not vote
+// again.
 var errLost = errors.New("replica: log or state lost")
 
-// merge joins what the log and the KV say into where the replica stands. st is what the KV holds
-// or, for a replica whose KV state was never flushed, the base of its log.
+// reconcile combines the recovered log with the state in the KV, and returns the state from which
+// the replica resumes. If the replica's state was never flushed to the KV, that is the base of its
+// log.
 func (g *found) merge(kv *kvState) (*kvState, error) {
 	st := kv
 	if st == nil || st.raftID != g.raftID {
 		switch {
-		case g.floating && len(g.st.refs) == 0: // nor does anything say where it ended
+		case g.floating && len(g.st.refs) == 0: // the end of the log is unknown too
 			return nil, fmt.Errorf("%w: the log was cut and the KV has no state", errLost)
 		case g.floating, g.st.base.index > 1:
 			return g.mergeStateless(kv)
@@ -152,7 +159,7 @@ func (g *found) merge(kv *kvState) (*kvState, error) {
 	if g.floating && len(g.st.refs) == 0 {
 		g.st.reset(st.applied)
 	}
-	if st.applied.index < g.st.base.index { // the KV has lost transactions that it had flushed
+	if st.applied.index < g.st.base.index { // the KV has lost flushed transactions
 		return g.mergeStateless(kv)
 	}
 	if g.floating && st.applied.index == g.st.base.index {
@@ -160,22 +167,24 @@ func (g *found) merge(kv *kvState) (*kvState, error) {
 	}
 	switch term, err := g.st.Term(st.applied.index); {
 	case err == nil && term == st.applied.term:
-	case st.applied.index == st.installed: // the record of the newest snapshot is not in the log
+	case st.applied.index == st.installed: // the log has no record of the latest snapshot
 		g.st.reset(st.applied)
 		g.behind = true
-		if g.hard.term < st.applied.term { // nor the term in which it came, so it has not voted in it
+		// the log lacks the snapshot's term too, so the replica has not voted in that term
+		if g.hard.term < st.applied.term {
 			g.hard.term, g.hard.vote = st.applied.term, 0
 		}
 	default:
 		return nil, fmt.Errorf("%w: applied %d of term %d, the log ends at %d", errLost, st.applied.index, st.applied.term, g.st.last())
 	}
 	if g.floating && g.st.base.index < st.applied.index {
-		g.st.compact(st.applied.index) // whose term is known
+		g.st.compact(st.applied.index) // moves the base to an entry with a known term
 	}
 	return st, g.finish(st.applied.index)
 }
 
-// mergeStateless is merge for a replica that has its log alone. old is what the KV has of the group, which is of no use.
+// reconcileStateless is the variant of reconcile for a replica that has a log but no usable state.
+// old is the group's stale state in the KV, if any.
 func (g *found) mergeStateless(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: g.raftID, config: emptyConfig()}
 	if old != nil {
@@ -188,7 +197,8 @@ func (g *found) mergeStateless(old *kvState) (*kvState, error) {
 	return st, g.finish(g.st.base.index)
 }
 
-// finish checks the hard state against the entries. What was applied is committed: the log may not say so yet.
+// reconcileHardState validates the hard state against the entries. It raises the commit index to
+// applied, because the stored commit index can lag.
 func (g *found) finish(applied uint64) error {
 	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
 		return fmt.Errorf("%w: term %d, but the last entry is of term %d", errLost, g.hard.term, last)

@@ -22,7 +22,7 @@ func (s *sim) wantValue(group uint32, key string) {
 	}
 }
 
-// Odd seeds crash one of the two hosts during the move.
+// With an odd seed, one of the two hosts crashes during the move.
 func TestMoveOnlyReplica(t *testing.T) {
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestMoveOnlyReplica(t *testing.T) {
 	}
 }
 
-// The survivors crash at different points of the replacement of the lost members.
+// The survivors crash at different stages of replacing the lost members.
 func TestForcedQuorumSurvivesRestart(t *testing.T) {
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {

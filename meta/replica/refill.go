@@ -10,18 +10,21 @@ import (
 	"holdfast/internal/loglevel"
 )
 
-// A replica whose tables are lost still has its log, and with it all that it voted for and acknowledged. So it goes on as the same
-// member: it votes and takes entries, and counts for the majority. What it cannot do is lead, or apply anything, until it has the
-// state of another. Raft has no part in that: to the leader, this follower has everything.
+// Refilling a stateless replica. A replica that has lost its KV tables still has its log, including
+// all its votes and acknowledged entries. It therefore continues as the same member: it votes,
+// accepts entries and counts toward the quorum. It cannot lead or apply entries until another
+// member has sent it a snapshot, which is called a refill. Raft is not involved, because from its
+// point of view the follower is up to date.
 
-// refillTicks is how long a replica asks in vain before it says that it is lost: a leader of version 0.2 knows no other way.
+// refillTimeoutTicks is how long a replica requests a refill without a response before it reports
+// itself as lost. Leaders that run release 0.2 do not support refills.
 const refillTicks = 300
 
-// restoreStateless makes a replica that has its log alone.
+// restoreStateless registers a replica that has a log but no state.
 func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	r.stateless, r.since = true, l.tick
-	r.rangeID.Store(st.rangeID) // swept when there is another
-	// All of the log is kept: the state of a candidate can be older than what was committed here.
+	r.rangeID.Store(st.rangeID) // deleted when a snapshot replaces it
+	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
 	r.stepped, r.flushed = r.hard.commit, r.st.base.index
 	if err := r.newNode(l.cfg, r.hard.commit); err != nil {
 		return err
@@ -32,7 +35,8 @@ func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	return nil
 }
 
-// passOver acknowledges committed entries that the state to come will have.
+// skipApply acknowledges committed entries without applying them, because the expected snapshot
+// will cover them.
 func (l *loop) passOver(r *replica, m *pb.Message) {
 	for _, resp := range m.GetResponses() {
 		l.respond(r, resp)
@@ -42,24 +46,26 @@ func (l *loop) passOver(r *replica, m *pb.Message) {
 	}
 }
 
-// takesEntries reports whether a replica that has its log alone takes an append message. A learner does not: it would have everything that
-// the leader asks for, and replace a member that has a state. Nor does one whose state is here: see refill.
+// acceptsAppend reports whether a stateless replica may accept an append message. A learner must
+// not, because it would appear caught up and replace a member that has state. A replica that is
+// installing a refill must not either; see startRefill.
 func (r *replica) takesEntries(m *Message) bool {
 	if m.Learner || r.refilling {
 		return false
 	}
 	if base := &r.st.base; base.term == 0 && base.index == m.Raft.GetIndex() && m.Raft.GetTerm() >= r.hard.term {
-		base.term = m.Raft.GetLogTerm() // was cut off, so it was committed, and every leader has it
+		base.term = m.Raft.GetLogTerm() // a truncated entry was committed, so every leader has the same term for it
 	}
 	return true
 }
 
-// askCandidate asks who wants to lead for its state, if the log here is longer: raft refuses such a candidate, and nobody else may be left. With
-// the state, this replica can lead.
+// requestStateFromCandidate requests a snapshot from a candidate whose log is older than the local
+// one. Raft denies such a candidate the vote, and the group may have no other. With the snapshot,
+// this replica can become leader itself.
 func (l *loop) askCandidate(r *replica, m *Message) {
 	last := r.st.last()
 	term, err := r.st.Term(last)
-	if m.Raft.GetIndex() < r.st.base.index { // the log here does not go on from such a state
+	if m.Raft.GetIndex() < r.st.base.index { // the local log starts after any snapshot that this candidate could send
 		return
 	}
 	if err != nil || cmp.Or(cmp.Compare(m.Raft.GetLogTerm(), term), cmp.Compare(m.Raft.GetIndex(), last)) >= 0 {
@@ -68,14 +74,16 @@ func (l *loop) askCandidate(r *replica, m *Message) {
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: m.Raft.GetFrom()}})
 }
 
-// onStateRequest sends a member the state when its turn comes. The leader's answer shows the member that it need not give up.
+// onStateRequest sends a snapshot to the requesting member if there is capacity. A leader also
+// acknowledges the request, so that the member keeps waiting instead of reporting itself as lost.
 func (l *loop) onStateRequest(r *replica, from uint64) {
 	r.since = l.tick
 	if !r.config.has(from) {
 		return
 	}
 	if r.lead == raft.None && !r.stateless && !r.streamsTo(from) {
-		// By its term, raft leaves it alone, should it come late: it would take the sender for the leader.
+		// Use the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft
+		// would treat the sender as the leader.
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(uint64(initialTerm))})
 	}
 	if !r.leads() {
@@ -83,14 +91,15 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	}
 	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
 	r.needy[from] = l.tick + reportTicks
-	delete(r.lost, from) // it may have said so before it got new tables
+	delete(r.lost, from) // the member may have reported itself as lost before its KV was recreated
 	if !r.streamsTo(from) {
 		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(r.hard.term)})
 	}
 }
 
-// refill takes the state that the replica has asked for, if its log goes on from there; else raft installs it, with a new log. No
-// entries come before it is in the KV: so none is applied that a power cut could take from the log.
+// startRefill installs a requested snapshot if the local log continues from it. Otherwise it
+// returns false, and Raft installs the snapshot and resets the log. No entries are accepted until
+// the snapshot is in the KV, so no entry is applied that a power failure could remove from the log.
 func (l *loop) refill(r *replica, m *Message) bool {
 	if r.refilling || m.staged == nil {
 		return r.refilling
@@ -104,13 +113,14 @@ func (l *loop) refill(r *replica, m *Message) bool {
 		return false
 	}
 	l.drainOne(r)
-	r.refilling, r.flushed = true, at.index // from here on the log is needed
+	r.refilling, r.flushed = true, at.index // retain the log from this index on
 	l.swapIn(r, &installJob{staged: m.staged, config: config})
 	m.staged = nil
 	return true
 }
 
-// refilled goes on as after a restart: raft hands out again what was committed behind the state.
+// finishRefill recreates the Raft node as after a restart, so that Raft redelivers the entries
+// committed after the snapshot.
 func (l *loop) refilled(r *replica, job *installJob) {
 	l.drainOne(r)
 	at := job.staged.at.index

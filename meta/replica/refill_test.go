@@ -11,8 +11,8 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// TestAReplicaWithoutTablesStillVotes: its log has all that it promised. So a group of three goes on when the second of its drives loses
-// the tables and the third fails, and nobody needs a new member.
+// A stateless replica still has its log. A group of three therefore stays available, without a
+// membership change, when one drive loses its KV and another fails.
 func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -26,7 +26,7 @@ func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
 		s.crash(gone)
 		s.drives[bare].KV = replicatest.NewKV()
 		s.start(bare)
-		s.put(1, 20) // with the vote of the one, and the state of the other
+		s.put(1, 20) // needs the stateless replica's acknowledgments
 		s.wait("the state is back", 10*time.Second, func() bool {
 			index, _, err := s.host(bare).Hash(t.Context(), 1, s.drives[bare].ID)
 			return err == nil && index > 300
@@ -35,7 +35,7 @@ func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
 			t.Errorf("the members were %v and are %v", before, after)
 		}
 		s.start(gone)
-		s.crash(lead) // what has its state again can lead
+		s.crash(lead) // the refilled replica can now become leader
 		s.put(1, 20)
 		s.start(lead)
 		s.settle()
@@ -43,8 +43,8 @@ func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
 	})
 }
 
-// TestAReplicaWithoutTablesWhoseLogIsTheLongest refuses the only other member that is left, and cannot lead itself. So it gets its state from
-// that one, which does not lead either.
+// The stateless replica denies its vote to the only other member, and cannot lead without state. It
+// must get a snapshot from that member, although it is not the leader.
 func TestAReplicaWithoutTablesWhoseLogIsTheLongest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -75,7 +75,7 @@ func TestAReplicaWithoutTablesWhoseLogIsTheLongest(t *testing.T) {
 	})
 }
 
-// members are the raft IDs of a group by drive.
+// raftIDsByDrive returns the raft IDs of a group's members, keyed by drive.
 func members(t *testing.T, s *sim, group uint32) map[[16]byte]uint64 {
 	t.Helper()
 	all := map[[16]byte]uint64{}
@@ -85,7 +85,8 @@ func members(t *testing.T, s *sim, group uint32) map[[16]byte]uint64 {
 	return all
 }
 
-// loseTables cuts a host's power and takes the tables of its drive, unless another still waits for its state.
+// wipeRandomKV crashes a random host and erases its KV, unless the previously wiped host is still
+// waiting for its state.
 func (s *sim) loseTables(bare *int) {
 	if *bare >= 0 {
 		h := s.host(*bare)
@@ -108,7 +109,7 @@ func (s *sim) loseTables(bare *int) {
 	s.start(i)
 }
 
-// TestLostTablesAmongOtherFaultsLoseNothing: replicas lose their tables again and again, while power, disks and the network fail.
+// Replicas repeatedly lose their KV while power, disk and network faults are injected.
 func TestLostTablesAmongOtherFaultsLoseNothing(t *testing.T) {
 	slowtest.Integration(t)
 	for n := range few(*seeds) {

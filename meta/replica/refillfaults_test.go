@@ -15,7 +15,8 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// loseTablesOf cuts a host's power and has it come back with its raft log alone. To write tables out takes so long from then on.
+// wipeKV crashes a host and restarts it with only its raft log. Each later KV flush takes
+// flushTime.
 func (s *sim) loseTablesOf(i int, flush time.Duration) {
 	s.crash(i)
 	s.drives[i].KV = replicatest.NewKV()
@@ -23,13 +24,14 @@ func (s *sim) loseTablesOf(i int, flush time.Duration) {
 	s.start(i)
 }
 
-// cutLogs writes so much into a group that its logs are cut: without tables they do not tell its state any more.
+// forceLogTruncation writes enough to a group that its logs are truncated, so that its state cannot
+// be rebuilt from a log alone.
 func (s *sim) cutLogs(group uint32) {
 	s.put(group, 300)
 	time.Sleep(5 * time.Second)
 }
 
-// hasState reports whether the replica on a host's drive has a state.
+// hasState reports whether the replica on a host's drive has state in its KV.
 func (s *sim) hasState(i int, group uint32) bool {
 	h := s.host(i)
 	if h == nil {
@@ -39,7 +41,7 @@ func (s *sim) hasState(i int, group uint32) bool {
 	return err == nil
 }
 
-// write puts values into a group, one every so often, until the function that it returns is called.
+// startWrites writes to a group at the given interval until stop is called.
 func (s *sim) write(group uint32, every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	done := make(chan struct{})
@@ -52,8 +54,8 @@ func (s *sim) write(group uint32, every time.Duration) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// TestAPowerCutAfterARefillCostsNoReplica: the disk of the drive that has its state again is behind, and what its group has committed must
-// not be in its tables before it is in its log.
+// The refilled replica has a slow log. Committed entries must not reach its KV before they are in
+// its log.
 func TestAPowerCutAfterARefillCostsNoReplica(t *testing.T) {
 	slowtest.Integration(t)
 	for offset := range 8 {
@@ -64,13 +66,13 @@ func TestAPowerCutAfterARefillCostsNoReplica(t *testing.T) {
 			stop := s.write(1, []time.Duration{5 * time.Millisecond, 30 * time.Millisecond}[offset%2])
 			s.chunk = 20 * time.Millisecond
 			s.loseTablesOf(bare, time.Second)
-			time.Sleep(1500 * time.Millisecond) // the state is on its way
+			time.Sleep(1500 * time.Millisecond) // the snapshot is now in flight
 			s.drives[bare].Disk.Slow(4 * time.Second)
 			s.wait("the state is back", 20*time.Second, func() bool { return s.hasState(bare, 1) })
 			time.Sleep(time.Duration(6+offset) * 100 * time.Millisecond)
 			_ = s.drives[bare].KV.Flush(t.Context(), 0)
 			s.crash(bare)
-			s.start(bare) // sim fails the test if a replica is lost
+			s.start(bare) // fails the test if a replica is lost
 			stop()
 			s.settle()
 			s.close()
@@ -78,7 +80,7 @@ func TestAPowerCutAfterARefillCostsNoReplica(t *testing.T) {
 	}
 }
 
-// TestAReplicaGetsItsStateWhileItsGroupIsBusy: more is written while the state travels than a log keeps.
+// More entries are written during the snapshot than a log normally retains.
 func TestAReplicaGetsItsStateWhileItsGroupIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -95,7 +97,8 @@ func TestAReplicaGetsItsStateWhileItsGroupIsBusy(t *testing.T) {
 	})
 }
 
-// TestReplicasWaitForTheirStateInTurn: a leader sends few states at once. Those that wait for longer are not lost.
+// A leader sends only a few snapshots concurrently. Replicas that have to wait longer must not be
+// reported as lost.
 func TestReplicasWaitForTheirStateInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 7)
@@ -123,7 +126,7 @@ func TestReplicasWaitForTheirStateInTurn(t *testing.T) {
 	})
 }
 
-// TestALearnerWithoutStateDoesNotReplaceAMember: its log alone has everything that the leader asks for.
+// Judging by its log alone, the stateless learner would appear to have caught up.
 func TestALearnerWithoutStateDoesNotReplaceAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 4, 3, 1)
@@ -148,7 +151,7 @@ func TestALearnerWithoutStateDoesNotReplaceAMember(t *testing.T) {
 	})
 }
 
-// TestAPowerCutAfterALearnersStateCostsNoReplica: its disk is behind, and the log must know of it before the tables do.
+// The learner has a slow log, which must record the learner before the snapshot reaches the KV.
 func TestAPowerCutAfterALearnersStateCostsNoReplica(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -157,21 +160,22 @@ func TestAPowerCutAfterALearnersStateCostsNoReplica(t *testing.T) {
 		lead := s.waitLeads(1)
 		from, to := s.outsider(1, lead)
 		s.drives[s.at(to)].Disk.Slow(5 * time.Second)
-		stop := s.write(1, time.Millisecond) // so much that the leader cannot keep it for the learner
+		stop := s.write(1, time.Millisecond) // write more than the leader can retain for the learner
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = s.host(lead).MoveReplica(ctx, 1, from, to) }()
 		s.wait("a learner has its state", time.Minute, func() bool { return s.hasState(s.at(to), 1) })
 		stop()
 		cancel()
 		s.crash(s.at(to))
-		s.start(s.at(to)) // sim fails the test if a replica is lost
+		s.start(s.at(to)) // fails the test if a replica is lost
 		s.moveAnywhere(1, from, to)
 		s.settle()
 		s.close()
 	})
 }
 
-// outsider is a drive without a replica of a group, and a member that does not lead it.
+// pickMoveDrives returns the drive of a follower in the group, and a drive without a replica of the
+// group.
 func (s *sim) outsider(group uint32, lead int) (member, outside id.Drive) {
 	members := s.host(lead).Status(s.t.Context()).Groups[group].Members
 	for _, d := range s.drives {
@@ -184,14 +188,15 @@ func (s *sim) outsider(group uint32, lead int) (member, outside id.Drive) {
 	return member, outside
 }
 
-// TestAStuckLeaderGoesToADriveThatWasSlow rather than to nobody.
+// A stalled leader must step down even if all other drives have declined leadership because they
+// were slow.
 func TestAStuckLeaderGoesToADriveThatWasSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.put(1, 5)
 		stop := s.write(1, 20*time.Millisecond)
 		seen := map[int]bool{}
-		for len(seen) < 2 { // one after the other is slow for a while
+		for len(seen) < 2 { // make each leader slow in turn
 			lead := s.waitLeads(1)
 			if seen[lead] {
 				t.Fatalf("host %d leads again", lead)
@@ -215,7 +220,8 @@ func TestAStuckLeaderGoesToADriveThatWasSlow(t *testing.T) {
 	})
 }
 
-// cutTo removes from a disk all records before the one with a group's last entry, as if the log had been cut there.
+// truncateToLastEntry removes all records before the one that holds a group's last entry, as log
+// truncation would.
 func cutTo(t *testing.T, d *replicatest.Disk, group uint32) {
 	t.Helper()
 	from := uint64(0)
@@ -250,13 +256,13 @@ func cutTo(t *testing.T, d *replicatest.Disk, group uint32) {
 	}
 }
 
-// TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken: all that is left of a drive is an entry that was never committed, and what was before
-// it is known by its index alone. The group needs the drive.
+// The drive has only one uncommitted entry left, and the term of the preceding entry is unknown.
+// The group needs this drive for its quorum.
 func TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
 			for _, d := range s.drives {
-				d.Disk.SegmentBytes = 1 // a record each
+				d.Disk.SegmentBytes = 1 // one record per segment
 			}
 		})
 		s.cutLogs(1)
@@ -274,7 +280,7 @@ func TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken(t *testing.T) {
 		}
 		s.wait("another leads", 20*time.Second, func() bool { return s.leads(1) >= 0 && s.leads(1) != old })
 		lead := s.leads(1)
-		s.crash(3 - old - lead) // before it has the first entry of that leader
+		s.crash(3 - old - lead) // before it receives the new leader's first entry
 		s.crash(old)
 		cutTo(t, s.drives[old].Disk, 1)
 		s.drives[old].KV = replicatest.NewKV()
@@ -282,7 +288,7 @@ func TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken(t *testing.T) {
 		s.mu.Lock()
 		s.cut, s.delay = map[[2]int]bool{}, 5*time.Millisecond
 		s.mu.Unlock()
-		s.cfg.Logger = testLogger(t) // the system group is lost on that drive
+		s.cfg.Logger = testLogger(t) // bypass leaderWatch, because this drive's system group replica is lost
 		s.start(old)
 		s.wait("the two commit", 20*time.Second, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

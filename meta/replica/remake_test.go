@@ -13,8 +13,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAReplicaIsNotMadeAnewWhileItsVoteIsNeeded: one that could not read its state still votes, and the new one in its place
-// does not before it has everything. With another member down the group would never get that far.
+// A replica that cannot read its state still votes, but its replacement cannot vote until it has
+// caught up. With another member offline, the group would lose its quorum.
 func TestAReplicaIsNotMadeAnewWhileItsVoteIsNeeded(t *testing.T) {
 	for _, members := range []int{1, 3} {
 		t.Run(fmt.Sprint("members=", members), func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestAReplicaIsNotMadeAnewWhileItsVoteIsNeeded(t *testing.T) {
 					t.Fatal("the replica can read its state")
 				}
 				failing.Store(false)
-				time.Sleep(3 * time.Second) // another leads, if there is one
+				time.Sleep(3 * time.Second) // wait for the leadership transfer, if there is another member
 				down := (bad + 1) % members
 				if down == s.waitLeads(1) {
 					down = (bad + 2) % members

@@ -6,8 +6,9 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// remembering is what queries read: the replica's range, where versions stood that were deleted, and what the KV remembers of the
-// range, if it is an fsm.Skipper.
+// queryReader is the view of a replica that queries use. It combines the replica's range, the
+// positions of deleted versions and, if the transaction is an fsm.Skipper, the KV's cache of
+// skippable key spans.
 type remembering struct {
 	*ranged
 	*fsm.Deleted

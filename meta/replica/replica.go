@@ -15,7 +15,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// replica is one group's replica on one drive. But for the atomics it belongs to the drive's loop.
+// replica is the replica of one group on one drive. Unless noted otherwise, its non-atomic fields
+// are owned by the drive's loop.
 type replica struct {
 	group uint32
 	id    uint64 // raft ID
@@ -23,88 +24,94 @@ type replica struct {
 	st    *storage
 	gap   *logGap // nil unless entries are missing from the log
 
-	hard   hardState // raft's newest
-	kept   hardState // what the log has, or is about to; commit may lag
+	hard   hardState // latest hard state from Raft
+	kept   hardState // hard state last written to the log, whose commit index may lag
 	lead   uint64
 	state  raft.StateType
 	config *groupConfig
-	// baseConfig is the encoded configuration at the base of the log. It matters while the base
-	// is the group's beginning; later the KV has a newer one for certain.
+	// baseConfig is the encoded configuration at the base of the log. It is only needed while the
+	// base is the bootstrap entry. After that, the KV always has a newer configuration.
 	baseConfig []byte
-	peers      map[uint64]id.Drive // where replicas that are not in config write from
-	dirty      bool                // is in loop.dirty
-	gone       bool                // was dropped: whatever still comes in for it is ignored
-	lastSeq    uint64              // of the last batch that holds something of it
+	peers      map[uint64]id.Drive // drives of senders that are not in config
+	dirty      bool                // whether the replica is in loop.dirty
+	gone       bool                // whether the replica was stopped; late events for it are ignored
+	lastSeq    uint64              // sequence number of the last batch with a section for this replica
 
-	incoming []*proposal // of this turn
-	unplaced []*proposal // proposed, in order, not yet seen in the log
-	awaiting []*proposal // in the log, ascending
-	reads    []*read     // for the next question
-	asking   []*read     // the question on its way
+	incoming []*proposal // proposals received in the current iteration
+	unplaced []*proposal // proposals passed to Raft that have no log index yet, in order
+	awaiting []*proposal // proposals in the log, in index order
+	reads    []*read     // reads waiting for the next ReadIndex request
+	asking   []*read     // reads covered by the ReadIndex request in flight
 	question uint64
-	// confirmed reads wait for the applier.
+	// confirmed holds the reads that are waiting for the applier.
 	confirmed []confirmedReads
-	held      []*pb.Message // messages that can wait: commit indexes, answers to heartbeats
-	late      division      // a leader's followers
-	heir      uint64        // a leader's: the follower that it wants to hand over to as soon as it has everything
+	held      []*pb.Message // delayed commit index updates and heartbeat responses
+	late      division      // leader only: which followers are replicated to lazily
+	heir      uint64        // leader only: the follower that becomes leader once it has caught up
 
-	heardLeader uint64            // tick of the leader's last message
-	campaignAt  uint64            // tick at which to campaign if there is no leader; 0 = never
-	barred      barred            // a leader's: commands that it must not take any more
-	suspects    map[id.Drive]bool // drives that are probably gone, the leader's among them
-	// A leader's: when it last heard of members, and those that told that they are lost.
+	heardLeader uint64            // tick of the last message from the leader
+	campaignAt  uint64            // tick at which to campaign if there is no leader; 0 means never
+	barred      barred            // leader only: requests that must be rejected
+	suspects    map[id.Drive]bool // drives that have probably failed, including the leader's
+	// contacts and the following fields track the other members. Most are used only by a leader.
 	heardFrom  map[uint64]heard
-	firstIndex uint64 // of the term in which it leads
-	ledFrom    uint64 // tick since which it leads
-	inStep     bool   // its heartbeats leave with those of others
+	firstIndex uint64 // first log index of the leader's term
+	ledFrom    uint64 // tick at which the replica became leader
+	inStep     bool   // whether alignHeartbeats has run in this term
 	lost       map[uint64]bool
-	needy      map[uint64]uint64 // members without state, and the tick until which that counts
+	needy      map[uint64]uint64 // stateless members, and the tick at which each report expires
 	questions  *questions
-	ahead      ahead               // a leader's
-	spared     map[id.Drive]uint64 // drives that were told to go, and until which tick they are believed to
+	ahead      ahead               // leader only
+	spared     map[id.Drive]uint64 // drives approved for removal, and the tick at which each approval expires
 	unsettled  unsettled
 	reached    reached
-	givenUp    map[uint64]bool            // members that the replica speaks for, and whether one is lost and has no stand-in yet; see goon.go
-	leaving    map[uint64]id.Drive        // members that left, and are to be told when it is safe
-	sparing    map[id.Drive]chan<- string // a follower's: where the answer to the last question about each drive goes
-	termStart  uint64                     // leader: first index of its term, until it is applied
+	// members this replica votes for, mapped to true until they have a placeholder; see
+	// forcequorum.go
+	givenUp    map[uint64]bool
+	leaving    map[uint64]id.Drive        // removed members to notify once that is safe
+	sparing    map[id.Drive]chan<- string // follower only: reply channel of the latest removal check for each drive
+	termStart  uint64                     // leader only: first index of the term, reset to 0 once it is applied
 	staged     *stagedRange
 	installing bool
-	// stateless: it has its log, and waits for the state of another since a tick; see refill.go.
+	// stateless is set while the replica has a log but is waiting for a snapshot of the state; see
+	// refill.go.
 	stateless bool
-	refilling bool // the state is here, and on its way into the KV
+	refilling bool // whether the snapshot has arrived and is being installed
 	since     uint64
-	behind    []*pb.Message // storage messages that wait for an install
+	behind    []*pb.Message // storage messages waiting for a snapshot installation
 	sending   map[uint64]*transfer
-	received  copied // of the newest snapshot
+	received  copied // progress of the latest incoming snapshot
 
-	term, committed atomic.Uint64 // as in hard; see near.go
+	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
 
-	applied   atomic.Uint64 // index, after its transaction committed
+	applied   atomic.Uint64 // applied index, updated after the transaction commits
 	rangeID   atomic.Uint64
 	hint      atomic.Pointer[hint]
-	suspect   atomic.Pointer[time.Time] // when it last handed over because it could not read its state
-	badTables atomic.Bool               // a read has met damage in the KV
-	// The applier's: it found damage and applies nothing more; the newest snapshot swapped in.
+	suspect   atomic.Pointer[time.Time] // time of the last read failure that triggered a leadership transfer
+	badTables atomic.Bool               // whether a read has found corruption in the KV
+	// The applier owns broken and installed. It sets broken when it finds corruption, and then
+	// applies no more entries. installed is the index of the latest installed snapshot.
 	broken    bool
 	installed uint64
-	recent    recent // the applier's, too
-	deletions uint64 // the applier's, too
-	// The applier's: the lowest key that was deleted in the bucket of the last deletion, and whether it was not looked at.
+	recent    recent // owned by the applier
+	deletions uint64 // owned by the applier
+	// firstDeleted is the lowest deleted key in the bucket of the latest deletion, and firstIsNew
+	// is set until that key is sampled. The applier owns both.
 	firstDeleted deletion
 	firstIsNew   bool
 	results      results
 	deleted      fsm.Deleted
-	stepped      uint64 // applied index that raft knows
-	// flushed is the applied index that the KV's tables hold. Owned by the loop.
+	stepped      uint64 // applied index as last reported to Raft
+	// flushed is the highest applied index that the KV has flushed. It is owned by the loop.
 	flushed uint64
 }
 
 func (r *replica) leads() bool { return r.state == raft.StateLeader }
 
-// newNode builds raft's part from what storage, config and applied say.
+// initRaftNode creates r.node from the replica's storage and configuration and the given applied
+// index.
 func (r *replica) newNode(cfg *Config, applied uint64) (err error) {
-	defer func() { // the library panics on states that it cannot be in
+	defer func() { // the Raft library panics on invalid state
 		if p := recover(); p != nil {
 			err = fmt.Errorf("replica: group %d: %v", r.group, p)
 		}
@@ -143,11 +150,11 @@ func decodeQuestion(b []byte) uint64 {
 	return binary.LittleEndian.Uint64(b)
 }
 
-// keptResults is how many results of applied entries a replica remembers: for proposers whose
-// leader went away before it could answer.
+// resultCacheSize is the number of results that a replica caches, for proposers whose leader failed
+// before it responded.
 const keptResults = 512
 
-// results remembers what the newest entries came to.
+// resultCache holds the results of the most recently applied entries.
 type results struct {
 	mu   sync.Mutex
 	ring [keptResults]keptResult
@@ -167,7 +174,7 @@ func (k *results) put(entries []*pb.Entry, results []*metapb.Result) {
 	}
 }
 
-// at is what was applied at an index, if it is still known.
+// lookup returns the result of the entry at index, if it is still cached.
 func (k *results) at(index uint64) (keptResult, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -9,36 +9,35 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// outcome ends a proposal.
+// proposalResult is the result or the error of a proposal.
 type outcome struct {
 	result *metapb.Result
 	err    error
 }
 
-// proposal is a command, or a change of configuration, on its way through the log. Until the
-// loop has taken it from the inbox it belongs to the inbox, then to the loop, and from the hand-over
-// to the applier on to that.
+// proposal is a pending command or configuration change. Ownership passes from the inbox to the
+// loop, and then to the applier.
 type proposal struct {
 	group uint32
 	data  []byte
-	cmd   *metapb.Command // data, decoded; until it has a place
+	cmd   *metapb.Command // decoded form of data, kept until the proposal has a log index
 	conf  *pb.ConfChangeV2
-	term  uint64       // the only one in which it may get into the log; 0 = any
-	after uint64       // index that was committed before
-	at    entryID      // its place, once raft has given it one
-	done  chan outcome // has room for one: nobody waits to answer
+	term  uint64       // the only term in which the proposal may be appended; 0 means any
+	after uint64       // an index that was committed before the proposal was submitted
+	at    entryID      // index and term, once Raft has assigned them
+	done  chan outcome // capacity 1, so that sending the result never blocks
 }
 
 func newProposal(group uint32, data []byte) *proposal {
 	return &proposal{group: group, data: data, done: make(chan outcome, 1)}
 }
 
-// finish answers; only the first answer counts.
+// finish completes the proposal. Only the first result is delivered.
 func (p *proposal) finish(o outcome) { trySend(p.done, o) }
 
 func (p *proposal) fail(err error) { p.finish(outcome{err: err}) }
 
-// lost answers that the outcome is unknown.
+// failUnknown fails the proposal with an UnknownError.
 func (p *proposal) lost() {
 	u := &UnknownError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
 	if u.Index == 0 {
@@ -47,8 +46,8 @@ func (p *proposal) lost() {
 	p.fail(u)
 }
 
-// read is a request to be told when a leader has confirmed that it leads, and has applied what was
-// committed when the request was made.
+// readRequest completes when the leader has confirmed its leadership and applied every entry that
+// was committed when the request was made.
 type read struct {
 	group uint32
 	done  chan readOutcome
@@ -59,20 +58,20 @@ type readOutcome struct {
 	err     error
 }
 
-// finishReads answers reads; only the first answer to each counts.
+// finishReads completes reads. Only the first result for each read is delivered.
 func finishReads(o readOutcome, reads ...*read) {
 	for _, q := range reads {
 		trySend(q.done, o)
 	}
 }
 
-// confirmedReads wait for the replica to apply up to index.
+// confirmedReads holds reads that are waiting for the replica to apply index.
 type confirmedReads struct {
 	index uint64
 	reads []*read
 }
 
-// onProposals hands the proposals of each group to raft in one message.
+// onProposals passes proposals to Raft, batched by group.
 func (l *loop) onProposals(all []*proposal) {
 	var touched []*replica
 	for _, p := range all {
@@ -95,7 +94,7 @@ func (l *loop) onProposals(all []*proposal) {
 	}
 }
 
-// proposeSome proposes as many of ps as fit one message and returns how many.
+// proposeBatch proposes as many of ps as fit in one message, and returns the number consumed.
 func (l *loop) proposeSome(r *replica, ps []*proposal) int {
 	n, size := 0, 0
 	for n < len(ps) && (n == 0 || size+len(ps[n].data) <= maxProposalBytes) {
@@ -107,7 +106,9 @@ func (l *loop) proposeSome(r *replica, ps []*proposal) int {
 		entries[i] = &pb.Entry{Data: p.data}
 	}
 	err := r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: entries})
-	if err != nil { // not appended: no quorum keeps up, or the leader is about to hand over
+	// nothing was appended, because too many entries are uncommitted or a leadership transfer is in
+	// progress
+	if err != nil {
 		for _, p := range ps[:n] {
 			p.fail(ErrOverloaded)
 		}
@@ -117,8 +118,9 @@ func (l *loop) proposeSome(r *replica, ps []*proposal) int {
 	return n
 }
 
-// place pairs the entries that a leader just appended with the proposals they came from: both are in
-// the order in which raft took them, and nothing else has data. So the commands need not be decoded again.
+// assignIndexes matches newly appended entries to their proposals, and caches the decoded commands.
+// Both lists are in the order in which Raft accepted them, and only proposals produce entries with
+// data.
 func (r *replica) place(entries []*pb.Entry, known *decoded) {
 	n := 0
 	for _, e := range entries {
@@ -140,7 +142,8 @@ func (r *replica) place(entries []*pb.Entry, known *decoded) {
 	r.unplaced = slices.Delete(r.unplaced, 0, n)
 }
 
-// claim takes the proposals that committed entries answer; the result is as long as entries, or nil.
+// takeProposals removes and returns the proposals for the committed entries. The result is parallel
+// to entries, or nil if there are none.
 func (r *replica) claim(entries []*pb.Entry) []*proposal {
 	var out []*proposal
 	first, last := entries[0].GetIndex(), entries[len(entries)-1].GetIndex()
@@ -159,23 +162,23 @@ func (r *replica) claim(entries []*pb.Entry) []*proposal {
 	return out
 }
 
-// abandon answers everyone who waits for a leadership that is over.
+// failPendingRequests fails all pending proposals and reads when the replica's leadership ends.
 func (r *replica) abandon() {
 	for _, p := range slices.Concat(r.awaiting, r.unplaced, r.incoming) {
 		p.lost()
 	}
 	r.awaiting, r.unplaced, r.incoming = nil, nil, nil
-	r.barred = nil // of a term that is over
+	r.barred = nil // fencing only applies within a term
 	finishReads(readOutcome{err: ErrReadLost}, slices.Concat(r.reads, r.asking)...)
-	for _, c := range r.confirmed { // the applier may never get there: that is why some leaders hand over
+	for _, c := range r.confirmed { // the applier may be stalled and never reach these indexes
 		finishReads(readOutcome{err: ErrReadLost}, c.reads...)
 	}
 	r.reads, r.asking, r.confirmed = nil, nil, nil
 	r.held = r.held[:0]
 }
 
-// onReads collects reads; one question a group is on its way at a time, and what comes in
-// meanwhile joins the next.
+// onReads queues reads. Each group has at most one ReadIndex request in flight, and reads that
+// arrive in the meantime share the next one.
 func (l *loop) onReads(all []*read) {
 	for _, q := range all {
 		r := l.replicas[q.group]
@@ -192,7 +195,7 @@ func (l *loop) onReads(all []*read) {
 	}
 }
 
-// ask sends the collected reads as one question to the group.
+// sendReadIndex sends one ReadIndex request for all queued reads, unless one is already in flight.
 func (l *loop) ask(r *replica) {
 	if r.asking != nil || len(r.reads) == 0 {
 		return
@@ -203,13 +206,13 @@ func (l *loop) ask(r *replica) {
 	l.touch(r)
 }
 
-// onReadState takes raft's answer to the question.
+// onReadState handles the response to a ReadIndex request.
 func (l *loop) onReadState(r *replica, rs raft.ReadState) {
 	if r.asking == nil || decodeQuestion(rs.RequestCtx) != r.question {
 		return
 	}
-	// A lone voter is not made to wait by raft until it has committed an entry of its term: after a restart its commit index may
-	// be older than what it has acknowledged.
+	// Raft does not make a sole voter wait until it has committed an entry in its term. After a
+	// restart, its commit index can therefore be lower than an index it has acknowledged.
 	confirmed := confirmedReads{index: max(rs.Index, r.termStart), reads: r.asking}
 	r.asking = nil
 	if r.applied.Load() >= confirmed.index {
@@ -220,7 +223,7 @@ func (l *loop) onReadState(r *replica, rs raft.ReadState) {
 	l.ask(r)
 }
 
-// releaseReads lets those go that waited for the applier.
+// finishAppliedReads completes the confirmed reads whose index has been applied.
 func (r *replica) releaseReads() {
 	applied := r.applied.Load()
 	for len(r.confirmed) > 0 && r.confirmed[0].index <= applied {

@@ -9,7 +9,7 @@ import (
 	"holdfast/meta/client"
 )
 
-// TestAHostThatResignsCostsNoElection: its groups are led elsewhere before it stops.
+// All leaderships move to other hosts before the host stops.
 func TestAHostThatResignsCostsNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 3, 5, 5, 4)

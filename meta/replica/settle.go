@@ -11,26 +11,29 @@ import (
 )
 
 const (
-	// jointTicks is how long a leader leaves it to raft to get its group out of a joint
-	// configuration. Raft proposes that when it applies an entry; if it was dropped then, because
-	// leadership was about to be handed over, and no other entry comes, nobody would.
+	// jointTimeoutTicks is how long a leader waits for Raft to leave a joint configuration
+	// automatically. Raft only proposes that when it applies an entry. If the proposal is dropped
+	// during a leadership transfer and the group is idle, Raft never retries.
 	jointTicks = 10
-	// learnerTicks is how long a learner may stay that no move cares about any more: longer
-	// than it takes to call an interrupted MoveReplica again.
+	// learnerTimeoutTicks is how long a learner is kept while no move is running. It is longer than
+	// the time it takes to retry an interrupted MoveReplica.
 	learnerTicks = 300
 )
 
-// unsettled is what a leader remembers of changes of members.
+// membershipState is a leader's record of membership changes in progress.
 type unsettled struct {
-	joint, learner uint64 // ticks since when there are such; 0 = there are none
-	// open: a majority of the voters may not know that the present configuration is in force.
+	joint, learner uint64 // ticks since which the group has been joint or had a learner; 0 if not
+	// unannounced is set while a quorum of voters may not know that the current configuration is
+	// committed.
 	open    bool
-	changed bool // since the last look
-	// spread is the index of the first entry that cannot reach a follower without that news: it is appended after that was so.
+	changed bool // whether the membership changed since the last check
+	// announceIndex is the index of the first entry appended after the change was committed. A
+	// follower that has this entry knows of the change.
 	spread uint64
 }
 
-// noteRemoved remembers who left by a change of configuration.
+// onMembershipChange schedules the announcement of a new configuration, and queues notifications
+// for the removed members.
 func (r *replica) noteRemoved(old *groupConfig) {
 	r.unsettled.open, r.unsettled.changed = true, true
 	for raftID, drive := range old.members {
@@ -40,23 +43,24 @@ func (r *replica) noteRemoved(old *groupConfig) {
 	}
 }
 
-// removed has a replica told that it left, when that may be.
+// queueRemovalNotice makes a leader notify a removed replica as soon as that is safe.
 func (r *replica) removed(raftID uint64, drive id.Drive) {
 	if r.leads() {
 		r.leaving[raftID] = drive
 	}
 }
 
-// inform has the voters learn that the present configuration is in force, as it was committed before. The leader knows it first; should
-// it vanish, those who think that the old one still counts would need the votes of members that are gone. An entry tells them: it carries
-// the commit index. When a majority knows, the leader dismisses those who left, and they drop themselves.
+// announceMembership makes sure that a quorum of voters knows that the current configuration is
+// committed. If the leader failed before that, voters with the old configuration could need votes
+// from removed members. The leader therefore appends an entry, which carries the commit index. Once
+// a quorum has it, the leader notifies the removed members, which then drop themselves.
 func (l *loop) inform(r *replica) {
 	news := &r.unsettled
 	if !r.leads() || !news.open && len(r.leaving) == 0 {
 		return
 	}
 	if news.changed {
-		l.drain() // everything that was appended before is in r.st
+		l.drain() // make sure that r.st has all entries appended so far
 		news.changed, news.spread = false, r.st.last()+1
 	}
 	if r.config.joint() || !r.leads() {
@@ -74,10 +78,10 @@ func (l *loop) inform(r *replica) {
 	for raftID, drive := range r.leaving {
 		l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID})
 	}
-	clear(r.leaving) // should the message get lost, they will ask
+	clear(r.leaving) // if a notification is lost, the isolated replica check triggers another
 }
 
-// settleMembers ends, at the leader, what an interrupted change of members left.
+// finishMembershipChanges makes a leader complete or clean up interrupted membership changes.
 func (l *loop) settleMembers(r *replica) {
 	if !r.leads() {
 		return
@@ -112,7 +116,8 @@ func (l *loop) settleMembers(r *replica) {
 	}
 }
 
-// leaveJoint proposes what raft itself proposes: raft refuses it while another change is on its way.
+// proposeLeaveJoint proposes to leave the joint configuration, as Raft does automatically. Raft
+// ignores the proposal while another change is pending.
 func (l *loop) leaveJoint(r *replica) {
 	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "leaving a joint configuration", "drive", l.drive.ID, "group", r.group)
 	_ = r.node.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.id), Entries: []*pb.Entry{{Type: pb.EntryConfChangeV2.Enum()}}})

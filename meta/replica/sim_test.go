@@ -22,27 +22,27 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// sim is a cluster of hosts with one drive each, or more, joined by a network that loses, delays,
-// duplicates and reorders messages. It runs in the fake time of a synctest bubble.
+// sim is a simulated cluster of hosts with one or more drives each. Its network can drop, delay,
+// duplicate and reorder messages. It runs in the simulated time of a synctest bubble.
 type sim struct {
 	t      testing.TB
-	cfg    replica.Config // without drives
+	cfg    replica.Config // shared by all hosts, with Drives unset
 	drives []*replicatest.Drive
-	per    int // drives a host
+	per    int
 
 	mu    sync.Mutex
 	rng   *rand.Rand
-	hosts []*replica.Host // nil: down
-	cut   map[[2]int]bool // from, to
+	hosts []*replica.Host // nil for a host that is down
+	cut   map[[2]int]bool // blocked links, as {from, to}
 	loss  float64
-	takes []int         // batches with entries that each host was sent
-	sends atomic.Int64  // batches of any kind
-	delay time.Duration // at most
-	chunk time.Duration // what a piece of a snapshot takes at least
-	hangs []time.Time   // until when the disks of each host hang
-	// late is how much longer messages from one host to another take.
+	takes []int         // number of batches with entries sent to each host
+	sends atomic.Int64  // total number of batches sent
+	delay time.Duration // maximum random message delay
+	chunk time.Duration // minimum time to transfer one snapshot chunk
+	hangs []time.Time   // time until which each host's disks hang
+	// extraLatency returns the additional delay for messages between two hosts.
 	late func(from, to int) time.Duration
-	// deafLearners has all messages to learners get lost.
+	// dropLearnerMessages makes the network drop all messages to learners.
 	deafLearners atomic.Bool
 
 	leaders leaderWatch
@@ -53,12 +53,12 @@ func newSim(t testing.TB, seed uint64, drives, factor int, groups uint32) *sim {
 	return newSimOf(t, seed, drives, 1, factor, groups)
 }
 
-// newSimOf has per drives at each host.
+// newMultiDriveSim returns a sim with several drives per host.
 func newSimOf(t testing.TB, seed uint64, hosts, per, factor int, groups uint32) *sim {
 	return newSimWith(t, seed, hosts, per, factor, groups, func(*sim) {})
 }
 
-// newSimWith has what change changes, too.
+// newCustomSim is like newMultiDriveSim, but calls configure before it starts the hosts.
 func newSimWith(t testing.TB, seed uint64, hosts, per, factor int, groups uint32, change func(*sim)) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]int]bool{}, per: per}
 	s.drives = testDrives(hosts * per)
@@ -85,7 +85,7 @@ func newSimWith(t testing.TB, seed uint64, hosts, per, factor int, groups uint32
 	return s
 }
 
-// dismissLonely has replicas that hear nothing ask whoever leads, as processes that can find each other do.
+// checkIsolatedReplicas periodically reports isolated replicas to their leaders, as real nodes do.
 func (s *sim) dismissLonely() {
 	for {
 		select {
@@ -122,10 +122,10 @@ func (s *sim) start(i int) {
 	s.mu.Unlock()
 }
 
-// of are the drives of a host.
+// hostDrives returns the drives of host i.
 func (s *sim) of(i int) []*replicatest.Drive { return s.drives[i*s.per : (i+1)*s.per] }
 
-// crash cuts the power of a host.
+// crash simulates a power loss on host i.
 func (s *sim) crash(i int) {
 	s.mu.Lock()
 	h := s.hosts[i]
@@ -154,7 +154,7 @@ func (s *sim) upTo(d time.Duration) time.Duration {
 	return time.Duration(s.rng.Int64N(int64(d)))
 }
 
-// hang has the disks of a host neither answer nor fail for a while.
+// hangDisks blocks the disks of host i for duration d.
 func (s *sim) hang(i int, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,20 +173,20 @@ func (s *sim) intN(n int) int {
 	return s.rng.IntN(n)
 }
 
-// close stops all.
+// close stops all hosts.
 func (s *sim) close() {
 	for i := range s.hosts {
 		if h := s.host(i); h != nil {
 			_ = h.Close()
 		}
 	}
-	time.Sleep(time.Second) // what was on its way arrives
+	time.Sleep(time.Second) // let in-flight messages arrive
 }
 
-// at is the host that has a drive.
+// hostIndex returns the index of the host that has drive.
 func (s *sim) at(drive id.Drive) int { return (int(drive[15]) - 1) / s.per }
 
-// link is a host's way to the others.
+// simTransport connects one host to the simulated network.
 type link struct {
 	s    *sim
 	from int
@@ -236,7 +236,7 @@ func (l link) deliver(m replica.Message, to int, delay time.Duration) {
 		arrive()
 		return
 	}
-	go func() { // not AfterFunc: the race detector of Go 1.26 crashes on it in a bubble
+	go func() { // avoid AfterFunc, which crashes the Go 1.26 race detector in a synctest bubble
 		time.Sleep(delay)
 		arrive()
 	}()
@@ -261,12 +261,13 @@ func (l link) Stream(ctx context.Context, head replica.SnapshotHead, next func()
 	})
 }
 
-// everywhere is all hosts as one, as a client across the network would see them.
+// simRouter is a client.Host that forwards each request to the host that leads the group.
 type everywhere struct{ s *sim }
 
 func (e everywhere) Groups() uint32 { return e.s.cfg.Groups }
 
-// each tries the hosts from a random one on until one does not say that it does not lead.
+// tryHosts calls f on each host, starting at a random one, until f returns something other than a
+// NotLeader error.
 func (e everywhere) each(f func(h *replica.Host) error) error {
 	err := error(replica.ErrNotLeader)
 	first := e.s.intN(len(e.s.hosts))
@@ -308,11 +309,11 @@ func (e everywhere) Full(uint32) bool                    { return false }
 func (e everywhere) Changed() <-chan struct{}            { return nil }
 func (e everywhere) WaitReady(ctx context.Context) error { return ctx.Err() }
 
-// leaderWatch reads raft's log: no term may have two leaders.
+// leaderWatch is a log handler that fails the test if a term has two leaders or a replica is lost.
 type leaderWatch struct {
 	slog.Handler
 	t    testing.TB
-	seen *sync.Map // group and term → raft ID
+	seen *sync.Map // maps group and term to the leader's raft ID
 }
 
 var becameLeader = regexp.MustCompile(`became leader at term (\d+)$`)
@@ -346,22 +347,22 @@ func (w leaderWatch) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// op is one finished operation on a register: where it stands in the group's history.
+// op is a completed operation on a register, with its position in the group's history.
 type op struct {
 	start, end time.Time
 	group      uint32
 	key        string
 	wrote      bool
-	index      uint64 // written at, or of the value that was read
+	index      uint64 // log index of the write, or of the value that was read
 	old        register
 	value      string
 }
 
-// history gathers operations; it is checked when all is over.
+// history collects operations for checking at the end of a test.
 type history struct {
 	mu  sync.Mutex
 	ops []op
-	// unknown counts writes whose outcome was never told.
+	// unknown is the number of writes whose outcome is unknown.
 	unknown int
 }
 
@@ -371,9 +372,9 @@ func (h *history) add(o op) {
 	h.ops = append(h.ops, o)
 }
 
-// check asserts that every register is linearizable. Writes are ordered by index, and reads stand
-// behind what they read, so all that is to be shown is that this order keeps to real time: an
-// operation that began after another had ended does not stand before it.
+// checkLinearizable verifies that every register is linearizable. Log indexes order the writes, and
+// each read follows the write it observed. It remains to check that this order respects real time:
+// an operation that starts after another has finished must not be ordered before it.
 func (h *history) check(t testing.TB) {
 	byKey := map[string][]op{}
 	for _, o := range h.ops {
@@ -401,7 +402,7 @@ func (h *history) check(t testing.TB) {
 	}
 }
 
-// worker puts and gets until ctx ends. Values are unique.
+// runWorker runs random puts and gets until ctx is done. Every written value is unique.
 func (s *sim) worker(ctx context.Context, name int, h *history) {
 	c, err := client.New(client.Config{Host: everywhere{s}, Timeout: 15 * time.Second})
 	if err != nil {
@@ -444,7 +445,8 @@ func (s *sim) worker(ctx context.Context, name int, h *history) {
 	}
 }
 
-// settle ends all faults, and waits until every group takes writes and all replicas are equal.
+// healAndVerify clears all faults, and verifies that every group accepts writes and that its
+// replicas converge.
 func (s *sim) settle() {
 	s.mu.Lock()
 	s.cut, s.loss, s.delay = map[[2]int]bool{}, 0, 0
@@ -470,8 +472,8 @@ func (s *sim) settle() {
 	}
 }
 
-// waitEqual waits until all replicas of a group have applied the same and have the same content: for longer than a leader
-// keeps a learner that no move cares about any more.
+// waitEqual waits until all replicas of a group have the same applied index and content. It waits
+// longer than a leader keeps an unused learner.
 func (s *sim) waitEqual(group uint32) {
 	var last string
 	for range 800 {

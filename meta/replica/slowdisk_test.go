@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestGroupsElectLeadersOnDisksThatAreSlow: a candidate whose own vote takes longer to be durable than an election may
-// last would begin anew each time.
+// Persisting a candidate's own vote takes longer than the election timeout here. The candidate must
+// not restart the election each time.
 func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 3, 1, 3, 8, func(s *sim) {
@@ -34,14 +34,15 @@ func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
 				}
 			}
 		}
-		if led < looks*3/4 { // 95 % as a rule; without that care 10 %
+		if led < looks*3/4 { // typically 95%, or 10% if the election timer is not paused
 			t.Errorf("a leader was there in %d of %d looks", led, looks)
 		}
 		s.close()
 	})
 }
 
-// TestAGroupGoesOnWhenItsLeadersDiskHangs before its requests end, whoever of the others hangs, too, and also where nobody writes.
+// Leadership must move before requests time out, even if a follower's disk hangs too or the group
+// is idle.
 func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 	for _, more := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -52,7 +53,7 @@ func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 			}
 			s.put(1, 5)
 			at := s.waitLeads(1)
-			var idle uint32 // led there, too
+			var idle uint32 // an idle group with the same leader
 			for g := range s.cfg.Groups + 1 {
 				if g != 1 && s.waitLeads(g) == at {
 					idle = g
@@ -68,7 +69,8 @@ func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 				func() error { _, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "x"}); return err },
 			} {
 				waiting.Go(func() {
-					time.Sleep(time.Duration(i) * time.Second) // the read comes when the write is committed, but not applied
+					// the read starts when the write is committed but not applied
+					time.Sleep(time.Duration(i) * time.Second)
 					if err := f(); err != nil {
 						t.Errorf("with %d disks that hang, after %v: %v", 1+more, time.Since(begin), err)
 					}
@@ -80,13 +82,13 @@ func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 	}
 }
 
-// TestALeaderWhoseDiskIsSlowHandsOver: whoever reads what was just written would wait for that disk. The group comes back when
-// the disk is as quick as the others.
+// Reads of new data would have to wait for the leader's slow disk. Leadership returns once the disk
+// is as fast as the others.
 func TestALeaderWhoseDiskIsSlowHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.put(1, 5)
-		time.Sleep(2 * time.Minute) // its first voter leads
+		time.Sleep(2 * time.Minute) // wait until the preferred voter leads
 		at := s.waitLeads(1)
 		s.drives[at].Disk.Slow(200 * time.Millisecond)
 		write := func() bool { s.put(1, 1); return s.waitLeads(1) != at }
@@ -104,7 +106,7 @@ func TestALeaderWhoseDiskIsSlowHandsOver(t *testing.T) {
 	})
 }
 
-// TestLeadersStayWhereAllDisksAreSlow: to hand over would help nobody.
+// A leadership transfer would not help if all disks are equally slow.
 func TestLeadersStayWhereAllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
@@ -123,7 +125,8 @@ func TestLeadersStayWhereAllDisksAreSlow(t *testing.T) {
 	})
 }
 
-// TestReplicasMoveWhileADiskHangs: whose replica is to go, and whose is to stay. Both answer heartbeats.
+// The hung disk holds either the replica being moved or one that stays. In both cases that replica
+// still responds to heartbeats.
 func TestReplicasMoveWhileADiskHangs(t *testing.T) {
 	for _, stays := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// SnapshotHead opens a snapshot. Message is what raft wanted sent, with the index, term and
-// configuration that the chunks really have.
+// SnapshotHeader is sent before the chunks of a snapshot. Message is Raft's snapshot message,
+// updated with the index, term and configuration of the data that follows.
 type SnapshotHead struct {
 	Group    uint32
 	From, To id.Drive
@@ -29,19 +29,21 @@ type SnapshotHead struct {
 	Message  *pb.Message
 }
 
-// stagedRange is a snapshot's content beside the range in use.
+// stagedRange is a received snapshot that is stored in a separate range and not yet installed.
 type stagedRange struct {
 	rangeID uint64
 	at      entryID
 }
 
-// maxSending bounds the snapshots that a drive sends at once: each reads a whole range.
+// maxConcurrentSnapshots is the maximum number of snapshots that a drive sends concurrently. Each
+// one reads an entire range.
 const maxSending = 2
 
 var errSnapshot = errors.New("replica: malformed snapshot")
 
-// makeSnapshot is raft.Storage's Snapshot: where the replica is now. The content, and with it the
-// final index, is read when the snapshot is sent; raft accepts a later one than it asked for.
+// makeSnapshot implements raft.Storage.Snapshot, and returns only the metadata of the current
+// state. The data and the final index are read when the snapshot is sent. Raft accepts a snapshot
+// that is newer than the one it requested.
 func (r *replica) makeSnapshot() (*pb.Snapshot, error) {
 	index := r.applied.Load()
 	term, err := r.st.Term(index)
@@ -58,7 +60,7 @@ func snapshotAt(at entryID, c *groupConfig) *pb.Snapshot {
 	}
 }
 
-// sendSnapshot streams the range to a follower, from a goroutine of its own.
+// sendSnapshot streams the replica's range to a follower on a new goroutine.
 func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	to, ok := r.config.members[m.GetTo()]
 	if !ok || r.streamsTo(m.GetTo()) || l.sending == maxSending {
@@ -99,7 +101,8 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	}()
 }
 
-// streamRange reads the range and the index it stands at from one transaction.
+// streamRange streams the replica's range. It reads the range and its applied index in one
+// transaction.
 func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHead, t *transfer) error {
 	if !l.enter() {
 		return ErrClosed
@@ -142,7 +145,8 @@ func (l *loop) streamRange(ctx context.Context, r *replica, head SnapshotHead, t
 	})
 }
 
-// rowSum is what both sides of a snapshot keep of the rows so far.
+// rowChecksum holds the running row count and checksum that the sender and the receiver of a
+// snapshot each compute.
 type rowSum struct {
 	rows  uint64
 	sum   xxh3.Hasher
@@ -154,18 +158,20 @@ func (s *rowSum) count(row []byte) {
 	s.rows++
 }
 
-// trailer is the value of the last row, which has no key: the number of rows and the XXH3 of all before.
+// trailer returns the value of the final, keyless row: the row count and the XXH3 of all preceding
+// rows.
 func (s *rowSum) trailer() []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.rows), s.sum.Sum64())
 }
 
-// chunkWriter builds chunks: rows of (key length u32, value length u32, key, value).
+// chunkWriter builds snapshot chunks. Each row consists of key length u32, value length u32, key
+// and value.
 type chunkWriter struct {
 	rowSum
 	buf []byte
 }
 
-// fill makes the next chunk, of about size bytes, from an iterator over a range.
+// fill builds the next chunk, of about size bytes, from an iterator over a range.
 func (w *chunkWriter) fill(it fsm.Iterator, size int) error {
 	for w.buf = w.buf[:0]; it.Valid() && len(w.buf) < size; it.Next() {
 		value, err := it.Value()
@@ -185,7 +191,7 @@ func (w *chunkWriter) put(key, value []byte) {
 	w.buf = append(append(w.buf, key...), value...)
 }
 
-// read is the other side; it checks the end.
+// readChunk calls visit for each row in chunk, and verifies the trailer if the chunk contains it.
 func (c *rowSum) read(chunk []byte, row func(key, value []byte) error) error {
 	d := fields.Reader{Buf: chunk}
 	for d.Off < len(chunk) && !c.ended {
@@ -213,8 +219,8 @@ func (c *rowSum) read(chunk []byte, row func(key, value []byte) error) error {
 	return nil
 }
 
-// Receive takes a snapshot for a drive of this process: it writes the content beside the range in
-// use and then passes the message to the replica, which swaps it in or throws it away.
+// ReceiveSnapshot receives a snapshot for a local drive. It writes the data to a new range and then
+// passes the message to the replica, which installs or discards that range.
 func (h *Host) Receive(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error {
 	l := h.loopOf(head.To)
 	if l == nil {
@@ -234,7 +240,8 @@ func (h *Host) Receive(ctx context.Context, head SnapshotHead, next func() ([]by
 	return nil
 }
 
-// stage holds the gate for one chunk at a time: next waits for the sender's disk, and the drive here must be able to stop meanwhile.
+// stageSnapshot writes all chunks to the staged range. It holds the gate for only one chunk at a
+// time, so that the local drive can stop while next is blocked on the sender's disk.
 func (l *loop) stage(ctx context.Context, group uint32, staged *stagedRange, next func() ([]byte, error)) error {
 	var c rowSum
 	for size := int64(0); ctx.Err() == nil; {
@@ -258,13 +265,15 @@ func (l *loop) stage(ctx context.Context, group uint32, staged *stagedRange, nex
 	return context.Cause(ctx)
 }
 
-// awaitChunk waits for the disk no longer than ctx lasts: the caller holds the sender's gate, or one of the few places that a node has
-// for snapshots. The drive takes no chunks until an abandoned write has returned, or each attempt would leave another.
+// writeChunkOrAbandon writes a chunk, but stops waiting when ctx is done, because the caller holds
+// the sender's gate or one of the node's few snapshot slots. The drive rejects further chunks until
+// an abandoned write returns, so that retries do not pile up blocked goroutines.
 func (l *loop) awaitChunk(ctx context.Context, staged *stagedRange, c *rowSum, chunk []byte) error {
 	if l.abandoned.Load() > 0 {
 		return fmt.Errorf("replica: drive %s still writes a chunk of an earlier snapshot", l.drive.ID)
 	}
-	done, own := make(chan error, 1), bytes.Clone(chunk) // the caller uses its memory again, also if the write is abandoned
+	// the caller reuses the buffer, even if the write is abandoned
+	done, own := make(chan error, 1), bytes.Clone(chunk)
 	go func() { done <- l.stageChunk(rangePrefix(staged.rangeID), c, own) }()
 	select {
 	case err := <-done:
@@ -294,7 +303,7 @@ func (l *loop) stageChunk(prefix []byte, c *rowSum, chunk []byte) error {
 		if err = txn.Set(k, value); !errors.Is(err, ErrTxnTooBig) {
 			return err
 		}
-		if err = txn.Commit(); err != nil { // parts of the row may be in it: they are written again
+		if err = txn.Commit(); err != nil { // the transaction may hold part of this row, which is rewritten below
 			return err
 		}
 		txn = l.drive.KV.Begin(true)
@@ -306,15 +315,19 @@ func (l *loop) stageChunk(prefix []byte, c *rowSum, chunk []byte) error {
 	return txn.Commit()
 }
 
-// stepSnapshot hands a snapshot message to raft, which wants it or not.
+// stepSnapshot passes a snapshot message to Raft, and deletes the staged data if Raft rejects it.
 func (l *loop) stepSnapshot(r *replica, m *Message) {
 	if r.stateless && l.refill(r, m) {
 		return
 	}
-	if r.installing { // raft would take it, and its content would be gone when its turn comes; the leader sends what is missing then
+	// Raft would accept it, but the data would be deleted before it is installed; the leader
+	// resends what is missing
+	if r.installing {
 		return
 	}
-	if r.stateless && r.lead != m.Raft.GetFrom() && m.staged != nil { // of a candidate, see askCandidate: raft would take it for the leader
+	// Raft would treat a candidate that sends a snapshot as the leader; see
+	// requestStateFromCandidate
+	if r.stateless && r.lead != m.Raft.GetFrom() && m.staged != nil {
 		return
 	}
 	r.staged, m.staged = m.staged, nil
@@ -326,16 +339,16 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 	}
 }
 
-// installJob swaps a staged range in.
+// installJob replaces a replica's range with a staged range.
 type installJob struct {
 	staged  *stagedRange
 	config  *groupConfig
-	message *pb.Message // nil: a refill
-	old     uint64      // the range that it replaces
+	message *pb.Message // nil for a refill
+	old     uint64      // ID of the range being replaced
 }
 
-// install begins the swap that raft asked for. Nothing else of the replica is written until it is
-// done.
+// startInstall starts to install a snapshot that Raft has accepted. All other writes of the replica
+// are queued until it completes.
 func (l *loop) install(r *replica, m *pb.Message) {
 	meta := m.GetSnapshot().GetMetadata()
 	config, err := decodeConfig(m.GetSnapshot().GetData())
@@ -347,8 +360,8 @@ func (l *loop) install(r *replica, m *pb.Message) {
 	l.swapIn(r, job)
 }
 
-// swapIn has the applier swap a staged range in when all that was written of the replica is durable: a KV that knows more than the log after
-// a power cut would cost the replica.
+// queueInstall passes job to the applier once all earlier writes of r are durable. If the KV were
+// ahead of the log after a power failure, the replica would be lost.
 func (l *loop) swapIn(r *replica, job *installJob) {
 	j := applyJob{r: r, install: job}
 	if b := l.lastBatch(r); b != nil {
@@ -358,13 +371,14 @@ func (l *loop) swapIn(r *replica, job *installJob) {
 	}
 }
 
-// swap makes the staged range the replica's, in one transaction, and has it flushed: what the
-// replica answers afterwards must not depend on a memtable.
+// installRange switches the replica to the staged range in one transaction, and then flushes the
+// KV. Later acknowledgments must not depend on data that is only in a memtable.
 func (a *applier) swap(j *applyJob) error {
 	r, job := j.r, j.install
 	job.old = r.rangeID.Load()
 	r.recent.forget()
-	if r.installed = 0; job.message != nil { // else the log goes on, and must not end before
+	// a refill keeps the existing log, so recovery must not accept a log that ends earlier
+	if r.installed = 0; job.message != nil {
 		r.installed = job.staged.at.index
 	}
 	st := kvState{raftID: r.id, rangeID: job.staged.rangeID, applied: job.staged.at, installed: r.installed, config: job.config}
@@ -383,7 +397,8 @@ func (a *applier) swap(j *applyJob) error {
 	return nil
 }
 
-// installed writes the new beginning of the replica's log, and then what waited for it.
+// finishInstall restarts the replica's log at the installed snapshot, and then writes the queued
+// storage messages.
 func (l *loop) installed(r *replica, job *installJob) {
 	l.sweep(job.old)
 	if job.message == nil {

@@ -9,14 +9,14 @@ import (
 	"holdfast/internal/kind"
 )
 
-// spareTicks is for how long a leader that has told a drive to go counts it as gone already: until
-// it is, or the leader would have noticed that it is not.
+// removalApprovalTicks is how long a leader treats a drive as absent after approving its removal.
+// This covers the time until the leader would detect the removal itself.
 const spareTicks = 50
 
-// Spare says why a group would lose its majority, or is not sure to keep it, if the replica on a
-// drive went away or were lost now; nil if it would not matter. The leader decides, wherever it is,
-// and lets drives go one after the other. kind.NotLeader: nobody who knows could be asked, or a later
-// call about the same group and drive got the answer.
+// CheckRemovable returns an error if the group might lose its quorum without the replica on drive.
+// The leader, local or remote, makes the decision and approves drives one at a time. An error of
+// kind NotLeader means that no leader could be reached, or that a later call for the same group and
+// drive received the reply.
 func (h *Host) Spare(ctx context.Context, group uint32, drive id.Drive) error {
 	if int(group) >= len(h.groups) {
 		return fmt.Errorf("replica: no group %d", group)
@@ -38,7 +38,7 @@ func refusedSpare(why string) error {
 	return kind.New(kind.Conflict, "%s", why)
 }
 
-// askSpare has a replica here ask its leader elsewhere.
+// checkRemovableRemote sends the removal check to a remote leader through a local follower.
 func (h *Host) askSpare(ctx context.Context, group uint32, drive id.Drive) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Duration(h.cfg.ElectionTicks)*tick)
 	defer cancel()
@@ -56,12 +56,13 @@ func (h *Host) askSpare(ctx context.Context, group uint32, drive id.Drive) error
 		}
 	}
 	if h.loopOf(drive) != nil && h.endedWith(drive) == nil && !h.hosts(group) {
-		return nil // the drive is well, and has no part in the group
+		return nil // the drive is healthy and has no replica of the group
 	}
 	return ErrNotLeader
 }
 
-// askSpare sends the question; false if there is nobody to ask.
+// sendRemovalCheck sends a RemovalCheckRequest to the leader. It returns false if the drive has no
+// follower of the group with a known leader.
 func (l *loop) askSpare(group uint32, about id.Drive, answer chan<- string) bool {
 	r := l.replicas[group]
 	if r == nil || r.leads() {
@@ -85,7 +86,8 @@ func (l *loop) onSpareRequest(r *replica, m *Message) {
 	}
 }
 
-// spare decides as the leader; "" lets the drive go.
+// approveRemoval decides on the leader whether drive can be removed. It returns "" if so, and
+// otherwise the reason why not.
 func (l *loop) spare(r *replica, drive id.Drive) string {
 	v := l.look(r)
 	member := false
@@ -105,7 +107,8 @@ func (l *loop) spare(r *replica, drive id.Drive) string {
 	if !member {
 		return ""
 	}
-	// A drive that leads lets itself go, hands the group over when it does, and answers to the last.
+	// The previous leader may have approved its own removal and then transferred leadership. Such a
+	// drive appears healthy until it stops.
 	if l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks {
 		return fmt.Sprintf("group %d has a new leader, which does not know yet whom the one before has let go", r.group)
 	}

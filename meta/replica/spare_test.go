@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// TestUnansweredSpareQuestionsDoNotPileUp: a follower whose leader does not answer keeps one per drive.
+// A follower keeps at most one pending check per drive if its leader does not respond.
 func TestUnansweredSpareQuestionsDoNotPileUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.put(1, 5)
-		time.Sleep(2 * time.Second) // all know the leader
+		time.Sleep(2 * time.Second) // wait until all followers know the leader
 		follower := (s.waitLeads(1) + 1) % 3
 		h, drive := s.host(follower), s.drives[follower].ID
 		s.lateness(func(int, int) time.Duration { return 300 * time.Millisecond })

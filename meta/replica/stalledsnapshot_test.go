@@ -11,8 +11,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// A snapshot stalls when the disk of its sender hangs. The drive that receives it is well: it must not wait for that disk when it is
-// removed, and nothing is written to it afterwards.
+// A snapshot stalls if the sender's disk hangs. Removing the receiving drive must not wait for the
+// sender, and nothing may be written to that drive afterward.
 func TestStalledSnapshotDoesNotHoldItsReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)

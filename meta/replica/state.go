@@ -29,19 +29,19 @@ func rangePrefix(rangeID uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, rangeLen), keyRange), rangeID)
 }
 
-// StatePrefix begins the key of a record that each replica has in a drive's KV.
+// StatePrefix is the key prefix of the state record that every replica has in the drive's KV.
 const StatePrefix = keyConfig
 
-// kvState is what the KV holds of one replica besides its range: the two are written in the
-// same transaction.
+// kvState holds the bookkeeping that the KV stores for a replica. It is written in the same
+// transaction as the replica's range.
 type kvState struct {
 	raftID  uint64
 	rangeID uint64
 	applied entryID
-	// installed is the index of the newest snapshot that was swapped in.
+	// installed is the index of the latest installed snapshot.
 	installed uint64
 	config    *groupConfig
-	forced    map[uint64]bool // see loadForced; read only when the drive is opened
+	forced    map[uint64]bool // see loadForced; loaded only when the drive is opened
 }
 
 func saveConfig(s fsm.Store, group uint32, st kvState) error {
@@ -64,7 +64,7 @@ func saveState(s fsm.Store, group uint32, st kvState) error {
 	return saveApplied(s, group, st.raftID, st.applied)
 }
 
-// loadState returns nil if there is no replica of the group.
+// loadState reads the state of a group's replica from the KV. It returns nil if there is none.
 func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	v, err := r.Get(configKey(group))
 	if err != nil || v == nil {
@@ -90,13 +90,16 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	return st, nil
 }
 
-// knower is an iterator that finds keys without passing those that were deleted, of which a range may have millions.
+// rawSeeker is an iterator that can seek without scanning past deleted keys, of which a range may
+// have millions.
 type knower interface {
-	// Known returns the first key at or behind key, deleted or not; nil if there is none.
+	// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if
+	// there is none.
 	Known(key []byte) []byte
 }
 
-// rangeIDs lists the ranges that have keys, one seek each. Some may have had keys and have none any more.
+// listRangeIDs returns the IDs of all ranges that have keys, using one seek per range. The result
+// may include ranges whose keys are all deleted.
 func rangeIDs(r fsm.Reader) []uint64 {
 	it := r.Iterate([]byte{keyRange})
 	defer it.Close()
@@ -111,7 +114,7 @@ func rangeIDs(r fsm.Reader) []uint64 {
 	}
 	var ids []uint64
 	for k := first([]byte{keyRange}); k != nil; {
-		if len(k) < rangeLen { // no range has it
+		if len(k) < rangeLen { // too short to belong to a range
 			k = first(append(bytes.Clone(k), 0))
 			continue
 		}
@@ -125,13 +128,14 @@ func rangeIDs(r fsm.Reader) []uint64 {
 	return ids
 }
 
-// ranged is the part of a transaction that belongs to one range: what the state machine sees.
+// rangeStore restricts a transaction to one range. It is the store that the state machine operates
+// on.
 type ranged struct {
 	txn     Txn
 	prefix  []byte
 	scratch []byte
-	recent  *recent // nil: nothing is remembered
-	// written counts the bytes handed to Set and Delete, with an estimate of the overhead.
+	recent  *recent // nil disables caching
+	// written is the number of bytes passed to Set and Delete, plus the estimated overhead.
 	written int
 	posted  []fsm.Posted // events that were written
 }
@@ -142,11 +146,12 @@ func (s *ranged) key(key []byte) []byte {
 }
 
 func (s *ranged) newKey(key []byte) []byte {
-	k := make([]byte, 0, len(s.prefix)+len(key)+8) // room for Badger's version
+	k := make([]byte, 0, len(s.prefix)+len(key)+8) // leave capacity for Badger's version suffix
 	return append(append(k, s.prefix...), key...)
 }
 
-// writeOverhead is about what a write costs in a transaction besides key and value, in bytes.
+// writeOverhead is the approximate size in bytes that a write adds to a transaction, excluding its
+// key and value.
 const writeOverhead = 64
 
 // Get implements fsm.Reader.
@@ -204,7 +209,7 @@ func (s *ranged) Iterate(prefix []byte) fsm.Iterator {
 	return &rangedIterator{s.txn.Iterate(s.newKey(prefix)), s}
 }
 
-// rangedIterator has keys without the prefix of their range.
+// rangeIterator strips the range prefix from the keys of an iterator.
 type rangedIterator struct {
 	fsm.Iterator
 	s *ranged

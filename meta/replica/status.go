@@ -14,31 +14,34 @@ import (
 	"holdfast/internal/id"
 )
 
-// GroupStatus is what the leader of a group says, and what the drives here do.
+// GroupStatus describes a group, as seen by its local leader and its local replicas.
 type GroupStatus struct {
 	Group uint32
-	// Leader is the zero ID if no drive here leads the group; the fields up to Members are unset then.
+	// Leader is the drive of the local leader. If there is no local leader, it is zero and only
+	// Group and Replicas are set.
 	Leader       id.Drive
 	LeaderRaftID uint64
 	Term         uint64
-	Commit, Last uint64          // indexes
-	Members      []MemberStatus  // ascending by raft ID
-	Joint        bool            // the members are about to change
-	Replicas     []ReplicaStatus // on the drives here
+	Commit, Last uint64          // commit index and last log index
+	Members      []MemberStatus  // sorted by raft ID
+	Joint        bool            // whether the group is in a joint configuration
+	Replicas     []ReplicaStatus // the replicas on local drives
 }
 
-// MemberStatus is what a leader knows of a member.
+// MemberStatus describes a member as seen by the leader.
 type MemberStatus struct {
 	RaftID uint64
 	Drive  id.Drive
 	Voter  bool
-	Match  uint64 // index up to which its log is known to agree
-	Active bool   // was heard of lately
-	Lost   bool   // said that it has lost its log or state, or that the state makes no sense
-	State  string // of replication: StateProbe, StateReplicate, StateSnapshot
-	// Restoring: it has its log, votes, and waits for the state of another.
+	Match  uint64 // highest index known to match the leader's log
+	Active bool   // whether the member has responded recently
+	Lost   bool   // whether the member's log or state is lost or invalid
+	State  string // replication state: StateProbe, StateReplicate or StateSnapshot
+	// Restoring is set if the member has its log and votes, but is waiting for a snapshot of the
+	// state.
 	Restoring bool
-	// Uninformed: it has not caught up since the leader or the members changed, since it was away, or since its drive was let go.
+	// Uninformed is set if the member has not caught up since the last leader change, membership
+	// change or absence, or if its drive was just approved for removal.
 	Uninformed bool
 	// Reconfiguring is set if the member is Uninformed only because of a membership change.
 	Reconfiguring bool
@@ -46,21 +49,22 @@ type MemberStatus struct {
 	Abandoned bool
 }
 
-// Healthy is like Well, but ignores a membership change in progress.
+// Healthy is like Ready, but ignores a membership change in progress.
 func (m *MemberStatus) Healthy() bool {
 	return m.Active && !m.Lost && !m.Restoring && (!m.Uninformed || m.Reconfiguring)
 }
 
-// Redundant reports whether the group has a leader and only healthy voters. Unlike Whole, it stays
+// Redundant reports whether the group has a leader and only healthy voters. Unlike Stable, it stays
 // true while a healthy replica is moved.
 func (g *GroupStatus) Redundant() bool {
 	return !g.Leader.IsZero() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Healthy() })
 }
 
-// Well reports whether a member takes part and has all it should have.
+// Ready reports whether the member is responsive, has its state and has caught up.
 func (m *MemberStatus) Well() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
 
-// Missing returns why a member takes no part; "" if it does. MoveReplica gives it a successor, on the same drive if that is well.
+// UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
+// MoveReplica replaces such a member, on the same drive if the drive is healthy.
 func (m *MemberStatus) Missing() string {
 	switch {
 	case m.Lost:
@@ -73,26 +77,27 @@ func (m *MemberStatus) Missing() string {
 
 func (m *MemberStatus) replicates() bool { return m.State == tracker.StateReplicate.String() }
 
-// Whole reports whether a group has a leader and all its members, and these know each other: only then may one be taken out. A learner
-// is not counted: it is what a move left that was interrupted.
+// Stable reports whether the group has a leader, is not in a joint configuration, and has only
+// ready voters. A member may only be removed from a stable group. Learners are ignored, because
+// they can be left over from an interrupted move.
 func (g *GroupStatus) Whole() bool {
 	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Well() })
 }
 
-// ReplicaStatus is what a drive here says of its replica.
+// ReplicaStatus describes a replica on a local drive.
 type ReplicaStatus struct {
 	Drive       id.Drive
 	RaftID      uint64
-	Leader      uint64 // raft ID that it follows, 0 = none
+	Leader      uint64 // raft ID of the known leader, or 0
 	Term        uint64
 	Applied     uint64
-	First, Last uint64     // indexes in its log
-	LastTerm    uint64     // of its last entry
-	Stateless   bool       // it has its log alone
-	Voters      []id.Drive // those that it knows of
-	VotesFor    []id.Drive // drives of the abandoned members that it votes for
-	Gap         bool       // its log lacks entries, which restricts its votes; see gap.go
-	Failed      string     // why it stopped
+	First, Last uint64     // first and last index in the log
+	LastTerm    uint64     // term of the last entry
+	Stateless   bool       // whether the replica has a log but no state
+	Voters      []id.Drive // drives of the voters in the replica's configuration
+	VotesFor    []id.Drive // drives of the lost members that the replica votes for
+	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
+	Failed      string     // the error that stopped the replica, if any
 }
 
 // CanElect reports whether the voters that are present are certain to elect a leader. A replica
@@ -110,28 +115,29 @@ func (g *GroupStatus) HasGap(d id.Drive) bool {
 	return slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Drive == d && r.Gap })
 }
 
-// Able reports whether a replica has its group's state.
+// HasState reports whether the replica is running and has its group's state.
 func (r *ReplicaStatus) Able() bool { return r.Failed == "" && !r.Stateless && r.RaftID != 0 }
 
-// Newer reports whether a replica has more of its group than another, by raft's own rule.
+// NewerThan reports whether r has state and its log is more up to date than other's, by Raft's
+// election rule.
 func (r *ReplicaStatus) Newer(than *ReplicaStatus) bool {
 	return r.Able() && (than.RaftID == 0 || r.LastTerm > than.LastTerm || r.LastTerm == than.LastTerm && r.Last > than.Last)
 }
 
-// DriveStatus is a drive's part in the groups.
+// DriveStatus describes the metadata service on one drive.
 type DriveStatus struct {
 	Drive    id.Drive
-	Out      string // why it has no part
+	Out      string // the reason the drive runs no replicas, or "" if it is online
 	LogBytes int64
 }
 
-// Status is a picture of all groups and of this process's drives.
+// Status describes all groups and the local drives.
 type Status struct {
 	Groups []GroupStatus
 	Drives []DriveStatus
 }
 
-// Status asks every loop.
+// Status collects the current status from the loops of all local drives.
 func (h *Host) Status(ctx context.Context) Status {
 	s := Status{Groups: make([]GroupStatus, len(h.groups))}
 	for group := range s.Groups {
@@ -155,7 +161,7 @@ func (h *Host) Status(ctx context.Context) Status {
 	return s
 }
 
-// driveStatus asks the loop of a drive.
+// driveStatus returns the status of a drive and of the groups with a replica on it.
 func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus, found []GroupStatus) {
 	ds.Drive = drive
 	l := h.loopOf(drive)
@@ -179,7 +185,7 @@ func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus,
 	return ds, found
 }
 
-// merge adds what one drive says of a group.
+// merge adds the status that one drive reported for the group.
 func (g *GroupStatus) merge(found GroupStatus) {
 	replicas := append(g.Replicas, found.Replicas...)
 	if !found.Leader.IsZero() {
@@ -194,10 +200,12 @@ func (h *Host) endedWith(drive id.Drive) error {
 	return err
 }
 
-// loopPatience is how long a loop may take for an answer. One that takes longer reads from a disk that hangs, and may do so for ever.
+// loopCallTimeout is the maximum time to wait for a call on a loop. A loop that takes longer is
+// blocked on a hung disk and may never return.
 const loopPatience = 5 * time.Second
 
-// onLoop runs f on a loop and waits for what it returns; false if the loop ended or hangs, or ctx ended.
+// runOnLoop runs f on the loop's goroutine and returns its result. It returns false if the loop has
+// exited, the call times out or ctx is done.
 func onLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
 	ctx, cancel := context.WithTimeout(ctx, loopPatience)
 	defer cancel()
@@ -222,7 +230,7 @@ func (l *loop) report() (all []GroupStatus) {
 			g = v.GroupStatus
 		}
 		r.reviewGap()
-		lastTerm, _ := r.st.Term(r.st.last()) // is always there
+		lastTerm, _ := r.st.Term(r.st.last()) // the last index is always in range
 		g.Replicas = []ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.term,
 			Applied: r.applied.Load(), First: r.st.base.index + 1, Last: r.st.last(), LastTerm: lastTerm, Stateless: r.stateless, Voters: r.config.drives(r.config.voters()),
@@ -238,7 +246,8 @@ func (l *loop) report() (all []GroupStatus) {
 	return all
 }
 
-// Troubles lists the groups led here that are not whole or have a learner still, and those of which the replicas here know no leader.
+// UnstableGroups returns the groups with a local leader that are not stable or still have a
+// learner, and the groups whose local replicas know no leader.
 func (h *Host) Troubles(ctx context.Context) []GroupStatus {
 	return slices.DeleteFunc(h.Status(ctx).Groups, func(g GroupStatus) bool {
 		if !g.Leader.IsZero() {
@@ -249,8 +258,8 @@ func (h *Host) Troubles(ctx context.Context) []GroupStatus {
 	})
 }
 
-// Hash is the XXH3 of a group's keys and values on a drive here, and the index at which it was
-// taken: replicas at the same index must have the same.
+// Hash returns the XXH3 of a group's keys and values on a local drive, and the applied index at
+// which it was computed. Replicas at the same index must have the same hash.
 func (h *Host) Hash(ctx context.Context, group uint32, drive id.Drive) (index, sum uint64, err error) {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {

@@ -9,14 +9,15 @@ import (
 	"holdfast/internal/id"
 )
 
-// ending is what came of the end of a drive's loop.
+// stopResult is the result of stopping one drive's loop.
 type ending struct {
 	drive id.Drive
 	err   error
 }
 
-// Stop is Close that waits for no drive longer than ctx lasts. It returns the drives that have not ended by then, as when their
-// disks hang. Something here may still use these, so they must not be closed; nothing uses the others any more.
+// Stop is like Close, but stops waiting when ctx is done. It returns the drives that have not
+// stopped by then, for example because their disks hang. Those drives may still be in use and must
+// not be closed. All other drives are safe to close.
 func (h *Host) Stop(ctx context.Context) (stuck []id.Drive, err error) {
 	h.closing.Do(func() { h.stuck, h.closeErr = h.stop(ctx) })
 	return h.stuck, h.closeErr
@@ -25,7 +26,7 @@ func (h *Host) Stop(ctx context.Context) (stuck []id.Drive, err error) {
 func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 	h.mu.Lock()
 	h.stopping = true
-	left := maps.Clone(h.changing) // nil for a drive that neither comes nor goes
+	left := maps.Clone(h.changing) // the channel is nil unless the drive is being added or removed
 	for drive := range h.here() {
 		left[drive] = h.changing[drive]
 	}
@@ -37,7 +38,7 @@ func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 				<-changed
 			}
 			var err error
-			if l := h.loopOf(drive); l != nil { // else it was removed, or not added
+			if l := h.loopOf(drive); l != nil { // nil if the drive was removed or could not be added
 				l.in.call(func(l *loop) { l.stopping = true })
 				<-l.stopped
 				err = l.end()

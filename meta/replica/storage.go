@@ -10,27 +10,27 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// storage is raft.Storage for one replica: where each entry is in the drive's log, and the newest
-// entries themselves. It belongs to the loop. It shows entries from the moment they are handed
-// to the log, which is safe as raft looks at its own unstable tail first.
+// storage implements raft.Storage for one replica. It holds the log position of every entry and
+// caches the newest entries. It is owned by the loop. Entries are visible as soon as they are
+// submitted to the log, which is safe because Raft checks its own unstable entries first.
 type storage struct {
 	log   Log
 	hard  hardState
-	conf  *pb.ConfState // for InitialState only
-	base  entryID       // the entry before the first
-	refs  []entryRef    // of base.index+1 and so on
-	cache []*pb.Entry   // the last entries
-	// cacheBytes and cacheLimit bound the data in cache.
+	conf  *pb.ConfState // used only by InitialState
+	base  entryID       // the entry that precedes the first entry in refs
+	refs  []entryRef    // refs[i] describes the entry at index base.index+1+i
+	cache []*pb.Entry   // the newest entries
+	// cacheBytes is the total size of the data in cache, and cacheLimit is its maximum.
 	cacheBytes int
 	cacheLimit int
 
-	hardPos log.Pos // the last record that holds the hard state
+	hardPos log.Pos // position of the last record with the hard state
 
 	snapshot func() (*pb.Snapshot, error)
-	scratch  []byte // for reading old records
+	scratch  []byte // buffer for reading old records
 }
 
-// entryRef is where an entry is. pos is zero until the log has said where.
+// entryRef locates an entry in the log. pos is zero until the entry has been written.
 type entryRef struct {
 	pos    log.Pos
 	term   uint64
@@ -43,7 +43,7 @@ func (s *storage) last() uint64 { return s.base.index + uint64(len(s.refs)) }
 
 func (s *storage) ref(index uint64) *entryRef { return &s.refs[index-s.base.index-1] }
 
-// bytesBehind is the size of the data of the entries behind index.
+// bytesAfter returns the total data size of the entries after index.
 func (s *storage) bytesBehind(index uint64) (size int64) {
 	for i := s.last(); i > max(index, s.base.index); i-- {
 		size += int64(s.ref(i).size)
@@ -51,10 +51,10 @@ func (s *storage) bytesBehind(index uint64) (size int64) {
 	return size
 }
 
-// cacheFirst is the index of the first entry in memory.
+// firstCachedIndex returns the index of the oldest cached entry.
 func (s *storage) cacheFirst() uint64 { return s.last() + 1 - uint64(len(s.cache)) }
 
-// append adds entries, replacing those from the first new index on.
+// append adds entries, replacing any existing entries at or after the first new index.
 func (s *storage) append(entries []*pb.Entry) error {
 	first := entries[0].GetIndex()
 	if first > s.last()+1 || first <= s.base.index {
@@ -71,7 +71,7 @@ func (s *storage) append(entries []*pb.Entry) error {
 	return nil
 }
 
-// truncate forgets the entries from index on.
+// truncate discards the entries at and after index.
 func (s *storage) truncate(index uint64) {
 	for s.last() >= index {
 		s.refs = s.refs[:len(s.refs)-1]
@@ -83,14 +83,15 @@ func (s *storage) truncate(index uint64) {
 	}
 }
 
-// shrink drops the oldest cached entries above the limit, if the log has them already.
+// trimCache evicts the oldest entries until the cache is within its limit. It keeps entries that
+// have not been written yet.
 func (s *storage) shrink() {
 	for s.cacheBytes > s.cacheLimit && len(s.cache) > 1 && !s.ref(s.cacheFirst()).pos.IsZero() {
 		s.uncache(s.cacheFirst())
 	}
 }
 
-// uncache drops the entries up to index from memory.
+// evictThrough evicts the entries up to and including index from the cache.
 func (s *storage) uncache(index uint64) {
 	for len(s.cache) > 0 && s.cacheFirst() <= index {
 		s.cacheBytes -= len(s.cache[0].GetData())
@@ -99,7 +100,7 @@ func (s *storage) uncache(index uint64) {
 	}
 }
 
-// placed notes where an entry was written, if it is still the one of that term.
+// setPosition records where an entry was written, unless it has since been replaced.
 func (s *storage) placed(e entryID, pos log.Pos, offset uint32) {
 	if s.has(e) {
 		r := s.ref(e.index)
@@ -107,7 +108,7 @@ func (s *storage) placed(e entryID, pos log.Pos, offset uint32) {
 	}
 }
 
-// compact forgets the entries up to index.
+// compact discards the entries up to and including index.
 func (s *storage) compact(index uint64) {
 	if index <= s.base.index {
 		return
@@ -115,23 +116,26 @@ func (s *storage) compact(index uint64) {
 	s.uncache(index)
 	n := index - s.base.index
 	s.base = entryID{index, s.refs[n-1].term}
-	if s.refs = s.refs[n:]; int(n) >= len(s.refs) { // else the next append that moves them frees the rest
+	// otherwise the unused prefix is freed when append next reallocates the slice
+	if s.refs = s.refs[n:]; int(n) >= len(s.refs) {
 		s.refs = slices.Clone(s.refs)
 	}
 }
 
-// reset empties the log; it begins behind base.
+// reset discards all entries and restarts the log after base.
 func (s *storage) reset(base entryID) {
 	s.base, s.refs, s.cache, s.cacheBytes = base, nil, nil, 0
 }
 
-// has reports whether an entry is in the log. An index and a term belong to one entry only.
+// hasEntry reports whether e is in the log. The index and term identify an entry uniquely.
 func (s *storage) has(e entryID) bool {
 	return e.index > s.base.index && e.index <= s.last() && s.ref(e.index).term == e.term
 }
 
-// beginBehind is reset for a log that is read again. Where it has base already, the replica was written forward, in several records if
-// it was large: the power may have been cut between them, and what is behind base stays. Term 0: not known, see found.floating.
+// replayBase applies a base during log replay. If the log already contains base, the replica was
+// being rewritten, and the entries after base are kept, because a power failure may have
+// interrupted the rewrite. A current base with term 0 matches any term; see
+// recoveredReplica.baseTruncated.
 func (s *storage) beginBehind(base entryID) {
 	switch {
 	case s.has(base):
@@ -143,7 +147,7 @@ func (s *storage) beginBehind(base entryID) {
 	}
 }
 
-// oldest is the position that must stay in the log for this replica.
+// oldestPos returns the oldest log position that this replica still needs.
 func (s *storage) oldest() log.Pos {
 	oldest := s.hardPos
 	if len(s.refs) > 0 && !s.refs[0].pos.IsZero() && s.refs[0].pos.Less(oldest) {
@@ -183,8 +187,9 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// read returns the entries from lo up to hi that lie in the same place as lo: in memory, or in one record. This is the one
-// place where a loop waits for a disk: for a follower that is far behind, and after a restart.
+// readEntries returns the leading entries of [lo, hi) that are all in the cache or all in the same
+// record. It is the only place where a loop blocks on disk I/O, which happens after a restart or
+// when a follower is far behind.
 func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	cached := s.cacheFirst()
 	if lo >= cached {
@@ -213,7 +218,7 @@ func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// newEntry keeps nil data nil, as raft's own entries have it.
+// newEntry returns a Raft entry. Nil data stays nil, as in the entries that Raft creates.
 func newEntry(typ pb.EntryType, at entryID, data []byte) *pb.Entry {
 	e := &pb.Entry{Term: new(at.term), Index: new(at.index), Data: data}
 	if typ != pb.EntryNormal {
@@ -222,7 +227,7 @@ func newEntry(typ pb.EntryType, at entryID, data []byte) *pb.Entry {
 	return e
 }
 
-// dataBytes is the size of the data of entries.
+// dataBytes returns the total data size of entries.
 func dataBytes(entries []*pb.Entry) (n int) {
 	for _, e := range entries {
 		n += len(e.GetData())
@@ -230,7 +235,7 @@ func dataBytes(entries []*pb.Entry) (n int) {
 	return n
 }
 
-// entrySize is what raft counts: about the size of the entry on the wire.
+// entrySize returns the approximate encoded size of e, which Raft's size limits refer to.
 func entrySize(e *pb.Entry) int { return len(e.GetData()) + 24 }
 
 // Term implements raft.Storage.

@@ -10,7 +10,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// silenceAFollower cuts off the follower after the leader of group 1, until it is missed. No learner begins until deafLearners is cleared.
+// isolateFollower partitions the follower after the leader of group 1 and waits until it is
+// inactive. No learner can be created until dropLearnerMessages is cleared.
 func (s *sim) silenceAFollower() (lead, silent, third int, old replica.MemberStatus) {
 	s.put(1, 5)
 	time.Sleep(10 * time.Second)
@@ -23,7 +24,8 @@ func (s *sim) silenceAFollower() (lead, silent, third int, old replica.MemberSta
 	return lead, silent, third, old
 }
 
-// leaveALearner begins to make a replica anew, and breaks off when it has a learner.
+// startAndAbortRebuild starts to rebuild a replica in place, and cancels the move after the learner
+// was added.
 func (s *sim) leaveALearner(lead int, old replica.MemberStatus) {
 	s.t.Helper()
 	ctx, interrupt := context.WithTimeout(s.t.Context(), time.Second)
@@ -33,8 +35,9 @@ func (s *sim) leaveALearner(lead int, old replica.MemberStatus) {
 	}
 }
 
-// TestAVoterWithASuccessorDoesNotComeBack: it was silent, got a learner on its own drive, and answers again before that begins and ends it.
-// The move counted as done then, a second drive was let go, and the group had one voter of three for good.
+// An unresponsive voter gets a learner on its own drive, and responds again before the learner is
+// created. The move must not count as complete. Otherwise a second removal could be approved,
+// leaving one of three voters.
 func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -58,7 +61,8 @@ func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
 	})
 }
 
-// TestALearnerEndsNoVoterThatIsNeeded: there was a majority without it when the learner was added. Then it came back, and another died.
+// The group had a quorum without the voter when the learner was added. The voter then returns, and
+// another member fails.
 func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
 	for _, leaderDies := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -85,7 +89,8 @@ func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
 	}
 }
 
-// TestALearnerEndsNoLeader: an operator lets a group go on from its last replica, whose drive has a learner that never began.
+// An operator forces a quorum on the last replica, whose drive also has a learner that was never
+// created.
 func TestALearnerEndsNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
@@ -113,7 +118,8 @@ func TestALearnerEndsNoLeader(t *testing.T) {
 	})
 }
 
-// TestALearnerThatHasBegunGoesOn: the voter on its drive is gone by then, and the group needs it all the more if another one fails.
+// Once the learner exists, the voter on its drive is gone. The move must therefore continue even if
+// another member fails.
 func TestALearnerThatHasBegunGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) { s.chunk = 5 * time.Second })
@@ -126,9 +132,9 @@ func TestALearnerThatHasBegunGoesOn(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		moved := make(chan error, 1)
 		go func() { moved <- s.host(lead).MoveReplica(t.Context(), 1, first, first) }()
-		time.Sleep(2 * time.Second) // its snapshot is on the way
+		time.Sleep(2 * time.Second) // the snapshot is now in flight
 		s.host(s.at(second)).MakeSenseless(1, second)
-		s.isolate(s.at(first)) // long enough to be missed, and for the snapshot to fail
+		s.isolate(s.at(first)) // long enough for the learner to become inactive and the snapshot to fail
 		time.Sleep(15 * time.Second)
 		s.reconnect()
 		if err := <-moved; err != nil {

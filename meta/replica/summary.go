@@ -9,29 +9,33 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// A start replays the raft log to learn where the replicas of a drive stand and where their entries are: up to gigabytes of it while
-// a member catches up. So the end of a loop sums that up, and the drive keeps the summary if it is closed cleanly. The next start
-// takes it in place of the replay. Integers are unsigned varints, unless said otherwise:
+// The log summary avoids a replay at startup. Replaying the raft log recovers the state of each
+// replica and the positions of its entries, but the log can hold gigabytes while a member catches
+// up. A loop therefore summarizes this information when it exits. If the drive is closed cleanly,
+// it stores the summary, and the next start loads it instead of replaying the log. All integers are
+// unsigned varints:
 //
 //	version = 1
-//	dead replicas: count × (group | raft ID | lost)
+//	tombstones: count × (group | raft ID | lost)
 //	replicas: count × (group | raft ID | base: index, term | length, configuration | hard state: term, vote, commit
-//	          | place of the last record with that: segment, offset
-//	          | entries: count × (type | segment, or 0: in the record of the entry before | offset of the record, unless 0
+//	          | position of the last record with the hard state: segment, offset
+//	          | entries: count × (type | segment, or 0 if in the same record as the previous entry | record offset, unless segment is 0
 //	                              | term | offset and size of the data in the record))
 //
-// It holds what decodeRecord would have found, less the entries that the replica has forgotten.
+// The summary holds the same information as a replay, except for entries that the replica has
+// compacted.
 const summaryVersion = 1
 
-// errSummary: the summary makes no sense. The log has everything.
+// errMalformedSummary indicates an invalid summary. The log is replayed instead, so no data is
+// lost.
 var errSummary = errors.New("replica: malformed summary of a raft log")
 
-// summary is what the next start must know of the log, which is closed; nil if only a replay tells.
+// encodeSummary returns a summary of the closed log, or nil if the next start has to replay it.
 func (l *loop) summary() []byte {
 	if l.resting == nil || l.batch != nil || len(l.halted) > 0 {
 		return nil
 	}
-	for _, b := range l.inflight { // written since the loop ended
+	for _, b := range l.inflight { // these batches completed after the loop exited
 		if b.err != nil {
 			return nil
 		}
@@ -80,7 +84,7 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-// summary is record for a log that was summed up.
+// loadSummary restores the recovery state from a summary, as an alternative to replaying the log.
 func (r *recovery) summary(s []byte) error {
 	d := fields.Reader{Buf: s}
 	if version := d.Uvarint(); version != summaryVersion {

@@ -10,7 +10,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// TestSummaryTellsWhatAReplayFinds: a start may take either, also after the log was cut and replicas were written forward.
+// The summary and a replay must be equivalent, even after log truncation and rewrites.
 func TestSummaryTellsWhatAReplayFinds(t *testing.T) {
 	slowtest.Integration(t)
 	drives := testDrives(4)

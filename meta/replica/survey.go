@@ -10,43 +10,49 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A page behind many deleted objects is slow once: then the KV remembers that there is nothing. So that no client has to
-// wait for that, the leader of a group asks for such a page itself, now and then while objects are being deleted.
+// Prescanning of deleted keys. The first listing that passes many deleted objects is slow. After
+// that, the KV has cached the span as empty. To keep this cost away from clients, the leader of a
+// group periodically runs such a listing itself while objects are being deleted.
 
 const (
-	// surveyEvery is after how many deletions in a group its leader looks behind one. It costs a few short pages.
+	// prescanSampleRate is the number of deletions in a group per prescan. A prescan costs a few
+	// short listings.
 	surveyEvery = 16
-	// surveyRest is how much longer than it looks a leader rests then: where clients delete in many places at once, each look passes much.
+	// prescanIdleFactor is the ratio of idle time to scan time. It limits the cost when clients
+	// delete in many places concurrently, which makes each scan long.
 	surveyRest = 9
-	// maxSurveys bounds the deletions that wait to be looked at. Others may be left out: who looks later sees more.
+	// maxQueuedPrescans is the maximum number of queued deletions. Further ones can be dropped,
+	// because later scans cover them.
 	maxSurveys = 64
-	// maxStarts bounds the places in a bucket from which deletions are followed: about as many as clients delete at once.
+	// maxScanStarts is the maximum number of runs of deleted keys tracked per bucket. It is about
+	// the number of clients that delete concurrently.
 	maxStarts = 64
-	// maxSurveyed bounds the buckets, one for each group, whose places are known.
+	// maxTrackedBuckets is the maximum number of tracked pairs of group and bucket.
 	maxSurveyed = 128
-	// quietFor is how long nothing must have been deleted before the rest is looked at.
+	// prescanQuietPeriod is the time without deletions after which all runs are scanned again.
 	quietFor = 20 * time.Millisecond
 )
 
-// deletion is one of many: after it was applied, its neighbours may be gone, too.
+// deletion identifies a sampled deleted key. Its neighbors have probably been deleted too.
 type deletion struct {
 	group       uint32
 	bucket, key string
 }
 
-// surveys looks at what deletions have left.
+// prescanner holds the state of the goroutine that scans runs of deleted keys.
 type surveys struct {
-	queue  chan deletion       // has room for maxSurveys
-	trails map[deletion]*trail // by group and bucket
+	queue  chan deletion       // capacity maxQueuedPrescans
+	trails map[deletion]*trail // keyed by group and bucket
 }
 
-// trail is where objects of a bucket are being deleted.
+// deletionRuns tracks the runs of deleted keys in one bucket.
 type trail struct {
-	starts []string // keys that were deleted, ascending, from which on there may be nothing
-	looks  int      // since all starts were looked at
+	starts []string // first deleted key of each run, in ascending order
+	looks  int      // number of scans since the last rescanAllRuns
 }
 
-// sample picks one of many deletions, and with it the first key of them all. It runs in the applier, before they are committed.
+// sampleDeletion selects every prescanSampleRate-th deletion for a prescan, together with the
+// lowest key deleted so far. It runs on the applier before the transaction commits.
 func (a *applier) sample(r *replica, cmd *metapb.Command) {
 	if cmd.GetDeleteVersion() == nil {
 		return
@@ -66,7 +72,7 @@ func (a *applier) sample(r *replica, cmd *metapb.Command) {
 	}
 }
 
-// survey has the picked deletions looked at. They are committed.
+// queuePrescans queues the sampled deletions after their transaction has committed.
 func (a *applier) survey() {
 	for _, d := range a.sampled {
 		trySend(a.l.host.surveys.queue, d)
@@ -74,7 +80,7 @@ func (a *applier) survey() {
 	a.sampled = a.sampled[:0]
 }
 
-// surveyor is the goroutine that looks at the picked deletions.
+// runPrescanner processes queued deletions until the host is closed.
 func (h *Host) surveyor() {
 	for queue := h.surveys.queue; h.life.Err() == nil; {
 		select {
@@ -84,13 +90,15 @@ func (h *Host) surveyor() {
 			h.lookBehind(d)
 			_ = beat.Pause(h.life, surveyRest*time.Since(began))
 		}
-		if len(queue) == 0 && beat.Pause(h.life, quietFor) == nil && len(queue) == 0 { // nothing was deleted meanwhile
+		// no new deletions were queued during the quiet period
+		if len(queue) == 0 && beat.Pause(h.life, quietFor) == nil && len(queue) == 0 {
 			h.lookAgain()
 		}
 	}
 }
 
-// trail is that of a deletion. Only the surveyor uses them.
+// runsFor returns the runs for the group and bucket of d. Only the prescanner goroutine may call
+// it.
 func (s *surveys) trail(d deletion) *trail {
 	d.key = ""
 	if t := s.trails[d]; t != nil {
@@ -104,7 +112,8 @@ func (s *surveys) trail(d deletion) *trail {
 	return t
 }
 
-// lookBehind walks over what was deleted, from where the deletions began if there is nothing since.
+// prescanDeletion scans the deleted keys around d. It extends the preceding run if no object lies
+// in between, and otherwise starts a new run.
 func (h *Host) lookBehind(d deletion) {
 	t := h.surveys.trail(d)
 	t.looks++
@@ -115,7 +124,7 @@ func (h *Host) lookBehind(d deletion) {
 		}
 	}
 	if !found {
-		if len(t.starts) >= maxStarts { // the first one finds the others again
+		if len(t.starts) >= maxStarts { // a scan from the first run rediscovers the others
 			t.starts = t.starts[:1]
 			n = min(n, 1)
 		}
@@ -124,8 +133,8 @@ func (h *Host) lookBehind(d deletion) {
 	h.follow(d, t, n)
 }
 
-// lookAgain walks from all starts, when nothing is being deleted: the last deletions were not all looked at. It takes no more
-// steps than there were deletions to look at.
+// rescanAllRuns scans every run again once deletions have stopped, because the last deletions may
+// not have been sampled. It does at most one scan per sampled deletion.
 func (h *Host) lookAgain() {
 	for d, t := range h.surveys.trails {
 		for n := 0; n < min(len(t.starts), t.looks) && h.life.Err() == nil; n++ {
@@ -135,7 +144,8 @@ func (h *Host) lookAgain() {
 	}
 }
 
-// follow walks from a start to the next object, and forgets the starts on the way. It is not ok if that could not be read.
+// scanRun scans from the start of run n to the next existing object, and merges the runs in
+// between. ok is false if the read failed.
 func (h *Host) follow(d deletion, t *trail, n int) (next string, ok bool) {
 	if next, ok = h.objectBehind(d, t.starts[n]); !ok {
 		return "", false
@@ -148,7 +158,8 @@ func (h *Host) follow(d deletion, t *trail, n int) (next string, ok bool) {
 	return next, true
 }
 
-// objectBehind is the first object behind a key, "" if there is none. It is not ok if this is not known.
+// nextObjectAfter returns the key of the first object after key, or "" if there is none. ok is
+// false if the read failed.
 func (h *Host) objectBehind(d deletion, key string) (next string, ok bool) {
 	lead := h.leader(d.group)
 	if lead == nil {

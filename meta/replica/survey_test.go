@@ -14,7 +14,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestDeletionsAreLookedAtBeforeAClientAsks: no page of a client pays for what was deleted before.
+// The leader scans deleted keys in the background, so that client listings can skip them.
 func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
 	c := openReal(t, vfstest.MemoryDir(t), 1, 1, 1)
 	defer c.close(t)
@@ -40,7 +40,8 @@ func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
 	}
 }
 
-// TestDeletionsOfManyClientsAreLookedAt: each of them deletes a part of the keys. In the end all is one range without objects.
+// Each client deletes one part of the keys. The prescans must merge all parts into one skippable
+// span.
 func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
 	slowtest.Integration(t)
 	c := openReal(t, vfstest.MemoryDir(t), 1, 1, 1)
@@ -67,7 +68,7 @@ func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
 		}
 		wg.Wait()
 	}
-	const early = replica.SurveyEvery // of the first deletions none was looked at
+	const early = replica.SurveyEvery // the first deletions are not sampled
 	stored := func(n int) []byte { return fmt.Appendf(nil, "c%s%s\x00\x01", benchBucket[:], key(n)) }
 	want := stored(clients*each - 1)
 	if to := c.host.Surveyed(1, stored(early), want); bytes.Compare(to, want) < 0 {

@@ -10,7 +10,8 @@ import (
 	"holdfast/meta/fsm"
 )
 
-// tombstoneKV is a range of numbered keys that are deleted in order. Like Badger, a seek steps over the deleted ones.
+// tombstoneKV is a range of numbered keys that are deleted in order. As in Badger, a seek has to
+// scan past the deleted keys.
 type tombstoneKV struct {
 	KV
 	Txn

@@ -11,7 +11,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// midway is a group of three in the middle of a move, seen by its leader.
+// moveInProgress is a group of three replicas with a move running on its leader.
 type midway struct {
 	*sim
 	lead     int
@@ -19,10 +19,10 @@ type midway struct {
 	ended    chan error
 }
 
-// beginMove moves a replica that does not lead to the one drive that has none, over a slow network.
+// startMove starts to move a follower to the empty drive, over a slow network.
 func beginMove(t *testing.T, seed uint64) *midway {
 	s := newSim(t, seed, 4, 3, 1)
-	s.put(1, 60) // more than the log keeps: it takes a snapshot
+	s.put(1, 60) // more entries than the log retains, so the move needs a snapshot
 	time.Sleep(3 * time.Second)
 	m := &midway{sim: s, lead: s.waitLeads(1), ended: make(chan error, 1)}
 	members := m.members()
@@ -48,7 +48,7 @@ func (m *midway) members() []replica.MemberStatus {
 	return m.host(m.waitLeads(1)).Status(m.t.Context()).Groups[1].Members
 }
 
-// learner waits until the leader knows one of which is holds, and returns its raft ID.
+// waitForTarget waits until the member on the target drive satisfies cond, and returns its raft ID.
 func (m *midway) learner(what string, is func(replica.MemberStatus) bool) (raftID uint64) {
 	m.t.Helper()
 	m.wait(what, 20*time.Second, func() bool {
@@ -63,7 +63,7 @@ func (m *midway) learner(what string, is func(replica.MemberStatus) bool) (raftI
 	return raftID
 }
 
-// third is the drive that is neither the old leader's, nor part of the move.
+// uninvolvedDrive returns the drive that is neither the old leader's nor part of the move.
 func (m *midway) third() id.Drive {
 	for _, d := range m.drives {
 		if m.at(d.ID) != m.lead && d.ID != m.from && d.ID != m.to {
@@ -73,7 +73,7 @@ func (m *midway) third() id.Drive {
 	return id.Drive{}
 }
 
-// handOver makes another drive lead.
+// transferLeadership makes the given drive the leader.
 func (m *midway) handOver(to id.Drive) {
 	m.t.Helper()
 	m.wait("another leads", 20*time.Second, func() bool {
@@ -85,8 +85,8 @@ func (m *midway) handOver(to id.Drive) {
 	})
 }
 
-// TestAMoveIsTakenOverByTheNextLeader wherever it stands: with the learner that is there, and without
-// waiting for anything.
+// At any stage of a move, a new leader must resume with the existing learner without waiting for a
+// timeout.
 func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 	stages := map[string]func(replica.MemberStatus) bool{
 		"a learner that has nothing":     func(m replica.MemberStatus) bool { return !m.Voter },

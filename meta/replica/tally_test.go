@@ -9,7 +9,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// walkedTxn counts the iterators.
+// iterCountingTxn is a transaction that counts the iterators it creates.
 type walkedTxn struct {
 	countedTxn
 	walks int
@@ -20,8 +20,8 @@ func (t *walkedTxn) Iterate(prefix []byte) fsm.Iterator {
 	return t.countedTxn.Iterate(prefix)
 }
 
-// TestBucketsAreCountedOncePerReplica: creations do not walk through all buckets, neither the replica that runs them nor one
-// that takes over the writes of another, and the limit holds.
+// Creating a bucket must enforce the bucket limit without scanning all buckets each time. This
+// applies both to the replica that runs the command and to one that replays its writes.
 func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 	const limit = 20
 	txns := [2]*walkedTxn{}
@@ -35,7 +35,7 @@ func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 		c := &decodedCommand{at: entryID{uint64(n + 1), 1}, cmd: &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
 			MaxBuckets: limit, Bucket: &metapb.Bucket{Name: name, Id: []byte(name + "1234567"), Owner: "o"},
 		}}}}
-		for i := range stores { // they take turns at being the first, which runs the command
+		for i := range stores { // alternate which replica runs the command
 			res, err := c.run(stores[(n+i)%2], fsm.Apply)
 			if err != nil {
 				t.Fatal(err)

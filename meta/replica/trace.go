@@ -10,19 +10,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A command whose leader fell silent before it said where in the log it stands is found by its request
-// ID. It was proposed to the leader of one term only, behind an index that is known. A later leader has
-// all entries of that term that ever count below the first entry of its own: what it does not find
-// there never happens. If the same leader is back, it bars the command first: what has not come in until
-// then will not be taken.
+// Resolving a command by request ID. If a leader fails before it reports a command's log index, the
+// command can still be traced. It was proposed in one known term, after a known index. On a later
+// leader, every committed entry of that term precedes the first entry of its own term, so a command
+// that is not found there will never be applied. If the original leader is still in office, it
+// first fences the request ID, so that a delayed copy of the command is rejected.
 
-// requestID is that of a command; zero: none.
+// requestID is the request ID of a command. The zero value means none.
 type requestID [id.Size]byte
 
-// requestField is the number of metapb.Command.request_id, which is encoded first.
+// requestField is the protobuf field number of metapb.Command.request_id, which is encoded first.
 const requestField = 1
 
-// requestOf is the request ID of an encoded command.
+// parseRequestID returns the request ID of an encoded command, or zero if it has none.
 func requestOf(command []byte) (out requestID) {
 	number, kind, n := protowire.ConsumeTag(command)
 	if n < 0 || number != requestField || kind != protowire.BytesType {
@@ -34,17 +34,18 @@ func requestOf(command []byte) (out requestID) {
 	return out
 }
 
-// barred are commands that a leader must not take any more.
+// fencedRequests lists the request IDs that a leader must reject.
 type barred []requestID
 
-// maxBarred bounds them; they are forgotten with the term.
+// maxFencedRequests is the maximum number of fenced requests. The list is cleared when the term
+// changes.
 const maxBarred = 1024
 
 func (b barred) has(command []byte) bool {
 	return len(b) > 0 && slices.Contains(b, requestOf(command))
 }
 
-// trace is Outcome for a command of which only the request ID is known.
+// resolveByRequestID implements ResolveOutcome for a command whose log index is unknown.
 func (h *Host) trace(ctx context.Context, u *UnknownError) (result *metapb.Result, known bool, err error) {
 	request := requestID(u.Request)
 	if lead := h.leader(u.Group); lead != nil && lead.term == u.Term {
@@ -58,14 +59,14 @@ func (h *Host) trace(ctx context.Context, u *UnknownError) (result *metapb.Resul
 		return nil, false, err
 	}
 	if lead.term < u.Term {
-		return nil, false, ErrNotLeader // one that does not know yet that it is over
+		return nil, false, ErrNotLeader // a stale leader that has not yet learned of the newer term
 	}
 	result, known = lead.r.results.find(request, u.Term, u.After, lead.r.applied.Load())
 	return result, known, nil
 }
 
-// bar has the leader refuse a command from now on. It returns false while the command is in the
-// log and its outcome open, and when the leader cannot remember more.
+// fenceRequest makes the leader reject a request from now on. It returns false if the command is
+// still pending, the list is full, or r does not lead in term.
 func (r *replica) bar(term uint64, request requestID) bool {
 	if !r.leads() || r.hard.term != term {
 		return false
@@ -79,15 +80,15 @@ func (r *replica) bar(term uint64, request requestID) bool {
 	return !slices.ContainsFunc(slices.Concat(r.awaiting, r.unplaced), func(p *proposal) bool { return requestOf(p.data) == request })
 }
 
-// find looks among what was applied, up to an index, for a command that was proposed behind another
-// index and in a term. Known without a result: it will never take effect.
+// findRequest searches the entries in (after, applied] for a request that was proposed in term. If
+// known is true and result is nil, the command will never take effect.
 func (k *results) find(request requestID, term, after, applied uint64) (result *metapb.Result, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for index := after + 1; index <= applied; index++ {
 		e := k.ring[index%keptResults]
 		if e.at.index != index {
-			return nil, false // forgotten
+			return nil, false // already evicted from the cache
 		}
 		if e.at.term > term {
 			break

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// transferStall is how long a transfer may make no progress. Nothing else limits its time: a replica has any size.
+// transferStallTimeout is how long a transfer may go without progress. There is no overall time
+// limit, because a replica can be arbitrarily large.
 const transferStall = time.Minute
 
 var (
@@ -16,17 +17,17 @@ var (
 	errObsolete = kind.New(kind.Canceled, "the leader has changed, or the replica has left the group")
 )
 
-// transfer is a snapshot on its way to a member, and then the entries that were written meanwhile. Only its sender has these.
+// transfer tracks, on the sender, an outgoing snapshot and the recipient's catch-up after it.
 type transfer struct {
 	copied
 	cancel   context.CancelCauseFunc
-	term     uint64 // in which raft asked for it; 0: a refill, which is of use whoever leads
-	streams  bool   // the snapshot is not through yet
-	match    uint64 // how far the member has caught up after it
-	lastMove uint64 // tick
+	term     uint64 // term in which Raft requested the snapshot; 0 for a refill, which survives leader changes
+	streams  bool   // whether the snapshot is still being sent
+	match    uint64 // the member's match index during catch-up
+	lastMove uint64 // tick of the last progress
 }
 
-// copied is how much of a snapshot was sent, or has arrived.
+// copyProgress counts the rows and bytes of a snapshot that have been sent or received.
 type copied struct{ rows, bytes atomic.Int64 }
 
 func (c *copied) set(rows uint64, bytes int64) {
@@ -34,8 +35,9 @@ func (c *copied) set(rows uint64, bytes int64) {
 	c.bytes.Store(bytes)
 }
 
-// copiedSoFar sums up the snapshots for which a drive keeps its log: those that it sends, and those that it gets as long as one of
-// its replicas waits for a state. A replica that waits keeps the log since its start, so the snapshots before its own count too.
+// snapshotProgress returns the total progress of the snapshots for which the drive retains its log.
+// Outgoing snapshots always count. All incoming snapshots count while any replica is stateless,
+// because that replica retains the log from startup until its own turn.
 func (l *loop) copiedSoFar() (rows, bytes int64) {
 	waits := false
 	for _, r := range l.replicas {
@@ -52,13 +54,14 @@ func (l *loop) copiedSoFar() (rows, bytes int64) {
 	return rows, bytes
 }
 
-// streamsTo reports whether a snapshot is on its way to a member.
+// isStreamingTo reports whether a snapshot is being sent to a member.
 func (r *replica) streamsTo(raftID uint64) bool {
 	t := r.sending[raftID]
 	return t != nil && t.streams
 }
 
-// watchTransfers cancels snapshots that are of no use any more, and forgets members that have caught up or get no further.
+// pruneTransfers cancels obsolete snapshots, and stops tracking members that have caught up or
+// stalled.
 func (l *loop) watchTransfers(r *replica) {
 	for to, t := range r.sending {
 		switch v := l.look(r); {
@@ -74,7 +77,7 @@ func (l *loop) watchTransfers(r *replica) {
 	}
 }
 
-// progress is a number that rises while a transfer to a learner gets further.
+// learnerProgress returns a counter that increases while a transfer to a learner makes progress.
 func (r *replica) progress() (n uint64) {
 	for _, learner := range r.config.conf.Learners {
 		if t := r.sending[learner]; t != nil {

@@ -8,40 +8,43 @@ import (
 	"holdfast/internal/id"
 )
 
-// Message goes from a replica of a group on one drive to another on another drive. What it points to is
-// shared by sender and receivers and is never changed.
+// Message is a message between two replicas of a group on different drives. The values it points to
+// are shared between sender and receivers and must not be modified.
 type Message struct {
 	Group    uint32
 	From, To id.Drive
-	// Learner says that To is a learner to the sender: only then may the receiver begin an empty
-	// replica with the raft ID that the message is for.
+	// Learner is set if the recipient is a learner in the sender's configuration. Only then may the
+	// receiving drive create an empty replica for the recipient's raft ID.
 	Learner bool
-	// Exactly one of the next three is set. Gone says that this raft ID of To left the group for good.
+	// Gone notifies the drive To that this raft ID was permanently removed from the group. Exactly
+	// one of Gone, Raft and Control is set.
 	Gone uint64
-	// Raft is a message of the Raft library.
+	// Raft is a Raft protocol message.
 	Raft *pb.Message
-	// Control is a message of this package.
+	// Control is a control message, which is handled outside Raft.
 	Control *Control
 
-	staged *stagedRange // with a MsgSnap: what the chunks before it brought
+	staged *stagedRange // for MsgSnap, the range that holds the received chunks
 }
 
-// Transport carries messages to drives of other processes.
+// Transport carries messages to the drives of other processes.
 type Transport interface {
-	// Send takes messages that are all for one drive. It must not block nor keep the slice; it
-	// may drop, duplicate and reorder. It is called from several goroutines.
+	// Send sends messages that are all addressed to the same drive. It must not block or retain the
+	// slice, and must be safe for concurrent use. It may drop, duplicate or reorder messages.
 	Send(msgs []Message)
-	// Stream carries a snapshot: head and the chunks that next returns until io.EOF. It returns
-	// when the receiver has all of it, and passed the message in head to its replica.
+	// Stream sends a snapshot, which consists of head and the chunks that next returns before
+	// io.EOF. It returns when the receiver has stored all chunks and passed the message in head to
+	// its replica.
 	Stream(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error
 }
 
-// messageOverhead is what a message is counted as besides its entries, in bytes.
+// messageOverhead is the estimated size of a message in bytes, excluding its entries.
 const messageOverhead = 256
 
 func (m *Message) size() int { return messageOverhead + dataBytes(m.Raft.GetEntries()) }
 
-// router hands messages for drives of this process straight to their loops, and others on.
+// router delivers messages for local drives directly to their loops, and passes all others to
+// Config.Transport.
 type router struct{ h *Host }
 
 func (t router) Send(msgs []Message) {

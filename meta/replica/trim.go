@@ -12,35 +12,38 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// trimmer is the loop's state of cutting its log.
+// truncationState is the loop's state for truncating its log.
 type trimmer struct {
-	rewrote uint64 // batch with what was written forward; nothing is cut until it is durable
-	cut     uint64 // segment below which the log was asked to be cut
-	stuck   int    // looks in a row at which the KV held it up
-	over    bool   // the log is too big to wait for members that catch up
+	rewrote uint64 // last batch with rewritten state; the log is not truncated until it is durable
+	cut     uint64 // segment before which truncation was last requested
+	stuck   int    // number of consecutive checks at which unflushed KV data blocked truncation
+	over    bool   // whether the log is too large to retain entries for members that are catching up
 }
 
 const (
-	// trimTicks is how often the log is looked at.
+	// maintenanceTicks is the interval of periodic maintenance, including log truncation.
 	trimTicks = 10
-	// maxRewriteBytes is what is written forward at once to free old segments, but for the last replica. Of committed entries it is
-	// at most a quarter of LogBytes: else the log would fill with what is written forward.
+	// maxRewriteBytes is the maximum amount of data rewritten in one pass to free old segments, not
+	// counting the last replica. Committed entries are also limited to a quarter of LogBytes, so
+	// that rewrites do not fill the log.
 	maxRewriteBytes = 4 << 20
-	// stuckLooks is how many looks the KV may hold up a log twice its size before its memtable
-	// is pushed out.
+	// maxBlockedChecks is the number of checks for which unflushed KV data may block truncation
+	// before a flush is forced.
 	stuckLooks = 3
-	// owedLogs is how many times LogBytes the log may grow to for members that catch up, where the drive says nothing else.
+	// catchUpLogFactor is the default log size limit while members catch up, as a multiple of
+	// LogBytes.
 	owedLogs = 4
-	// maxOwedEntries bounds what is kept for them, too, in entries of all replicas: each takes 40 bytes of memory. See logRoom.
+	// maxCatchUpEntries limits the entries that all replicas on a drive retain for members that are
+	// catching up. Each entry uses 40 bytes of memory. See logSizeLimit.
 	maxOwedEntries = 1 << 20
 )
 
-// maintain runs at every tick.
+// runMaintenance is called on every tick, and runs the periodic tasks every maintenanceTicks.
 func (l *loop) maintain() {
-	if l.tick%trimTicks != 1 { // the first tick is one of them
+	if l.tick%trimTicks != 1 { // offset by 1, so that the tasks also run on the first tick
 		return
 	}
-	beat.Poke(l.looks) // the janitor may still be busy with the last one
+	beat.Poke(l.looks) // does not block if the janitor is still busy with the previous check
 	l.sweepOrphans()
 	l.noteFull()
 	l.findSlow()
@@ -56,10 +59,11 @@ func (l *loop) maintain() {
 	}
 }
 
-// leaves reports whether a drive is to be emptied.
+// isDraining reports whether a drive is being drained.
 func (l *loop) leaves(d id.Drive) bool { return l.cfg.Leaves != nil && l.cfg.Leaves(d) }
 
-// noteFull tells the host which of the groups led here have no quorum of drives with room.
+// updateFullGroups records, for each group that this drive leads, whether it lacks a quorum of
+// drives with free space.
 func (l *loop) noteFull() {
 	for _, r := range l.replicas {
 		if r.leads() {
@@ -69,10 +73,11 @@ func (l *loop) noteFull() {
 	}
 }
 
-// lonelyTicks is how often replicas that hear nothing ask whether they are still members.
+// isolationCheckTicks is how often isolated replicas check whether they are still members.
 const lonelyTicks = 100
 
-// lookAround is the janitor's part: it may take a disk.
+// checkStorage reads the drive's free space, flush progress and log size, and then schedules
+// compaction and truncation on the loop. It runs on the janitor because it may block on disk I/O.
 func (l *loop) lookAround() {
 	l.full.Store(l.drive.Full != nil && l.drive.Full())
 	flushed, segments := l.flushed(), l.log.Segments()
@@ -87,10 +92,13 @@ func (l *loop) lookAround() {
 	})
 }
 
-// logRoom is how large the log may grow for members that catch up, in bytes. A drive that is full has no more to give than any.
+// logSizeLimit returns the size in bytes to which the log may grow for members that are catching
+// up. A full drive gets only the default limit.
 //
-// Both bounds grow with the snapshots, so a replica of any size arrives if it is copied faster than its group is written to; a
-// snapshot that stands still earns nothing. Its bytes count once per replica here, as the entries of one keep those of all others.
+// The size and entry limits both grow as snapshot data is copied. A replica of any size can
+// therefore be transferred if it is copied faster than its group is written to, while a stalled
+// snapshot does not raise the limits. Snapshot bytes are counted once per replica on the drive,
+// because retaining one replica's entries retains those of all others.
 func (l *loop) logRoom() int64 {
 	var entries int64
 	for _, r := range l.replicas {
@@ -104,13 +112,15 @@ func (l *loop) logRoom() int64 {
 	return max(room, l.drive.LogRoom) + bytes*int64(len(l.replicas))
 }
 
-// compact forgets entries that neither this drive nor, probably, a follower needs.
+// compactReplicas discards entries that this drive no longer needs and that followers are unlikely
+// to need.
 func (l *loop) compact(flushed map[*replica]uint64) {
 	for r, index := range flushed {
 		r.flushed = max(r.flushed, index)
 	}
 	for _, r := range l.replicas {
-		if r.stateless && !r.refilling && l.trim.over { // else its log goes on from the state that it waits for
+		// below the limit, keep the log so that it continues from the expected snapshot
+		if r.stateless && !r.refilling && l.trim.over {
 			r.flushed = r.stepped
 		}
 		if keep := l.cfg.KeepEntries; !r.installing && r.stepped > keep {
@@ -119,9 +129,10 @@ func (l *loop) compact(flushed map[*replica]uint64) {
 	}
 }
 
-// owed is the index behind which a member still needs the log, if it was heard of lately or has a transfer. Without it a snapshot
-// that travels for longer than KeepEntries last would be too old on arrival, and so would the next. The bound is
-// the size of the whole log, as one replica's entries keep those of all others.
+// retentionIndex returns the index after which entries must be retained for members that are active
+// or have a transfer in progress. Without this, any snapshot during which more than KeepEntries
+// entries are written would be outdated on arrival. Retention is limited by the size of the whole
+// log, because all replicas on the drive share it.
 func (l *loop) owed(r *replica) uint64 {
 	behind := uint64(math.MaxUint64)
 	if !r.leads() || l.trim.over {
@@ -132,15 +143,15 @@ func (l *loop) owed(r *replica) uint64 {
 		case raftID == r.id || !l.active(r, raftID) && r.sending[raftID] == nil:
 		case p.State == tracker.StateReplicate:
 			behind = min(behind, p.Match)
-		default: // from the snapshot on, or where it is asked next what it has
+		default: // retain from the snapshot index or the next probe position
 			behind = min(behind, p.Next-1)
 		}
 	})
 	return behind
 }
 
-// cutLog removes old segments. A replica that was idle has its hard state and its few entries in
-// them: these are written again at the end of the log first.
+// truncateLog removes old segments. If an idle replica still has its hard state or a few entries in
+// them, these are first rewritten at the end of the log.
 func (l *loop) cutLog(segments []log.SegmentInfo) {
 	if l.gapPinsLog() || l.trim.rewrote > l.durable {
 		return
@@ -152,7 +163,7 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 		}
 	}
 	room := l.sealedRoom()
-	var cut uint64 // the first segment to stay
+	var cut uint64 // the first segment to keep
 	for _, s := range segments {
 		if !s.Sealed || total <= room {
 			cut = s.ID
@@ -164,7 +175,7 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 		return
 	}
 	for _, r := range l.replicas {
-		if r.installing && r.st.oldest().Segment < cut { // its log is begun anew when its snapshot is in place
+		if r.installing && r.st.oldest().Segment < cut { // the replica's log restarts once the snapshot is installed
 			return
 		}
 	}
@@ -172,7 +183,7 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 	if len(pinned) == 0 && (len(l.dead) == 0 || l.deadPos >= cut) {
 		l.trim.cut, l.trim.stuck = cut, 0
 		if !trySend(l.cuts, cut) {
-			l.trim.cut = 0 // the janitor is busy: again next time
+			l.trim.cut = 0 // the janitor is busy, so retry at the next check
 		}
 		return
 	}
@@ -185,8 +196,9 @@ func (l *loop) cutLog(segments []log.SegmentInfo) {
 	l.rewrite(pinned)
 }
 
-// sealedRoom is what sealed segments may hold before old ones are cut off, in bytes. It is several times the tails: or the log would fill
-// with these, written forward over and over.
+// sealedSizeLimit returns the total size of sealed segments above which old ones are removed. It is
+// at least four times the size of the uncommitted entries, so that those are not rewritten over and
+// over.
 func (l *loop) sealedRoom() int64 {
 	var tails int64
 	for _, r := range l.replicas {
@@ -195,12 +207,12 @@ func (l *loop) sealedRoom() int64 {
 	return max(l.cfg.LogBytes, 4*tails)
 }
 
-// tail is the bytes of entries that are not committed, as far as is known. In a group without a majority they stay: nothing but
-// writing them forward frees their segments.
+// uncommittedBytes returns the size of the entries that are not known to be committed. A group
+// without a quorum retains them indefinitely, so only a rewrite can free their segments.
 func (r *replica) tail() int64 { return r.st.bytesBehind(r.hard.commit) }
 
-// pinned are the replicas that need something before segment cut, and the bytes of their committed entries,
-// after everything flushed was forgotten.
+// pinningReplicas compacts flushed entries, and then returns the replicas that still need a segment
+// before cut and the total size of their committed entries.
 func (l *loop) pinned(cut uint64) ([]*replica, int64) {
 	var out []*replica
 	var size int64
@@ -208,7 +220,7 @@ func (l *loop) pinned(cut uint64) ([]*replica, int64) {
 		if r.st.oldest().Segment >= cut {
 			continue
 		}
-		if r.st.last() > 0 { // the last entry stays: should the tables be lost, it tells where the log ends
+		if r.st.last() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
 			r.st.compact(min(r.flushed, r.stepped, l.owed(r), r.st.last()-1))
 		}
 		if r.st.oldest().Segment < cut {
@@ -219,8 +231,8 @@ func (l *loop) pinned(cut uint64) ([]*replica, int64) {
 	return out, size
 }
 
-// heldUp: the KV has not flushed for long what the log still holds. That takes many commands of
-// little effect. The memtable is pushed out.
+// onTruncationBlocked forces a KV flush if unflushed data has blocked log truncation repeatedly.
+// This happens when many commands write too little to fill a memtable.
 func (l *loop) heldUp() {
 	l.trim.stuck++
 	if l.trim.stuck < stuckLooks {
@@ -234,7 +246,8 @@ func (l *loop) heldUp() {
 	})
 }
 
-// flush has the KV write all that was committed to its tables, in the background.
+// flushKV flushes all committed transactions to the KV's tables in the background, and calls done
+// with the result.
 func (l *loop) flush(done func(error)) {
 	go func() {
 		if l.enter() {
@@ -244,8 +257,9 @@ func (l *loop) flush(done func(error)) {
 	}()
 }
 
-// rewrite puts the state of replicas, and which ones are dead, at the end of the log. Of many entries it writes some now, and those of
-// the next replica when these are durable.
+// rewriteReplicas copies the Raft state of the pinned replicas, and all tombstones, to the end of
+// the log. It stops after maxRewriteBytes, and a later pass handles the remaining replicas once
+// these writes are durable.
 func (l *loop) rewrite(pinned []*replica) {
 	written := int64(0)
 	for _, r := range pinned {

@@ -13,9 +13,9 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// TestLeaderLostJustAfterAReplicaWasRebuilt: the replica of one drive was lost and is rebuilt in place. At the moment at which the
-// leader says that all is whole (Troubles is empty, Spare lets it go), its own drive goes out. Two of three voters of the
-// configuration in force are well. They must elect a leader, or else the drive must be let go, so that it can come back.
+// A lost replica is rebuilt in place. As soon as the leader reports the group as stable and
+// approves its own removal, its drive fails. Two of the three current voters are healthy, so they
+// must elect a leader.
 func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 			}
 		}
 		mustRemove(t, h, lost)
-		lost.Disk.Damaged = true // its raft log; what it voted for cannot be told any more
+		lost.Disk.Damaged = true // corrupt the raft log, which loses the replica's votes
 		mustAdd(t, h, lost)
 		time.Sleep(time.Second)
 		go func() { _ = h.MoveReplica(t.Context(), 1, lost.ID, lost.ID) }()
@@ -44,7 +44,8 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 		if err := h.Spare(t.Context(), 1, lead.ID); err != nil {
 			t.Fatalf("the leader does not let its drive go: %v", err)
 		}
-		if err := h.RemoveDriveAtOnce(lead.ID); err != nil { // an I/O error, damage that a read meets: nobody hands over
+		// like an I/O error or corruption, without a leadership transfer
+		if err := h.RemoveDriveAtOnce(lead.ID); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
@@ -58,8 +59,9 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 	})
 }
 
-// TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther: as above, but what goes out is the drive's tables. Its replica had been rebuilt from a
-// snapshot once, so that its raft log begins in the middle: it is lost with the tables. No restart brings the group back.
+// This is like TestLeaderFailureRightAfterRebuild, but the leader loses its KV. Its replica was
+// once rebuilt from a snapshot, so its log alone cannot restore the state. The group must still
+// recover.
 func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)
@@ -81,7 +83,7 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 		moveAll(t, h, h.Missing(t.Context()), func(m replica.MissingReplica) id.Drive { return m.Drive })
 		time.Sleep(10 * time.Second)
 		mustLead(t, h, first.ID)
-		time.Sleep(10 * time.Second) // all is well, for long
+		time.Sleep(10 * time.Second) // let the group stay healthy for a while
 		if tr := h.Troubles(t.Context()); len(tr) > 0 {
 			t.Fatalf("%+v", tr)
 		}
@@ -97,7 +99,7 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 		if err := h.RemoveDriveAtOnce(first.ID); err != nil {
 			t.Fatal(err)
 		}
-		first.KV = replicatest.NewKV() // what the heal of damaged tables does
+		first.KV = replicatest.NewKV() // as the repair of corrupt tables does
 		mustAdd(t, h, first)
 		time.Sleep(10 * time.Minute)
 		if h.Leaders()[1] != (id.Drive{}) {
@@ -109,8 +111,8 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// TestTheNextLeaderLetsASecondDriveGo: a drive was let go, and its groups have new leaders. These must not let a
-// second one go at once.
+// After a drive is removed, the new leaders of its groups must not immediately approve a second
+// removal.
 func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)
@@ -143,7 +145,7 @@ func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 	})
 }
 
-// quickDrives take a millisecond for a sync, so that each step can be seen.
+// fastDrives returns drives whose syncs take one millisecond, so that tests can observe each step.
 func quickDrives(n int) []*replicatest.Drive {
 	drives := testDrives(n)
 	for _, d := range drives {
@@ -152,7 +154,7 @@ func quickDrives(n int) []*replicatest.Drive {
 	return drives
 }
 
-// mustLead hands group 1 over to a drive.
+// mustTransferLeadership makes drive the leader of group 1.
 func mustLead(t *testing.T, h *replica.Host, drive id.Drive) {
 	t.Helper()
 	for range 20 {
@@ -167,7 +169,7 @@ func mustLead(t *testing.T, h *replica.Host, drive id.Drive) {
 	t.Fatalf("%s does not lead: %s", drive, groupOne(h))
 }
 
-// waitSwapped returns at the moment at which group 1 counts as whole after a change of its members.
+// waitStableAfterSwap returns as soon as group 1 is stable after a joint configuration change.
 func waitSwapped(t *testing.T, h *replica.Host) {
 	t.Helper()
 	joint := false
@@ -182,13 +184,13 @@ func waitSwapped(t *testing.T, h *replica.Host) {
 	t.Fatalf("not whole: %s", groupOne(h))
 }
 
-// groupOne is what the drives say of group 1.
+// formatGroupStatus returns the status of group 1 for use in failure messages.
 func groupOne(h *replica.Host) string {
 	return fmt.Sprintf("%+v", h.Status(context.Background()).Groups[1])
 }
 
-// TestALearnerTakesOnlyThePlaceOfItsDrive: it is made for the lost replica there. In the place of another it would leave the group with two
-// members on one drive, of which only one can live.
+// A learner on the drive of a lost replica must replace that replica. If it replaced another, the
+// group would have two members on one drive, of which only one can run.
 func TestALearnerTakesOnlyThePlaceOfItsDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := quickDrives(3)

@@ -16,15 +16,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAnUnreadableReplicaIsNeededBesideADeadOne: a leader dies for good, and another replica says that it cannot read its tables. It still has its
-// log and its vote, without which the group has no majority. So it must not be replaced, and goes on when it has new tables.
+// The leader fails permanently, and another replica reports that it cannot read its tables. The
+// group needs that replica's log and vote for its quorum. The replica must not be replaced, and
+// recovers once it has new tables.
 func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.cutLogs(1)
 		dead := s.waitLeads(1)
 		s.crash(dead)
-		lead := s.waitLeads(1) // it takes the dead one for well at first
+		lead := s.waitLeads(1) // the new leader initially considers the failed member active
 		bad := 3 - dead - lead
 		from, to := s.memberOn(1, bad), s.memberOn(1, lead)
 		s.host(lead).Deliver([]replica.Message{{
@@ -43,8 +44,9 @@ func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 	})
 }
 
-// TestAReplicaWithDamagedTablesIsNotLost: its node opens the drive again, and it goes on as the same member. Were it lost, repair would
-// begin a successor meanwhile. One whose tables are sound, and whose state makes no sense, is lost: to open its drive again would not help.
+// If the tables are corrupt, the node reopens the drive and the replica continues as the same
+// member. It must not be reported as lost, or repair would start to replace it. A replica with
+// intact tables and invalid state is lost, because reopening would not help.
 func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 	for name, tables := range map[string]bool{"damaged tables": true, "a state that makes no sense": false} {
 		t.Run(name, func(t *testing.T) {
@@ -52,10 +54,11 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 				s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
 					s.cfg.Answer = func(fsm.Reader, uint32, *metapb.Query) (*metapb.Answer, error) { return nil, fsm.ErrDamaged }
 				})
-				time.Sleep(5 * time.Second) // all is applied
+				time.Sleep(5 * time.Second) // wait until all entries are applied
 				bad := s.waitLeads(1)
 				before := s.memberOn(1, bad)
-				s.drives[bad].KV.CommitTime = 5 * time.Second // a write that meets the damage takes the drive out
+				// delay writes, which would hit the corruption and take the drive offline
+				s.drives[bad].KV.CommitTime = 5 * time.Second
 				s.lateness(func(int, int) time.Duration { return 20 * time.Millisecond })
 				if tables {
 					s.drives[bad].KV.Damage(errors.New("a block of a table has a wrong checksum"))
@@ -63,10 +66,11 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 				if _, err := s.host(bad).Ask(t.Context(), 1, &metapb.Query{}); err == nil {
 					t.Fatal("it answers")
 				}
-				lost := map[bool]bool{} // by whether another says so
+				lost := map[bool]bool{} // keyed by whether the reporting leader is on another host
 				for range 1000 {
 					for i := range s.hosts {
-						for _, m := range s.host(i).Status(t.Context()).Groups[1].Members { // of a leader
+						// only a leader reports members
+						for _, m := range s.host(i).Status(t.Context()).Groups[1].Members {
 							lost[i != bad] = lost[i != bad] || m.Lost
 						}
 					}
@@ -85,7 +89,8 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 	}
 }
 
-// TestTheReplicasOfAFailingDriveAreNotLost, not even while its applier ends its work: the drive may be opened again.
+// A failed drive may be reopened, so its replicas must not be reported as lost, even while its
+// applier is still finishing.
 func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimOf(t, 1, 1, 3, 3, 1)
@@ -94,7 +99,7 @@ func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
 		bad := s.drives[slices.IndexFunc(s.drives, func(d *replicatest.Drive) bool { return d.ID != status().Leader })]
 		bad.KV.CommitTime = 5 * time.Second
 		s.put(1, 1)
-		time.Sleep(time.Second) // it applies that
+		time.Sleep(time.Second) // the applier is now busy with that entry
 		bad.Disk.Crash()
 		s.put(1, 1)
 		missed := false
@@ -113,7 +118,7 @@ func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
 	})
 }
 
-// TestDamageEverywhereIsNoFaultOfTheRequest: clients get an answer by which they try again, until the metadata is rebuilt.
+// Clients must get a retryable error until the metadata is rebuilt.
 func TestDamageEverywhereIsNoFaultOfTheRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {

@@ -10,21 +10,21 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// groupView is what a leader knows of its group.
+// groupView is a copy of a leader's information about its group.
 type groupView struct {
 	GroupStatus
 	config   *groupConfig
-	informed bool // see loop.inform
+	informed bool // see loop.announceMembership
 	givenUp  map[uint64]bool
-	progress uint64           // see replica.progress
-	heard    map[uint64]heard // a learner is in it once it has begun
+	progress uint64           // see replica.learnerProgress
+	heard    map[uint64]heard // includes a learner only once it has responded
 }
 
-// caughtUpEntries is how many entries a learner may lack when it becomes a voter: it gets them
-// while it is one already.
+// maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
+// It receives them as a voter.
 const caughtUpEntries = 256
 
-// member is what is known of a raft ID; the zero value if it is none.
+// member returns the status of raftID, or the zero value if it is not a member.
 func (v *groupView) member(raftID uint64) (m MemberStatus) {
 	if i := slices.IndexFunc(v.Members, func(m MemberStatus) bool { return m.RaftID == raftID }); i >= 0 {
 		m = v.Members[i]
@@ -37,16 +37,17 @@ func (v *groupView) caughtUp(raftID uint64) bool {
 	return m.replicates() && m.Active && m.Match+caughtUpEntries >= v.Commit && m.Match > 0
 }
 
-// majorityWithout reports whether enough voters take part besides one. sure: those alone count that have shown it to this leader.
+// hasQuorumWithout reports whether the available voters form a quorum without raftID. If strict is
+// true, only voters that have caught up with this leader count.
 func (v *groupView) majorityWithout(raftID uint64, sure bool) bool {
 	return majority(v.config.conf.Voters, func(voter uint64) bool {
 		m := v.member(voter)
-		_, spoken := v.givenUp[voter] // the leader votes for it
+		_, spoken := v.givenUp[voter] // the leader votes on its behalf
 		return voter != raftID && (spoken || m.Active && !m.Lost && !(sure && m.Uninformed))
 	})
 }
 
-// lookAt asks a group's leader how things stand.
+// fetchGroupView returns the local leader's view of a group.
 func (h *Host) lookAt(ctx context.Context, group uint32) (*groupView, error) {
 	var v *groupView
 	leads := h.onLeader(ctx, group, func(l *loop, r *replica) { v = l.look(r) })
@@ -59,7 +60,7 @@ func (h *Host) lookAt(ctx context.Context, group uint32) (*groupView, error) {
 	return v, nil
 }
 
-// look is nil unless the replica leads.
+// leaderView returns the group as seen by r, or nil if r is not the leader.
 func (l *loop) look(r *replica) *groupView {
 	if !r.leads() {
 		return nil
@@ -75,7 +76,8 @@ func (l *loop) look(r *replica) *groupView {
 	return v
 }
 
-// member is the one place that says how a member of a group is that is led here.
+// memberStatus computes the status of a member of the group that r leads. All health decisions
+// about members are based on it.
 func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStatus {
 	drive := r.config.members[raftID]
 	m := MemberStatus{
@@ -86,12 +88,15 @@ func (l *loop) member(r *replica, raftID uint64, p *tracker.Progress) MemberStat
 	switch other := l.host.loopOf(drive); {
 	case l.host.endedWith(drive) != nil, other == nil && l.cfg.Transport == nil:
 		m.Active = false
-	case other != nil && m.Voter: // no message is needed here
-		here, over := other.running(r.group), other.over.Load() // in this order: a loop sets over before it ends its replicas, and they are not lost
+	case other != nil && m.Voter: // a local member can be inspected directly
+		// order matters: a loop sets exited before it stops its replicas, which must not be
+		// reported as lost
+		here, over := other.running(r.group), other.over.Load()
 		m.Active, m.Lost = m.Active && !over, !over && (here == nil || here.id != raftID || here.senseless())
 		m.Restoring = !over && !m.Lost && here.applied.Load() == 0
 	}
-	m.Lost = m.Lost || m.Voter && r.config.learnerOn(drive) != 0 // that ends it when it begins, however well it answers until then
+	// creating the learner will drop this voter, even if it is healthy now
+	m.Lost = m.Lost || m.Voter && r.config.learnerOn(drive) != 0
 	m.Abandoned = r.speaksFor(raftID)
 	m.Lost = m.Lost || m.Abandoned
 	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.heardFrom[raftID].owes) && l.tick >= r.spared[drive]

@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// recorder is a Transport to nowhere that keeps what was sent.
+// recordingTransport is a Transport that records Raft messages instead of delivering them.
 type recorder struct{ sent chan *pb.Message }
 
 func (r recorder) Send(msgs []replica.Message) {
@@ -30,7 +30,8 @@ func (r recorder) Stream(context.Context, replica.SnapshotHead, func() ([]byte, 
 	return errors.New("nowhere")
 }
 
-// voteFor asks the replica with raft ID 1 on a drive for its vote.
+// mustRequestVote requests a vote from the replica with raft ID 1, and fails the test if there is
+// no response.
 func voteFor(t *testing.T, h *replica.Host, r recorder, drives []*replicatest.Drive, candidate, term uint64) (granted bool) {
 	t.Helper()
 	granted, answered := askVote(h, r, drives, candidate, term)
@@ -40,7 +41,7 @@ func voteFor(t *testing.T, h *replica.Host, r recorder, drives []*replicatest.Dr
 	return granted
 }
 
-// askVote is voteFor of a replica that may not answer.
+// requestVote is like mustRequestVote, but reports whether the replica responded.
 func askVote(h *replica.Host, r recorder, drives []*replicatest.Drive, candidate, term uint64) (granted, answered bool) {
 	h.Deliver([]replica.Message{{
 		Group: 0, From: drives[candidate-1].ID, To: drives[0].ID,
@@ -61,7 +62,8 @@ func askVote(h *replica.Host, r recorder, drives []*replicatest.Drive, candidate
 	}
 }
 
-// TestNobodyIsElectedByAReplicaThatJustCrashed: its disk may have lost what it had acknowledged, and the others know better.
+// After a crash, the disk may have lost acknowledged entries, so the replica lets the others elect
+// a leader first.
 func TestNobodyIsElectedByAReplicaThatJustCrashed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		drives := testDrives(3)
@@ -90,7 +92,7 @@ func TestNobodyIsElectedByAReplicaThatJustCrashed(t *testing.T) {
 			if after := time.Since(began); after < 2*time.Second {
 				t.Errorf("%s after %s", m.GetType(), after)
 			} else if m.GetType() == pb.MsgPreVote {
-				break // it campaigns in the end
+				break // the replica campaigns once the delay is over
 			}
 		}
 		if !voteFor(t, h, r, drives, 2, 10) {
@@ -131,7 +133,8 @@ func TestVoteIsRememberedAfterAPowerCut(t *testing.T) {
 	})
 }
 
-// TestALoneVoterReadsWhatItAcknowledgedBeforeAPowerCut, from the first answer on: nobody tells it how far it was.
+// Even the first read must see all acknowledged writes, although no other member can supply the
+// commit index.
 func TestALoneVoterReadsWhatItAcknowledgedBeforeAPowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 1, 1, 1)

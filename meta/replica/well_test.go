@@ -11,22 +11,23 @@ import (
 	"holdfast/meta/replica/replicatest"
 )
 
-// memberOn is what the leader of a group says of the member on a host's drive.
+// memberOnHost returns the leader's status for the group's member on host i.
 func (s *sim) memberOn(group uint32, i int) replica.MemberStatus {
 	members := s.host(s.waitLeads(group)).Status(s.t.Context()).Groups[group].Members
 	return members[slices.IndexFunc(members, func(m replica.MemberStatus) bool { return m.Drive == s.drives[i].ID })]
 }
 
-// TestAMemberThatWasAwayIsWellWhenItHasCaughtUp: until then its group is not whole, and no other drive may go.
+// Until a returning member has caught up, its group is not stable and no other drive may be
+// removed.
 func TestAMemberThatWasAwayIsWellWhenItHasCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.put(1, 20)
-		time.Sleep(5 * time.Second) // all have confirmed that
+		time.Sleep(5 * time.Second) // wait until all members have acknowledged the entries
 		lead := s.waitLeads(1)
 		away := (lead + 1) % 3
 		s.crash(away)
-		s.put(1, 300) // more than a log keeps
+		s.put(1, 300) // more entries than the log retains
 		time.Sleep(5 * time.Second)
 		last := s.host(lead).Status(t.Context()).Groups[1].Last
 		s.chunk = 100 * time.Millisecond
@@ -39,7 +40,8 @@ func TestAMemberThatWasAwayIsWellWhenItHasCaughtUp(t *testing.T) {
 	})
 }
 
-// TestAMemberWithoutStateIsNotWell, from its first message on until it has it, however long that takes.
+// A stateless member must not be ready at any time between its first message and the end of its
+// refill.
 func TestAMemberWithoutStateIsNotWell(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -47,7 +49,7 @@ func TestAMemberWithoutStateIsNotWell(t *testing.T) {
 		s.cutLogs(1)
 		bare := (s.waitLeads(1) + 1) % 3
 		s.crash(bare)
-		time.Sleep(5 * time.Second) // until it is missed
+		time.Sleep(5 * time.Second) // wait until the leader considers it inactive
 		s.chunk = 2 * time.Second
 		s.loseTablesOf(bare, 0)
 		for begin := time.Now(); !s.hasState(bare, 1); time.Sleep(5 * time.Millisecond) {
@@ -60,14 +62,14 @@ func TestAMemberWithoutStateIsNotWell(t *testing.T) {
 	})
 }
 
-// TestALostDriveAfterLostTablesCostsNoMajority: while a member without state is among the two that commit, the third, which alone could
-// lead without the other, must not be behind.
+// While the eager follower is stateless, the third replica is the only one that could replace the
+// leader. It must therefore not fall behind.
 func TestALostDriveAfterLostTablesCostsNoMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.cutLogs(1)
 		lead := s.waitLeads(1)
-		bare := (lead + 1) % 3 // gets entries at once, and the third with the next heartbeat
+		bare := (lead + 1) % 3 // the eager follower; the third replica is normally lazy
 		s.chunk = time.Second
 		s.loseTablesOf(bare, 0)
 		time.Sleep(2500 * time.Millisecond)
@@ -75,28 +77,28 @@ func TestALostDriveAfterLostTablesCostsNoMajority(t *testing.T) {
 			t.Fatal("nothing is tested")
 		}
 		s.put(1, 3)
-		s.crash(lead) // for good
+		s.crash(lead) // permanently
 		s.wait("another leads", 20*time.Second, func() bool { return s.leads(1) >= 0 })
 		s.put(1, 1)
 		s.close()
 	})
 }
 
-// TestAReplicaThatForgotAfterItGotItsStateIsLost: its log ends before its tables do, so it must not vote.
+// The replica's log ends before the applied index in its KV, so it must not vote.
 func TestAReplicaThatForgotAfterItGotItsStateIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.cutLogs(1)
 		liar := (s.waitLeads(1) + 1) % 3
 		s.crash(liar)
-		s.drives[liar].KV = replicatest.NewKV() // writes out nothing but what it has to
+		s.drives[liar].KV = replicatest.NewKV() // a KV that flushes only on request
 		s.start(liar)
 		s.wait("the state is back", 10*time.Second, func() bool { return s.hasState(liar, 1) })
 		time.Sleep(time.Second)
 		s.isolate(liar)
 		s.crash(liar)
 		s.drives[liar].Disk.Forget(20)
-		s.cfg.Logger = testLogger(t) // the watch takes lost replicas for errors, and this one is lost
+		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(liar)
 		if r := s.host(liar).Status(t.Context()).Groups[1].Replicas; len(r) != 1 || r[0].Failed == "" {
 			t.Errorf("it goes on: %+v", r)

@@ -8,14 +8,15 @@ import (
 	"github.com/dgraph-io/badger/v4"
 )
 
-// Badger keeps values above 1 MiB outside its tables, where nothing makes them durable. The
-// manifest of an object of 10,000 parts is larger than that. Such a value is stored in pieces
-// under keys of their own, and a stub in its place.
+// Badger stores values larger than 1 MiB outside its tables, where they are not made durable. The
+// manifest of an object with 10,000 parts exceeds that size. A large value is therefore split into
+// pieces with separate keys, and a stub is stored under the original key.
 
 const (
-	// pieceBytes is the size of a piece, and of the largest value that stays whole.
+	// pieceBytes is the size of a piece, and the largest value that is stored without splitting.
 	pieceBytes = 768 << 10
-	// metaPieces marks a stub: the value is the length in bytes (u32) of what the pieces hold.
+	// metaPieces is the user metadata byte that marks a stub. The stub's value is the total length
+	// of the pieces in bytes (u32).
 	metaPieces byte = 1
 )
 
@@ -40,7 +41,7 @@ func (t *transaction) split(key, value []byte) error {
 	return tooBig(t.txn.SetEntry(badger.NewEntry(key, stub).WithMeta(metaPieces)))
 }
 
-// stubLength is the length that a stub tells.
+// stubLength returns the value length that is stored in a stub.
 func stubLength(item item) (length int, err error) {
 	err = item.Value(func(v []byte) error {
 		if len(v) != 4 {
@@ -76,8 +77,8 @@ func (t *transaction) join(key []byte, item item) ([]byte, error) {
 	return value, nil
 }
 
-// clear deletes the pieces of what is stored under key. It costs nothing while there is no such
-// value in the database.
+// deletePieces deletes the pieces of the value stored under key, if any. It skips the lookup if the
+// database has no split values.
 func (t *transaction) clear(key []byte) error {
 	if !t.kv.large.Load() {
 		return nil

@@ -1,8 +1,9 @@
-// Package store keeps the state of the metadata replicas of a drive in its Badger: a replica.KV.
+// Package store implements replica.KV on a drive's Badger database, which holds the state of the
+// drive's metadata replicas. It adds these keys:
 //
-//	"rp" | key | number (2, big endian) → a piece of a value above 768 KiB; under the key itself is a
-//	                                 stub, marked by Badger's user byte 1: length u32
-//	"rfil"                         → nothing: written over and over to push a memtable out
+//	"rp" | key | number (2, big endian) → one piece of a value larger than 768 KiB; the key itself
+//	                                      holds a stub with Badger user byte 1: length u32
+//	"rfil"                              → filler, written repeatedly to force a memtable flush
 package store
 
 import (
@@ -20,9 +21,10 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// New is a drive's Badger as the KV of its replicas. flushed is drive.Flushed: up to which version the tables
-// hold every transaction. The database must keep all values in its tables, which it does with
-// those up to 1 MiB; larger ones are stored in pieces (see large.go).
+// New returns a replica.KV backed by db. flushed is the drive's Flushed method, which returns the
+// highest version up to which all transactions are in the tables. The database must store all
+// values in its tables. It does so for values up to 1 MiB, and larger ones are split (see
+// largevalue.go).
 func New(db *kv.DB, flushed func() uint64) replica.KV {
 	b := &store{db: db, flushed: flushed}
 	txn := db.Begin(false)
@@ -37,7 +39,7 @@ func New(db *kv.DB, flushed func() uint64) replica.KV {
 type store struct {
 	db      *kv.DB
 	flushed func() uint64
-	large   atomic.Bool // there is, or was, a value in pieces
+	large   atomic.Bool // whether any value has been split into pieces
 }
 
 func (b *store) Flushed() uint64 { return b.flushed() }
@@ -49,16 +51,16 @@ func (b *store) Begin(write bool) replica.Txn {
 const (
 	keyPiece  = "rp"
 	keyFiller = "rfil"
-	// fillerBytes is the size of one value written to push the memtable out; it must stay in
-	// the tables, and a memtable takes about 60 of them.
+	// fillerBytes is the size of each value written to force a memtable flush. It must be small
+	// enough to be stored in the tables. About 60 such values fill a memtable.
 	fillerBytes = 256 << 10
-	// flushPoll is how often Flush looks again while Badger's own goroutine writes the table.
+	// flushPollInterval is how often Flush checks whether Badger has finished writing the table.
 	flushPoll = 5 * time.Millisecond
 )
 
-// Flush fills the memtable with values of one key until Badger writes it out: it has no call
-// for that but Close. They vanish in the next compaction. It is rare: after a snapshot was
-// installed, and when a log could not be cut for long.
+// Flush forces a memtable flush by repeatedly overwriting one key, because Badger has no flush call
+// other than Close. The next compaction removes the filler. Flushes are rare: they follow a
+// snapshot installation or a long delay in log truncation.
 func (b *store) Flush(ctx context.Context, version uint64) error {
 	pushes := int(2*b.db.Badger().Opts().MemTableSize/fillerBytes) + 1
 	filler := make([]byte, min(fillerBytes, b.db.Badger().Opts().ValueThreshold/2))
@@ -92,7 +94,7 @@ func (b *store) writeFiller(filler []byte) error {
 
 type transaction struct {
 	kv   *store
-	open []*iterator // at most one, with a well-behaved caller
+	open []*iterator // open iterators, normally at most one
 	txn  *kv.Txn
 }
 
@@ -106,7 +108,8 @@ func (t *transaction) Skip(key []byte) (to []byte, there bool) { return t.txn.Sk
 // Skippable implements fsm.Skipper.
 func (t *transaction) Skippable(from, to []byte, there bool) { t.txn.Skippable(from, to, there) }
 
-// Discard closes iterators that are still open, as after a panic: Badger would panic itself.
+// Discard closes any open iterators and discards the transaction. Iterators can be left open by a
+// panic, and would make Badger panic too.
 func (t *transaction) Discard() {
 	for _, it := range t.open {
 		it.it.Close()
@@ -123,13 +126,14 @@ func (t *transaction) Get(key []byte) ([]byte, error) {
 	return t.value(key, item)
 }
 
-// item is a pair as a read or a walk returns it.
+// item is a key-value pair returned by a lookup or an iterator.
 type item interface {
 	UserMeta() byte
 	Value(fn func(value []byte) error) error
 }
 
-// value avoids a copy: a value that lives in a table was copied into the item already.
+// itemValue returns the value of item without copying it, because a value from a table has already
+// been copied into the item.
 func (t *transaction) value(key []byte, item item) (value []byte, err error) {
 	if item.UserMeta() == metaPieces {
 		return t.join(key, item)
@@ -179,7 +183,7 @@ func (i *iterator) Next()                  { i.it.Next() }
 func (i *iterator) Key() []byte            { return i.it.Item().Key() }
 func (i *iterator) Value() ([]byte, error) { return i.t.value(i.it.Item().Key(), i.it.Item()) }
 
-// Known implements knower.
+// FirstKeyOrTombstone implements replica.rawSeeker.
 func (i *iterator) Known(key []byte) []byte { return i.it.Known(key) }
 
 func (i *iterator) Close() {

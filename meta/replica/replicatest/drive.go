@@ -1,5 +1,5 @@
-// Package replicatest has the drives that tests of metadata replicas run on: in memory, and able to
-// lose on a crash exactly what a power cut may take.
+// Package replicatest provides in-memory drives for testing metadata replicas. A simulated crash
+// loses exactly the data that a power failure could lose.
 package replicatest
 
 import (
@@ -9,26 +9,26 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Drive is a drive in memory.
+// Drive is an in-memory drive.
 type Drive struct {
 	ID   id.Drive
 	KV   *KV
 	Disk *Disk
-	// LogRoom is that of the handle.
+	// CatchUpLogBytes is copied to the drive's handle.
 	LogRoom int64
 
 	mu     sync.Mutex
 	failed error
 }
 
-// NewDrive makes an empty drive whose ID ends in n.
+// NewDrive returns an empty drive whose ID ends in n.
 func NewDrive(n int) *Drive {
 	d := &Drive{KV: NewKV(), Disk: NewDisk()}
 	d.ID[0], d.ID[14], d.ID[15] = 0xd0, byte(n>>8), byte(n)
 	return d
 }
 
-// Handle is what a Host needs of it.
+// Handle returns the handle through which a replica.Host uses the drive.
 func (d *Drive) Handle() replica.DriveHandle {
 	return replica.DriveHandle{
 		ID: d.ID, KV: d.KV, OpenLog: d.Disk.Open, ResetLog: d.Disk.Reset, Fail: d.fail, Failed: d.Failed, LogRoom: d.LogRoom,
@@ -36,7 +36,7 @@ func (d *Drive) Handle() replica.DriveHandle {
 	}
 }
 
-// keepSummary does so for a drive that is closed in order: one that has crashed was not.
+// saveSummary stores the log summary, unless the drive has crashed.
 func (d *Drive) keepSummary(summary []byte) {
 	if d.Disk.crashed() {
 		summary = nil
@@ -52,23 +52,23 @@ func (d *Drive) fail(err error) {
 	}
 }
 
-// Failed is why the drive is out, or nil.
+// Failed returns the error that took the drive offline, or nil.
 func (d *Drive) Failed() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.failed
 }
 
-// Fail takes the drive out.
+// Fail takes the drive offline.
 func (d *Drive) Fail(err error) { d.fail(err) }
 
-// Crash is a power cut: what was not on stable storage is gone, and nothing works until Restart.
+// Crash simulates a power failure. Unsynced data is lost, and all operations fail until Restart.
 func (d *Drive) Crash() {
 	d.Disk.Crash()
 	d.KV.Crash()
 }
 
-// Restart lets a new Host open the drive.
+// Restart clears a crash or failure, so that a new Host can open the drive.
 func (d *Drive) Restart() {
 	d.KV.Reopen()
 	d.mu.Lock()

@@ -12,38 +12,38 @@ import (
 	"holdfast/meta/replica"
 )
 
-// ErrCrashed is what a crashed KV or log answers.
+// ErrCrashed is returned by a KV or log after a simulated crash.
 var ErrCrashed = errors.New("replicatest: crashed")
 
-// KV is a KV that loses on a crash what was not flushed, as Badger does.
+// KV is an in-memory replica.KV. Like Badger, it loses unflushed transactions in a crash.
 type KV struct {
 	mu      sync.Mutex
-	values  map[string][]memVersion // ascending
-	keys    []string                // sorted, of values
+	values  map[string][]memVersion // versions of each key, oldest first
+	keys    []string                // sorted keys of values
 	unsort  bool
 	version uint64
 	flushed uint64
 	crashed bool
 	damage  error
 
-	// AutoFlush is the distance in versions at which the flushed version follows the newest;
-	// 0 = it does not.
+	// AutoFlush is the number of versions by which the flushed version trails the latest one. Zero
+	// disables automatic flushing.
 	AutoFlush uint64
-	// Limit is how many bytes a transaction takes; 0 = any.
+	// Limit is the maximum size of a transaction in bytes. Zero means no limit.
 	Limit int
-	// FlushTime is how long a Flush takes, CommitTime a transaction.
+	// FlushTime and CommitTime are the simulated durations of Flush and Commit.
 	FlushTime, CommitTime time.Duration
 }
 
 type memVersion struct {
 	version uint64
-	value   []byte // nil = deleted
+	value   []byte // nil if the key was deleted
 }
 
-// NewKV makes an empty KV.
+// NewKV returns an empty KV.
 func NewKV() *KV { return &KV{values: map[string][]memVersion{}} }
 
-// Crash forgets what was not flushed and fails everything from now on, until Reopen.
+// Crash discards all unflushed transactions and makes operations fail until Reopen.
 func (m *KV) Crash() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,14 +62,14 @@ func (m *KV) Crash() {
 	m.version = m.flushed
 }
 
-// Reopen ends a crash.
+// Reopen makes the KV usable again after Crash.
 func (m *KV) Reopen() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.crashed = false
 }
 
-// Damage has all later transactions meet an error, as those of a database with a damaged table do.
+// Corrupt makes all later transactions fail with err, as if a table were corrupt.
 func (m *KV) Damage(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// Disk keeps a raft log while no process has it open.
+// Disk is the simulated storage of a raft log. It persists across opens of the log.
 type Disk struct {
 	mu      sync.Mutex
 	records []memRecord
@@ -19,19 +19,21 @@ type Disk struct {
 	used    int64
 	opened  *memLog
 	watch   func(replay func(replica.Replay) error)
-	summary []byte      // as of the last close
-	ended   []memRecord // what there was then
+	summary []byte      // summary saved at the last close
+	ended   []memRecord // records present at the last close
 
-	// SegmentBytes is the size of a segment; default 1 GiB.
+	// SegmentBytes is the size of a segment. The default is 1 GiB.
 	SegmentBytes int64
-	// Damaged makes Open fail in the middle, with log.ErrDamaged.
+	// Corrupt makes Open fail halfway through the replay with log.ErrDamaged.
 	Damaged bool
-	// SyncTime is how long a sync takes; nil = no time. While the log is open, Slow changes it.
+	// SyncTime returns the duration of a sync. If it is nil, syncs are instantaneous. Use
+	// SetSyncTime to change it while the log is open.
 	SyncTime func() time.Duration
-	// Torn is how many of the records that are being synced a power cut leaves, of n; nil = none.
+	// Torn returns how many of the n records being synced survive a power failure. If it is nil,
+	// none do.
 	Torn func(n int) int
-	// Lies makes the log acknowledge records some time before it keeps them: a disk that no
-	// protocol survives, to see that the tests notice.
+	// AcksBeforeSync makes the log acknowledge records before it stores them. No protocol can
+	// tolerate this, so it verifies that the tests detect data loss.
 	Lies bool
 }
 
@@ -41,12 +43,12 @@ type memRecord struct {
 	payload []byte
 }
 
-// NewDisk makes a disk without a log.
+// NewDisk returns an empty disk.
 func NewDisk() *Disk {
 	return &Disk{segment: 1, SegmentBytes: 1 << 30}
 }
 
-// Open opens the log on the disk.
+// Open replays the log and opens it for appending.
 func (d *Disk) Open(replay replica.Replay) (replica.Log, error) {
 	if err := d.Replay(replay); err != nil {
 		return nil, err
@@ -54,7 +56,7 @@ func (d *Disk) Open(replay replica.Replay) (replica.Log, error) {
 	return d.begin(), nil
 }
 
-// Replay reads the log on the disk.
+// Replay calls replay for each record on the disk.
 func (d *Disk) Replay(replay replica.Replay) error {
 	d.mu.Lock()
 	records, damaged := d.records, d.Damaged
@@ -85,7 +87,8 @@ func (d *Disk) keep(summary []byte) {
 	d.summary, d.ended = summary, d.records
 }
 
-// Resume opens the log by the summary of the last close, if nothing has happened to it since.
+// Resume opens the log using the summary from the last close. It returns nil if the log has changed
+// since then.
 func (d *Disk) Resume(accept func(summary []byte) error) replica.Log {
 	d.mu.Lock()
 	summary, same := d.summary, !d.Damaged && len(d.records) == len(d.ended)
@@ -96,7 +99,7 @@ func (d *Disk) Resume(accept func(summary []byte) error) replica.Log {
 	return d.begin()
 }
 
-// Reset throws the log away.
+// Reset discards the log.
 func (d *Disk) Reset() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,28 +107,29 @@ func (d *Disk) Reset() error {
 	return nil
 }
 
-// Forget loses the last records, which were acknowledged. The log must not be open.
+// DropLastRecords discards the last n acknowledged records. The log must not be open.
 func (d *Disk) Forget(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.records = d.records[:max(0, len(d.records)-n)]
 }
 
-// Slow has each sync take so long from now on.
+// SetSyncTime sets the duration of all later syncs.
 func (d *Disk) Slow(takes time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.SyncTime = func() time.Duration { return takes }
 }
 
-// Watch has f called whenever a record came or some went, with a way to read what a power cut would leave now.
+// Watch registers f to be called whenever a record is added or removed. f receives a function that
+// replays the records that would survive a power failure at that moment.
 func (d *Disk) Watch(f func(replay func(replica.Replay) error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.watch = f
 }
 
-// changed is called with mu held.
+// notifyWatcher calls the function registered with Watch. The caller must hold d.mu.
 func (d *Disk) changed() {
 	if d.watch == nil {
 		return
@@ -140,7 +144,7 @@ func (d *Disk) changed() {
 	})
 }
 
-// Crash loses what was not synced; the open log fails what is asked of it from now on.
+// Crash discards unsynced records and makes all later writes to the open log fail.
 func (d *Disk) Crash() {
 	d.mu.Lock()
 	l := d.opened
@@ -165,13 +169,13 @@ func (d *Disk) crashed() bool {
 	return l.dead
 }
 
-// memLog is a Log whose writer takes a while for each sync.
+// memLog is an in-memory replica.Log with simulated sync latency.
 type memLog struct {
 	disk    *Disk
 	mu      sync.Mutex
 	queue   []memEntry
 	dead    bool
-	torn    bool // what was on its way at the power cut is dealt with
+	torn    bool // whether the records in flight at the crash have been handled
 	closed  bool
 	wake    chan struct{}
 	stopped chan struct{}
