@@ -11,7 +11,7 @@ import (
 func TestTheGroupOfAKeyNeverChanges(t *testing.T) {
 	for key, want := range map[string]uint32{"a": 12, "dir/object": 5, "ключ": 2, "\x00\xff": 1} {
 		if got := GroupOf(DefaultGroups, id.Bucket{1, 2, 3}, key); got != want {
-			t.Errorf("%q: group %d, was %d", key, got, want)
+			t.Errorf("%q: got group %d, want %d", key, got, want)
 		}
 	}
 }
@@ -22,7 +22,7 @@ func TestKeysSpreadOverAllGroupsButTheSystems(t *testing.T) {
 	for n := range keys {
 		g := GroupOf(DefaultGroups, id.Bucket{byte(n)}, fmt.Sprint("key/", n))
 		if g == SystemGroup || g > DefaultGroups {
-			t.Fatalf("group %d", g)
+			t.Fatalf("group %d is not an object group", g)
 		}
 		seen[g]++
 	}

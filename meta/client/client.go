@@ -48,7 +48,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Host == nil {
-		return errors.New("client: Config needs a Host")
+		return errors.New("client: Config.Host must be set")
 	}
 	if c.Timeout <= 0 {
 		c.Timeout = 8 * time.Second
@@ -130,7 +130,7 @@ func (c *Client) encode(p *proposal, renamed bool) (err error) {
 	if renamed {
 		p.cmd.RequestId = make([]byte, id.Size)
 		if _, err := io.ReadFull(c.cfg.Rand, p.cmd.RequestId); err != nil {
-			return fmt.Errorf("client: request ID: %w", err)
+			return fmt.Errorf("client: generate request ID: %w", err)
 		}
 	}
 	if p.data, err = proto.Marshal(p.cmd); err != nil {
@@ -233,9 +233,9 @@ func retriable(err error) bool {
 func ended(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
-		return kind.Wrap(kind.Canceled, err, "the request was given up")
+		return kind.Wrap(kind.Canceled, err, "the request was canceled")
 	case errors.Is(err, context.DeadlineExceeded):
-		return kind.Wrap(kind.Timeout, err, "the metadata group did not answer in time")
+		return kind.Wrap(kind.Timeout, err, "the metadata group did not respond in time")
 	}
 	return err
 }

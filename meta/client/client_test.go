@@ -102,11 +102,11 @@ func TestUnknownOutcomesAreResolvedOrReportedButNeverGuessed(t *testing.T) {
 		attempts int
 		want     kind.Kind
 	}{
-		"it happened":    {func(*replica.UnknownError) (*metapb.Result, bool, error) { return &metapb.Result{}, true, nil }, 1, 0},
-		"it never did":   {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, true, nil }, 2, 0},
-		"nobody knows":   {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, nil }, 1, kind.Unavailable},
-		"nobody leads":   {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrNotLeader }, 1, kind.Unavailable},
-		"all overloaded": {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrOverloaded }, 1, kind.Unavailable},
+		"applied":     {func(*replica.UnknownError) (*metapb.Result, bool, error) { return &metapb.Result{}, true, nil }, 1, 0},
+		"not applied": {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, true, nil }, 2, 0},
+		"unknown":     {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, nil }, 1, kind.Unavailable},
+		"no leader":   {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrNotLeader }, 1, kind.Unavailable},
+		"overloaded":  {func(*replica.UnknownError) (*metapb.Result, bool, error) { return nil, false, replica.ErrOverloaded }, 1, kind.Unavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestUnknownOutcomesAreResolvedOrReportedButNeverGuessed(t *testing.T) {
 					t.Errorf("error %v", err)
 				}
 				if errors.Is(err, replica.ErrOverloaded) {
-					t.Errorf("it says that nothing happened, and so may be proposed again: %v", err)
+					t.Errorf("error wrongly implies that the command is safe to retry: %v", err)
 				}
 				if len(f.proposed) != c.attempts {
 					t.Errorf("%d attempts", len(f.proposed))

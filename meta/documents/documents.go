@@ -81,7 +81,7 @@ func Read[T any](ctx context.Context, m Asker, collection string) ([]T, error) {
 
 func decode(collection string, d *metapb.Document, into any) error {
 	if err := json.Unmarshal(d.Value, into); err != nil {
-		return kind.Wrap(kind.Damaged, err, "the record of %s %q", collection, d.Name)
+		return kind.Wrap(kind.Damaged, err, "decode document %[2]q in collection %[1]s", collection, d.Name)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ const maxTries = 24
 // delay is random and grows with each attempt, so that slower writers eventually succeed.
 func Again(ctx context.Context, try int) bool {
 	most := time.Millisecond << min(try, 8)
-	return try < maxTries && beat.Pause(ctx, rand.N(most)) == nil //nolint:gosec // nobody gains by knowing it
+	return try < maxTries && beat.Pause(ctx, rand.N(most)) == nil //nolint:gosec // jitter does not need a secure random source
 }
 
 // Update modifies a JSON document, and retries if it was changed concurrently. edit may be called

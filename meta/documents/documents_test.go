@@ -23,7 +23,7 @@ func TestUpdateDecidesAgainAfterAConflict(t *testing.T) {
 		got, err := documents.Update(t.Context(), m, "counters", "a", func(c *counter, there bool) error {
 			if calls++; calls == 1 { // simulate a concurrent writer
 				if there != first {
-					t.Errorf("%d: there is %v", n, there)
+					t.Errorf("round %d: unexpected exists = %v", n, there)
 				}
 				if err := documents.Put(t.Context(), m, "counters", "a", counter{"a", c.Count + 10}); err != nil {
 					t.Fatal(err)

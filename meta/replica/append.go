@@ -206,7 +206,7 @@ func (l *loop) onWritten(b *appendBatch) error {
 		return fmt.Errorf("replica: drive %s: append to raft log: %w", l.drive.ID, b.err)
 	}
 	if len(l.inflight) == 0 || l.inflight[0] != b {
-		return fmt.Errorf("replica: drive %s: raft log answered out of order", l.drive.ID)
+		return fmt.Errorf("replica: drive %s: raft log appends completed out of order", l.drive.ID)
 	}
 	l.inflight = l.inflight[1:]
 	l.durable = b.seq

@@ -71,10 +71,10 @@ func TestASnapshotThatComesWhileAnotherIsInstalledDoesNoHarm(t *testing.T) {
 		_ = s.arrive(10 * time.Second)
 		stop()
 		if err := s.drives[3].Failed(); err != nil {
-			t.Errorf("the drive went out: %.300v", err)
+			t.Errorf("drive went offline: %.300v", err)
 		}
 		if err := s.arrive(time.Minute); err != nil {
-			t.Errorf("the replica does not arrive when all is quiet: %v", err)
+			t.Errorf("move failed on an idle group: %v", err)
 		}
 		s.waitEqual(1)
 		s.close()
@@ -131,7 +131,7 @@ func TestTwoPowerCutsAroundASnapshotCostNoDrive(t *testing.T) {
 		s.crash(2)
 		s.start(2)
 		if out := s.host(2).Status(t.Context()).Drives[0].Out; out != "" {
-			t.Errorf("the drive is out: %s", out)
+			t.Errorf("drive is offline: %s", out)
 		}
 		s.settle()
 		s.close()
@@ -145,7 +145,7 @@ func TestAReplicaArrivesAlthoughTheGroupIsWrittenTo(t *testing.T) {
 		s := newArrival(t, func(s *sim) { s.chunk, s.cfg.LogBytes = 100*time.Millisecond, 256<<10 })
 		stop := s.writes(1)
 		if err := s.arrive(time.Minute); err != nil {
-			t.Errorf("not within a minute: %v", err)
+			t.Errorf("move did not complete within a minute: %v", err)
 		}
 		stop()
 		s.waitEqual(1)
@@ -165,7 +165,7 @@ func TestALargeReplicaArrivesWhereTheDriveHasRoomForTheLog(t *testing.T) {
 		})
 		stop := s.writes(1)
 		if err := s.arrive(5 * time.Minute); err != nil {
-			t.Errorf("not within five minutes: %v", err)
+			t.Errorf("move did not complete within five minutes: %v", err)
 		}
 		stop()
 		s.waitEqual(1)
@@ -188,11 +188,11 @@ func TestAnAbandonedMoveLeavesNothingOnTheDrive(t *testing.T) {
 			return n
 		}
 		if err := s.arrive(4 * time.Second); err == nil || rows() == 0 {
-			t.Fatalf("the move is not under way: %v, %d rows", err, rows())
+			t.Fatalf("move is not in progress: %v, %d rows", err, rows())
 		}
 		time.Sleep(2 * time.Minute) // the leader removes the learner
 		if n := rows(); n > 0 {
-			t.Errorf("%d rows are left that nobody owns", n)
+			t.Errorf("%d orphaned rows remain", n)
 		}
 		s.close()
 	})
@@ -209,7 +209,7 @@ func TestTheLogStaysBoundedAlthoughAReplicaDoesNotArrive(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		for i := range 3 {
 			if size := s.host(i).Status(t.Context()).Drives[0].LogBytes; size > 6*s.cfg.LogBytes {
-				t.Errorf("host %d: the log has %d bytes, %d are to stay", i, size, s.cfg.LogBytes)
+				t.Errorf("host %d: log has %d bytes, want about %d", i, size, s.cfg.LogBytes)
 			}
 		}
 		s.close()

@@ -25,7 +25,7 @@ func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.
 // result with ResolveOutcome.
 func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
 	if len(data) == 0 || len(data) > MaxCommand {
-		return nil, fmt.Errorf("replica: command of %d bytes", len(data))
+		return nil, fmt.Errorf("replica: invalid command size of %d bytes", len(data))
 	}
 	lead := h.leader(group)
 	if lead == nil || lead.term != term {
@@ -35,7 +35,7 @@ func (h *Host) ProposeIn(ctx context.Context, group uint32, term uint64, data []
 	// even after a restart.
 	cmd := &metapb.Command{}
 	if err := proto.Unmarshal(data, cmd); err != nil {
-		return nil, kind.Wrap(kind.InvalidArgument, err, "replica: decode a command for group %d", group)
+		return nil, kind.Wrap(kind.InvalidArgument, err, "replica: decode command for group %d", group)
 	}
 	p := newProposal(group, data)
 	p.cmd = cmd
@@ -120,7 +120,7 @@ func (h *Host) mistrust(lead *leadership, err error) error {
 	case !r.suspect.CompareAndSwap(before, &now):
 		return ErrReadLost
 	}
-	h.cfg.Logger.Error("a metadata replica cannot read its data", "drive", lead.l.drive.ID, "group", r.group, "error", err)
+	h.cfg.Logger.Error("metadata replica cannot read its data", "drive", lead.l.drive.ID, "group", r.group, "error", err)
 	h.damaged(lead.l.drive.ID, err)
 	h.askToGo(r.group)
 	return ErrReadLost

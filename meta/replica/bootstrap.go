@@ -45,7 +45,7 @@ func (b *Beginning) members(group uint32) []id.Drive {
 
 func (b *Beginning) validate() error {
 	if b.Replicas < 1 || b.Replicas > len(b.Drives) || b.Replicas%2 == 0 {
-		return fmt.Errorf("replica: %d replicas on %d drives", b.Replicas, len(b.Drives))
+		return fmt.Errorf("replica: invalid replica count %d for %d drives: must be odd and between 1 and the number of drives", b.Replicas, len(b.Drives))
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (b *Beginning) write(drives []*opening) error {
 			done <- err
 		})
 		if err := <-done; err != nil {
-			return fmt.Errorf("replica: drive %s: write the beginning: %w", o.l.drive.ID, err)
+			return fmt.Errorf("replica: drive %s: write bootstrap record: %w", o.l.drive.ID, err)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func TestLogRoomGrowsWithSnapshotReceived(t *testing.T) {
 		defer s.close()
 		defer stop()
 		s.loseTablesOf(bare, 0)
-		s.wait("the state is back", 30*time.Second, func() bool { return s.hasState(bare, 1) })
+		s.wait("the state is restored", 30*time.Second, func() bool { return s.hasState(bare, 1) })
 	})
 }
 

@@ -41,7 +41,7 @@ func TestPlannedCampaignIsNotLostWhenATickComesWithTheNews(t *testing.T) {
 			}
 		}
 		if took := time.Since(start); took > 2*time.Second {
-			t.Errorf("%d groups were led from the drive, and the last has a new leader after %s", led, took)
+			t.Errorf("the drive led %d groups, and the last one elected a new leader only after %s", led, took)
 		}
 		mustClose(t, h)
 	})

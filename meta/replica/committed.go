@@ -114,7 +114,7 @@ func (l *loop) onApplied(d *applyDone) error {
 		return nil
 	}
 	if d.err != nil {
-		l.cfg.Logger.Error("a metadata replica failed", "drive", l.drive.ID, "group", r.group, "error", d.err)
+		l.cfg.Logger.Error("metadata replica failed", "drive", l.drive.ID, "group", r.group, "error", d.err)
 		l.halt(r, d.err)
 		return nil
 	}

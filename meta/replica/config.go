@@ -107,7 +107,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Apply == nil || c.Answer == nil || c.Groups == 0 {
-		return errors.New("replica: Config needs Apply, Answer and Groups")
+		return errors.New("replica: Config.Apply, Config.Answer and Config.Groups must be set")
 	}
 	if c.Beginning != nil {
 		if err := c.Beginning.validate(); err != nil {
@@ -117,7 +117,7 @@ func (c *Config) validate() error {
 	seen := map[id.Drive]bool{}
 	for _, d := range c.Drives {
 		if d.ID.IsZero() || seen[d.ID] || d.KV == nil || d.OpenLog == nil {
-			return fmt.Errorf("replica: drive %s is given twice or without KV or OpenLog", d.ID)
+			return fmt.Errorf("replica: drive %s is listed twice or is missing its ID, KV or OpenLog", d.ID)
 		}
 		seen[d.ID] = true
 	}
@@ -129,7 +129,7 @@ func (c *Config) validate() error {
 	c.LogBytes = cmp.Or(c.LogBytes, 64<<20)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.ElectionTicks <= c.HeartbeatTicks {
-		return errors.New("replica: ElectionTicks must be above HeartbeatTicks")
+		return errors.New("replica: ElectionTicks must be greater than HeartbeatTicks")
 	}
 	return nil
 }

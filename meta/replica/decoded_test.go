@@ -56,10 +56,10 @@ func stores(n int) (all []*memory) {
 
 func TestACommandRunsOnceAProcessAndIsWrittenByEveryReplica(t *testing.T) {
 	if runs := applied(t, 100, stores(5)...); runs != 1 {
-		t.Errorf("it ran %d times", runs)
+		t.Errorf("command ran %d times, want 1", runs)
 	}
 	if runs := applied(t, maxEffects, stores(5)...); runs != 5 {
-		t.Errorf("what it writes is too large to be kept, and it ran %d times", runs)
+		t.Errorf("command with oversized effects ran %d times, want 5", runs)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestEntriesOfOtherTermsAndGroupsAreOthers(t *testing.T) {
 	for _, at := range [][3]uint64{{1, 7, 3}, {1, 7, 4}, {2, 7, 4}, {1, 7 + decodedSlots, 4}, {1, 7, 3}} {
 		c, err := d.get(uint32(at[0]), &pb.Entry{Index: new(at[1]), Term: new(at[2])})
 		if err != nil || seen[c] {
-			t.Errorf("%v: %v, or taken for another", at, err)
+			t.Errorf("%v: got error %v or the cached command of another entry", at, err)
 		}
 		seen[c] = true
 	}
@@ -79,7 +79,7 @@ func TestWhatADamagedStoreMadeOfACommandIsNotShared(t *testing.T) {
 	all := stores(3)
 	all[0].err = errors.New("damaged")
 	if runs := applied(t, 100, all...); runs != 2 {
-		t.Errorf("it ran %d times: the damaged store's outcome was used", runs)
+		t.Errorf("command ran %d times, want 2: effects from the corrupt store were reused", runs)
 	}
 }
 
@@ -92,6 +92,6 @@ func TestALeaderDecodesACommandOnce(t *testing.T) {
 	e := &pb.Entry{Index: new(uint64(7)), Term: new(uint64(3)), Data: p.data}
 	r.place([]*pb.Entry{e}, &d)
 	if c, err := d.get(1, e); err != nil || c.cmd.Key != "k" {
-		t.Errorf("its bytes were decoded again: %v", err)
+		t.Errorf("command was decoded again: %v", err)
 	}
 }

@@ -110,7 +110,7 @@ func TestWipedDriveIsReplacedThroughMoveReplica(t *testing.T) {
 		h = mustOpen(t, cfg)
 		missing := h.Missing(t.Context())
 		if len(missing) == 0 {
-			t.Fatal("nobody misses the wiped drive")
+			t.Fatal("the wiped drive is not reported as missing")
 		}
 		for _, m := range missing {
 			if m.Drive != wiped.ID {
@@ -161,7 +161,7 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if err := h.WaitReady(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a drive with a damaged log made a quorum: %v", err)
+			t.Errorf("a drive with a corrupt log counted toward the quorum: %v", err)
 		}
 		cancel()
 		powerCut(h, drives...) // the log has been replaced, but its tombstones must persist
@@ -172,7 +172,7 @@ func TestDamagedLogRefusesToVoteUntilItIsRebuiltUnderNewIDs(t *testing.T) {
 		}
 		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		if err := h.WaitReady(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a drive whose log was replaced made a quorum: %v", err)
+			t.Errorf("a drive with a replaced log counted toward the quorum: %v", err)
 		}
 		cancel()
 		powerCut(h, drives...)
@@ -204,10 +204,10 @@ func TestReplicaThatFindsDamageStopsAndIsRebuilt(t *testing.T) {
 		var hit, panicked atomic.Bool
 		cfg.Apply = func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 			if cmd.GetKey() == "panic" && panicked.CompareAndSwap(false, true) {
-				panic("as the test wants")
+				panic("injected by test")
 			}
 			if cmd.GetKey() == "unlucky" && hit.CompareAndSwap(false, true) {
-				return nil, fmt.Errorf("%w: as the test wants", fsm.ErrDamaged)
+				return nil, fmt.Errorf("%w: injected by test", fsm.ErrDamaged)
 			}
 			return testApply(s, group, index, cmd)
 		}
@@ -355,7 +355,7 @@ func TestNobodyWaitsForeverWithoutAQuorum(t *testing.T) {
 			t.Errorf("a proposal without a quorum: %v", err)
 		}
 		if took := time.Since(start); took > 5*time.Second {
-			t.Errorf("it took %v to say so", took)
+			t.Errorf("the proposal took %v to fail", took)
 		}
 		if _, err := lead.Ask(t.Context(), 1, &metapb.Query{Key: "k"}); !errors.Is(err, replica.ErrNotLeader) {
 			t.Errorf("a read without a quorum: %v", err)
@@ -500,7 +500,7 @@ func TestReplicaThatCannotReadItsStateHandsOver(t *testing.T) {
 					close(all)
 				}
 				<-all // make every reader hit the corruption
-				return nil, fmt.Errorf("%w: as the test wants", fsm.ErrDamaged)
+				return nil, fmt.Errorf("%w: injected by test", fsm.ErrDamaged)
 			}
 			return testAnswer(r, group, q)
 		}

@@ -19,7 +19,7 @@ const resignTicks = 5
 // removed first.
 func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if d.ID.IsZero() || d.KV == nil || d.OpenLog == nil {
-		return fmt.Errorf("replica: drive %s is given without KV or OpenLog", d.ID)
+		return fmt.Errorf("replica: drive %s is missing its ID, KV or OpenLog", d.ID)
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("replica: add drive %s: %w", d.ID, ctx.Err())
@@ -57,9 +57,9 @@ func (h *Host) beginChange(drive id.Drive, here bool) (done func(), err error) {
 	case h.changing[drive] != nil:
 		return nil, fmt.Errorf("replica: drive %s is being added or removed", drive)
 	case known && !here:
-		return nil, fmt.Errorf("replica: add drive %s: it is here already", drive)
+		return nil, fmt.Errorf("replica: add drive %s: already added", drive)
 	case !known && here:
-		return nil, fmt.Errorf("replica: remove drive %s: it is not here", drive)
+		return nil, fmt.Errorf("replica: remove drive %s: not found on this host", drive)
 	}
 	changed := make(chan struct{})
 	h.changing[drive] = changed

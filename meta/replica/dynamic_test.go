@@ -134,7 +134,7 @@ func TestRemovedLeaderIsReplacedAtOnce(t *testing.T) {
 			}
 		}
 		if led == 0 {
-			t.Fatal("the drive leads nothing")
+			t.Fatal("the drive leads no group")
 		}
 		start := time.Now()
 		if err := h.RemoveDriveAtOnce(drives[0].ID); err != nil {
@@ -185,7 +185,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 			wg.Go(func() {
 				_, err := h.Ask(t.Context(), 1, &metapb.Query{Key: "k"})
 				if err != nil && !kind.Is(err, kind.NotLeader) {
-					t.Errorf("ask: %v", err)
+					t.Errorf("query: %v", err)
 				}
 				answered.Add(1)
 			})
@@ -200,7 +200,7 @@ func TestRemovedDriveLeavesNobodyWaiting(t *testing.T) {
 		go func() { removed <- h.RemoveDrive(lead.ID) }()
 		time.Sleep(5 * time.Second)
 		if n := answered.Load(); n != 100 {
-			t.Errorf("%d of 100 have an answer, long before the disk has", n)
+			t.Errorf("only %d of 100 requests completed while the disk was blocked", n)
 		}
 		if err := <-removed; err != nil {
 			t.Error(err)
@@ -220,7 +220,7 @@ func TestRemoveDriveWaitsForWhoReadsFromIt(t *testing.T) {
 			if slow.Load() {
 				time.Sleep(3 * time.Second)
 				if gone.Load() {
-					t.Error("a drive was closed under a reader")
+					t.Error("the drive was closed during a read")
 				}
 			}
 			return testAnswer(r, group, q)
@@ -277,13 +277,13 @@ func TestDriveThatComesBackDamagedIsRebuiltInPlace(t *testing.T) {
 		for _, d := range drives {
 			for g := range h.Groups() + 1 {
 				if err := h.Spare(t.Context(), g, d.ID); err != nil {
-					t.Errorf("all is whole, but: %v", err)
+					t.Errorf("removal denied in a healthy group: %v", err)
 				}
 			}
 			for g := range h.Groups() + 1 { // no second removal may be approved
 				for _, other := range drives {
 					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.Spare(t.Context(), g, other.ID) == nil {
-						t.Errorf("group %d could do without two of its three drives", g)
+						t.Errorf("group %d approved the removal of two of its three drives", g)
 					}
 				}
 			}
@@ -294,7 +294,7 @@ func TestDriveThatComesBackDamagedIsRebuiltInPlace(t *testing.T) {
 			for g := range h.Groups() + 1 {
 				for _, other := range drives {
 					if other != d && isMember(h, g, d.ID) && isMember(h, g, other.ID) && h.Spare(t.Context(), g, other.ID) == nil {
-						t.Errorf("group %d could do without a drive before the other is rebuilt", g)
+						t.Errorf("group %d approved a removal before the other drive was rebuilt", g)
 					}
 				}
 			}
@@ -352,7 +352,7 @@ func TestLearnerThatIsLostOnItsDriveIsReplaced(t *testing.T) {
 		fresh.KV = replicatest.NewKV()
 		mustAdd(t, h, fresh)
 		if len(h.Troubles(t.Context())) == 0 {
-			t.Error("the learner is not seen")
+			t.Error("the leftover learner is not reported")
 		}
 		again, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()

@@ -137,11 +137,11 @@ func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
 			for g := range uint32(17) {
 				e.put(g, 30) // more entries than the log retains
 			}
-			e.wait("all is level", time.Minute, e.level)
+			e.wait("the cluster is balanced", time.Minute, e.level)
 			shaken, begin := map[uint32]bool{}, time.Now()
 			e.drives[4].Disk.SyncTime = func() time.Duration { return 100 * time.Millisecond }
 			e.join(4)
-			e.wait("all is level again", 5*time.Minute, func() bool {
+			e.wait("the cluster is balanced again", 5*time.Minute, func() bool {
 				e.shake(shaken)
 				return len(shaken) > 0 && e.level()
 			})
@@ -151,12 +151,12 @@ func TestANodeThatJoinsHasItsReplicasSoonAlthoughLeadersChange(t *testing.T) {
 					arrived++
 				}
 			}
-			t.Logf("%d groups were handed over in the middle; %d replicas arrived; level after %v", len(shaken), arrived, took)
+			t.Logf("%d moves were interrupted; %d replicas moved; balanced after %v", len(shaken), arrived, took)
 			if len(shaken) < 4 || arrived < 17*3/5-2 {
-				t.Errorf("%d groups were handed over, %d replicas arrived", len(shaken), arrived)
+				t.Errorf("%d moves were interrupted, %d replicas moved", len(shaken), arrived)
 			}
 			if took > 90*time.Second { // an unused learner would block its group for 30 s
-				t.Errorf("it took %v", took)
+				t.Errorf("rebalancing took %v", took)
 			}
 			e.close()
 		})

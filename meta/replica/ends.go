@@ -128,7 +128,7 @@ func (l *loop) begin(m *Message, old *replica) *replica {
 		return nil
 	}
 	if old != nil {
-		l.drop(old, "a new replica takes its place")
+		l.drop(old, "replaced by a new replica")
 	}
 	if h, ok := l.halted[m.Group]; ok {
 		delete(l.halted, m.Group)
@@ -137,11 +137,11 @@ func (l *loop) begin(m *Message, old *replica) *replica {
 	r := &replica{group: m.Group, id: to, config: emptyConfig(), st: &storage{log: l.log, cacheLimit: l.cfg.CacheBytes}}
 	r.st.snapshot = r.makeSnapshot
 	if err := r.newNode(l.cfg, 0); err != nil {
-		l.cfg.Logger.Error("replica not begun", "drive", l.drive.ID, "group", m.Group, "error", err)
+		l.cfg.Logger.Error("failed to create replica", "drive", l.drive.ID, "group", m.Group, "error", err)
 		return nil
 	}
 	l.place(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica begun", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
+	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica created", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
 	l.write(r, &pb.Message{}, &entryID{})
 	return r
 }

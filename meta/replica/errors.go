@@ -14,7 +14,7 @@ var (
 	// ErrNotLeader is returned if no local replica leads the group.
 	ErrNotLeader = kind.New(kind.NotLeader, "not the leader of the group")
 	// ErrOverloaded is returned if a request queue or Raft's uncommitted tail is full.
-	ErrOverloaded = kind.New(kind.Unavailable, "too many requests wait for the group")
+	ErrOverloaded = kind.New(kind.Unavailable, "too many pending requests for the group")
 	// ErrClosed is returned if the host is closing or the drive is offline.
 	ErrClosed = errors.New("replica: closed")
 	// ErrReadLost is returned if the leader changed while a read was pending. The read can be
@@ -44,7 +44,7 @@ func (e *UnknownError) traceable() bool {
 }
 
 func (e *UnknownError) Error() string {
-	return fmt.Sprintf("the outcome of a change to group %d is not known", e.Group)
+	return fmt.Sprintf("the outcome of a change to group %d is unknown", e.Group)
 }
 
 // Unwrap returns an error of kind Unavailable.

@@ -67,7 +67,7 @@ func LastInLog(group uint32, replay func(Replay) error) (uint64, error) {
 	}
 	for i := range g.st.refs {
 		if at := g.st.refs[i].pos; at.Less(g.st.oldest()) {
-			return 0, fmt.Errorf("an entry is at %s, and the log may be cut at %s", at, g.st.oldest())
+			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.st.oldest())
 		}
 	}
 	return g.st.last(), nil
@@ -114,7 +114,7 @@ func CheckSummary(summary []byte, replay func(Replay) error) error {
 			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.st.base.index, got.st.last(), want.st.base.index, want.st.last())
 		}
 		if !slices.Equal(got.st.refs, want.st.refs[got.st.base.index-want.st.base.index:]) {
-			return fmt.Errorf("group %d: its entries are elsewhere", group)
+			return fmt.Errorf("group %d: entry positions differ", group)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (s *sim) waitLeads(group uint32) int {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	s.t.Fatalf("nobody leads group %d", group)
+	s.t.Fatalf("group %d has no leader", group)
 	return -1
 }
 
@@ -50,7 +50,7 @@ func (s *sim) wait(what string, limit time.Duration, ok func() bool) {
 	s.t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			s.t.Fatalf("not within %v: %s", limit, what)
+			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 	}
 }
@@ -114,11 +114,11 @@ func TestHostsOfAClusterAgreeOnTheirGroups(t *testing.T) {
 				h := s.host(i)
 				drive, ok := h.LeaderHint(g)
 				if !ok || s.at(drive) != at || h.Leads(g) != (i == at) {
-					t.Errorf("group %d is led from host %d, but host %d says drive %s, %v", g, at, i, drive, ok)
+					t.Errorf("group %d: leader is on host %d, but host %d reports drive %s, %v", g, at, i, drive, ok)
 				}
 				hinted[drive] = true
 				if _, err := h.Propose(t.Context(), g, encode(put("k", "v"))); (err == nil) != (i == at) || err != nil && !kind.Is(err, kind.NotLeader) {
-					t.Errorf("group %d: host %d answers %v, led from %d", g, i, err, at)
+					t.Errorf("group %d: host %d returned %v; leader is on host %d", g, i, err, at)
 				}
 			}
 			s.waitEqual(g)
@@ -151,7 +151,7 @@ func TestKilledHostIsMissedAndCatchesUpWhenItIsBack(t *testing.T) {
 			s.put(g, 50) // more entries than the log retains
 		}
 		gone := []id.Drive{s.drives[2].ID, s.drives[3].ID}
-		s.wait("the drives of the killed host are missed", 5*time.Second, func() bool {
+		s.wait("the killed host's drives are reported as missing", 5*time.Second, func() bool {
 			seen := map[id.Drive]bool{}
 			for _, m := range s.missing() {
 				if !slices.Contains(gone, m.Drive) || !strings.Contains(m.Missing(), "not responding") {
@@ -162,7 +162,7 @@ func TestKilledHostIsMissedAndCatchesUpWhenItIsBack(t *testing.T) {
 			return len(seen) == 2
 		})
 		s.start(1)
-		s.wait("nothing is missed", 10*time.Second, func() bool { return len(s.missing()) == 0 })
+		s.wait("no replica is missing", 10*time.Second, func() bool { return len(s.missing()) == 0 })
 		for g := range uint32(5) {
 			s.waitEqual(g)
 		}
@@ -205,7 +205,7 @@ func TestReplicaLostInAnotherProcessIsMissedAtOnce(t *testing.T) {
 		s.drives[victim].Disk.Damaged = true
 		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(victim)
-		s.wait("the lost replica is missed", 2*time.Second, func() bool {
+		s.wait("the lost replica is reported", 2*time.Second, func() bool {
 			return slices.ContainsFunc(s.missing(), func(m replica.MissingReplica) bool {
 				return m.Group == 1 && m.Drive == s.drives[victim].ID && strings.Contains(m.Missing(), "lost")
 			})
@@ -238,7 +238,7 @@ func TestRoomOnDrivesOfOtherProcessesCounts(t *testing.T) {
 				t.Fatalf("the leader moved from host %d to %d for no reason", lead, now)
 			}
 			if got := s.host(lead).Full(1); got != want {
-				t.Errorf("%d drives elsewhere are full: group full %v", len(others), got)
+				t.Errorf("with %d full remote drives, IsFull = %v", len(others), got)
 			}
 		}
 		s.close()
@@ -273,11 +273,11 @@ func TestSuspectedLeaderIsReplacedEarlyOnlyIfItIsSilent(t *testing.T) {
 			time.Sleep(330 * time.Millisecond)
 		}
 		if after := s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Term; after != before {
-			t.Errorf("a rumour about a leader that is well took its group from term %d to %d", before, after)
+			t.Errorf("a false report about a healthy leader raised the term from %d to %d", before, after)
 		}
 		s.crash(lead)
 		suspect(lead)
-		s.wait("another leads", 2500*time.Millisecond, func() bool { return s.leads(1) >= 0 })
+		s.wait("another host leads", 2500*time.Millisecond, func() bool { return s.leads(1) >= 0 })
 		s.put(1, 1)
 		s.close()
 	})
@@ -299,18 +299,18 @@ func TestDrivesAreSparedOneAfterTheOther(t *testing.T) {
 				err := s.spare(g, d.ID)
 				switch first := d.ID == firstOf(members); {
 				case !slices.Contains(members, d.ID) && err != nil:
-					t.Errorf("group %d: a drive without part in it is not spared: %v", g, err)
+					t.Errorf("group %d: removal of a non-member was denied: %v", g, err)
 				case first && err != nil:
-					t.Errorf("group %d is whole, but: %v", g, err)
+					t.Errorf("group %d: removal denied in a healthy group: %v", g, err)
 				case !first && slices.Contains(members, d.ID) && !kind.Is(err, kind.Conflict):
-					t.Errorf("group %d spared two drives of three: %v", g, err)
+					t.Errorf("group %d approved the removal of two of three drives: %v", g, err)
 				}
 			}
 		}
 		time.Sleep(6 * time.Second)
 		last := s.drives[3].ID
 		if err := s.spare(1, last); err != nil {
-			t.Errorf("later: %v", err)
+			t.Errorf("removal denied after the earlier approval expired: %v", err)
 		}
 		s.close()
 	})
@@ -364,7 +364,7 @@ func TestGroupLeavesAJointConfigurationWhoseLeaderWasKilled(t *testing.T) {
 			cancel()
 			s.crash(lead)
 			killed++
-			s.wait("the group is out of it", 15*time.Second, func() bool {
+			s.wait("the group has left the joint configuration", 15*time.Second, func() bool {
 				i := s.leads(1)
 				return i >= 0 && !s.host(i).Status(t.Context()).Groups[1].Joint
 			})
@@ -417,7 +417,7 @@ func TestMemberThatLeftVotesUntilTheOthersKnow(t *testing.T) {
 		time.Sleep(3 * time.Second) // give the leader time to notify the removed member too early
 		cancel()
 		s.crash(lead)
-		s.wait("the others have a leader", 40*time.Second, func() bool {
+		s.wait("the remaining members have a leader", 40*time.Second, func() bool {
 			i := s.leads(1)
 			return i >= 0 && !s.host(i).Status(t.Context()).Groups[1].Joint
 		})
@@ -449,7 +449,7 @@ func TestLeavingAJointConfigurationSurvivesAHandOverThatFails(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = h.MoveReplica(ctx, 1, others[0], in) }()
-		s.wait("a learner", 10*time.Second, func() bool {
+		s.wait("there is a learner", 10*time.Second, func() bool {
 			for _, m := range h.Status(t.Context()).Groups[1].Members {
 				if !m.Voter && m.Match > 0 {
 					return true
@@ -465,14 +465,14 @@ func TestLeavingAJointConfigurationSurvivesAHandOverThatFails(t *testing.T) {
 		if !h.SwapThenTransfer(1, in, others[0], others[1]) {
 			t.Fatal("the leader has changed")
 		}
-		s.wait("joint", 5*time.Second, func() bool { return h.Status(t.Context()).Groups[1].Joint })
+		s.wait("the group is in a joint configuration", 5*time.Second, func() bool { return h.Status(t.Context()).Groups[1].Joint })
 		if len(h.Troubles(t.Context())) == 0 {
-			t.Error("it is not seen")
+			t.Error("the joint configuration is not reported")
 		}
 		s.mu.Lock()
 		s.cut[[2]int{s.at(others[1]), lead}] = true // block the target's messages too
 		s.mu.Unlock()
-		s.wait("the group is out of it", 10*time.Second, func() bool {
+		s.wait("the group has left the joint configuration", 10*time.Second, func() bool {
 			st := h.Status(t.Context()).Groups[1]
 			return !st.Leader.IsZero() && !st.Joint
 		})
@@ -499,12 +499,12 @@ func TestLearnerThatNobodyNeedsIsSeenAndRemoved(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		if err := h.MoveReplica(ctx, 1, out, in); err == nil {
-			t.Error("a move to a drive that is not there succeeded")
+			t.Error("a move to an offline drive succeeded")
 		}
 		if len(h.Troubles(t.Context())) == 0 {
-			t.Error("it is not seen")
+			t.Error("the leftover learner is not reported")
 		}
-		s.wait("it is gone", 4*time.Minute, func() bool {
+		s.wait("the learner is removed", 4*time.Minute, func() bool {
 			return len(s.host(s.waitLeads(1)).Troubles(t.Context())) == 0
 		})
 		s.settle()

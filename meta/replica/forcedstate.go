@@ -63,7 +63,7 @@ func loadForced(kv fsm.Reader, group uint32, st *kvState) (map[uint64]bool, erro
 		}
 	}
 	if d.Bad {
-		return nil, fmt.Errorf("replica: forced quorum of group %d: %w", group, errRecord)
+		return nil, fmt.Errorf("replica: read forced quorum record of group %d: %w", group, errRecord)
 	}
 	return members, nil
 }

@@ -39,7 +39,7 @@ func TestAReplicaWhoseDiskForgotWhatItAcknowledgedIsRebuilt(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		if err := liar.Failed(); err != nil {
-			t.Errorf("the drive went out: %v", err)
+			t.Errorf("drive went offline: %v", err)
 		}
 		missing := h.Missing(t.Context())
 		if len(missing) != 1 || missing[0].Group != 1 || missing[0].Drive != liar.ID {
@@ -67,7 +67,7 @@ func TestAReplicaThatForgotDoesNotVoteAfterARestart(t *testing.T) {
 		s.drives[liar].Disk.Forget(5)
 		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(liar)
-		s.wait("the replica is found out", 5*time.Second, func() bool {
+		s.wait("the loss is detected", 5*time.Second, func() bool {
 			r := s.host(liar).Status(t.Context()).Groups[1].Replicas
 			return len(r) == 1 && r[0].Failed != ""
 		})
@@ -82,7 +82,7 @@ func TestAReplicaThatForgotDoesNotVoteAfterARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "9"}); err == nil {
-			t.Errorf("a group whose acknowledged writes are gone answers %q", a.GetMessage())
+			t.Errorf("a group that lost acknowledged writes returned %q", a.GetMessage())
 		}
 		s.close()
 	})

@@ -45,7 +45,7 @@ func strand(t *testing.T, s *sim, n, size int) stranded {
 	for range n {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		if _, err := s.host(st.at).Propose(ctx, 1, encode(put("k", strings.Repeat("x", size)))); err == nil {
-			t.Fatal("committed without a majority")
+			t.Fatal("entry was committed without a quorum")
 		}
 		cancel()
 	}
@@ -64,7 +64,7 @@ func TestALogStaysSmallAlthoughAGroupHasNoMajority(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		if n := s.logBytes(); n > 6*s.cfg.LogBytes {
-			t.Errorf("the log has %d bytes, and is to be cut from %d on", n, s.cfg.LogBytes)
+			t.Errorf("log has %d bytes, but should be truncated above %d", n, s.cfg.LogBytes)
 		}
 		s.settle()
 		s.close()
@@ -81,7 +81,7 @@ func TestAPowerCutWhileEntriesAreWrittenForwardLosesNone(t *testing.T) {
 		last := s.host(s.at).Status(t.Context()).Groups[1].Replicas[0].Last
 		s.drives[s.at].Disk.Watch(func(replay func(replica.Replay) error) {
 			if found, err := replica.LastInLog(1, replay); err != nil || found != last {
-				t.Errorf("a power cut now would leave entries up to %d, and not to %d: %v", found, last, err)
+				t.Errorf("a power loss now would leave entries up to %d, want %d: %v", found, last, err)
 			}
 		})
 		s.drives[s.at].Disk.Slow(1500 * time.Millisecond) // lets truncation checks run between the records
@@ -93,7 +93,7 @@ func TestAPowerCutWhileEntriesAreWrittenForwardLosesNone(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		if n := s.logBytes(); n > before+25_000_000 {
-			t.Errorf("the log was not cut: it has %d bytes", n)
+			t.Errorf("log was not truncated: it has %d bytes", n)
 		}
 		s.close()
 	})

@@ -35,7 +35,7 @@ const termsAhead = 1 << 20
 func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {
-		return kind.New(kind.NotFound, "replica: no drive %s here", drive)
+		return kind.New(kind.NotFound, "replica: drive %s not found on this host", drive)
 	}
 	defer l.leave()
 	until := time.Now().Add(loopPatience)
@@ -47,7 +47,7 @@ func (h *Host) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id
 		return l.goOn(group, lost, flushed)
 	})
 	if !ok {
-		return kind.New(kind.Unavailable, "replica: drive %s does not answer", drive)
+		return kind.New(kind.Unavailable, "replica: drive %s is not responding", drive)
 	}
 	if err != nil {
 		return err
@@ -71,12 +71,12 @@ func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
 	case r == nil || r.stateless || !r.config.isVoter(r.id) || slices.Contains(lost, l.drive.ID):
-		return kind.New(kind.Conflict, "replica: drive %s has no whole replica of group %d", l.drive.ID, group)
+		return kind.New(kind.Conflict, "replica: drive %s has no intact replica of group %d", l.drive.ID, group)
 	case r.leads() && len(r.givenUp) > 0: // the flush of an earlier call may have failed
 		l.saveForced(r, flushed)
 		return nil
 	case r.lead != raft.None:
-		return kind.New(kind.Conflict, "replica: group %d has a leader", group)
+		return kind.New(kind.Conflict, "replica: group %d already has a leader", group)
 	}
 	if r.givenUp == nil {
 		r.givenUp = map[uint64]bool{}
@@ -87,7 +87,7 @@ func (l *loop) goOn(group uint32, lost []id.Drive, flushed chan<- error) error {
 		}
 	}
 	l.saveForced(r, flushed)
-	l.cfg.Logger.Warn("an operator gave lost replicas up; their group goes on from this drive", "group", group, "drive", l.drive.ID, "lost", len(r.givenUp), "last", r.st.last())
+	l.cfg.Logger.Warn("operator forced a quorum; the group continues from this drive without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.givenUp), "last", r.st.last())
 	// Raft adopts the higher term
 	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + termsAhead)})
 	r.campaignAt = l.tick + 1

@@ -57,14 +57,14 @@ func goOnWithout(t *testing.T, seed uint64) {
 		}
 	}
 	s.put(1, 40)
-	s.wait("the lost members are missed", 30*time.Second, func() bool { return len(s.missingOf(1)) >= 3 })
+	s.wait("the lost members are reported", 30*time.Second, func() bool { return len(s.missingOf(1)) >= 3 })
 	if seed%3 == 0 { // bring back the lost replicas, which form a quorum of their own
 		for _, i := range lost {
 			s.start(i)
 		}
 		time.Sleep(time.Duration(s.rng.IntN(10_000)) * time.Millisecond)
 	}
-	s.wait("all are replaced", 10*time.Minute, func() bool {
+	s.wait("all lost members are replaced", 10*time.Minute, func() bool {
 		missing := s.missingOf(1)
 		if len(missing) == 0 {
 			time.Sleep(5 * time.Second) // a new leader initially assumes that all voters are active
@@ -89,7 +89,7 @@ func goOnWithout(t *testing.T, seed uint64) {
 		s.crash(s.waitLeads(1))
 	}
 	if a, err := c.Ask(t.Context(), 1, &metapb.Query{Key: "last"}); err != nil || parseRegister(a.GetMessage()).value != "v" {
-		t.Errorf("an acknowledged write is gone with two of five members: %q, %v", a.GetMessage(), err)
+		t.Errorf("an acknowledged write was lost after two of five members failed: %q, %v", a.GetMessage(), err)
 	}
 	s.close()
 }

@@ -60,7 +60,7 @@ func (s *healSim) heal(d *replicatest.Drive, how int, limit time.Duration) error
 			break
 		}
 		if time.Since(begin) > limit {
-			return fmt.Errorf("the drive is needed for %s: %w", limit, why)
+			return fmt.Errorf("drive is still needed after %s: %w", limit, why)
 		}
 	}
 	mustRemove(s.t, s.h, d)
@@ -129,7 +129,7 @@ func healOnce(t *testing.T, seed uint64) (failed error) {
 				time.Sleep(5 * time.Millisecond)
 			}
 			if !whole {
-				failed = fmt.Errorf("not whole after 5 minutes: %+v", s.h.Troubles(ctx))
+				failed = fmt.Errorf("groups are not stable after 5 minutes: %+v", s.h.Troubles(ctx))
 				break
 			}
 			time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)

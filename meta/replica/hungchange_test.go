@@ -47,10 +47,10 @@ func TestHungDriveHoldsUpNoOtherChange(t *testing.T) {
 		synctest.Wait()
 
 		if err := errors.Join(h.RemoveDrive(well.ID), h.AddDrive(t.Context(), well)); err != nil {
-			t.Errorf("a drive that is well: %v", err)
+			t.Errorf("healthy drive: %v", err)
 		}
 		if h.AddDrive(t.Context(), leaving) == nil || h.AddDrive(t.Context(), coming) == nil || h.RemoveDrive(leaving.ID) == nil {
-			t.Error("a drive is changed twice at the same time")
+			t.Error("two concurrent changes to one drive were allowed")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

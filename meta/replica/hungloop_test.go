@@ -28,9 +28,9 @@ func TestADriveThatHangsKeepsNobodyWaiting(t *testing.T) {
 		hangs.Store(true)
 		time.Sleep(10 * time.Second)
 		for what, ask := range map[string]func(){
-			"Status": func() { h.Status(context.Background()) },
-			"Lonely": func() { h.Lonely(context.Background()) },
-			"Spare":  func() { _ = h.Spare(context.Background(), 1, drives[1].ID) },
+			"Status":           func() { h.Status(context.Background()) },
+			"IsolatedReplicas": func() { h.Lonely(context.Background()) },
+			"CheckRemovable":   func() { _ = h.Spare(context.Background(), 1, drives[1].ID) },
 			"MoveReplica": func() {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()

@@ -32,7 +32,7 @@ func (l *loop) newRange() uint64 { return l.nextRange.Add(1) }
 // as an orphan on the next start.
 func (l *loop) sweep(rangeID uint64) {
 	if rangeID != 0 && !trySend(l.sweeps, rangeID) { // the queue is full
-		l.cfg.Logger.Debug("range left for the next start", "drive", l.drive.ID, "range", rangeID)
+		l.cfg.Logger.Debug("range deletion deferred until the next start", "drive", l.drive.ID, "range", rangeID)
 	}
 }
 
@@ -55,7 +55,7 @@ func (l *loop) janitor() {
 
 func (l *loop) removeBefore(segment uint64) {
 	if err := l.log.RemoveBefore(segment); err != nil {
-		l.cfg.Logger.Warn("raft log not cut", "drive", l.drive.ID, "error", err)
+		l.cfg.Logger.Warn("failed to truncate raft log", "drive", l.drive.ID, "error", err)
 	}
 }
 
@@ -76,7 +76,7 @@ func (l *loop) sweepAll(rangeID uint64) {
 				return
 			}
 			if err := l.deleteKeys(keys); err != nil {
-				l.cfg.Logger.Warn("dead range not deleted", "drive", l.drive.ID, "error", err)
+				l.cfg.Logger.Warn("failed to delete obsolete range", "drive", l.drive.ID, "error", err)
 				return
 			}
 			from = keys[len(keys)-1] // seeking from the start would scan all deleted keys again

@@ -113,7 +113,7 @@ func (l *loop) onOffer(r *replica) {
 		return
 	}
 	if l.tick >= l.offered {
-		l.cfg.Logger.Warn("handing over metadata leaders, because this node responds slowly; check its network and load", "drive", l.drive.ID)
+		l.cfg.Logger.Warn("transferring metadata leadership because this node responds slowly; check its network and load", "drive", l.drive.ID)
 	}
 	l.offered = l.tick + reportTicks
 	for _, r := range l.replicas {

@@ -64,7 +64,7 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 				}
 				return time.Millisecond
 			})
-			s.wait("the slow node leads nothing", 4*time.Second, func() bool { return s.led()[slow] == 0 })
+			s.wait("the slow node leads no groups", 4*time.Second, func() bool { return s.led()[slow] == 0 })
 			for range 80 {
 				time.Sleep(time.Second)
 				if n := s.led(); n[slow] > 0 {
@@ -72,11 +72,11 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 				}
 			}
 			s.lateness(nil)
-			s.wait("it leads again", 3*time.Minute, func() bool { return s.led()[slow] > 0 })
+			s.wait("the node leads again", 3*time.Minute, func() bool { return s.led()[slow] > 0 })
 			for range 60 {
 				time.Sleep(time.Second)
 				if n := s.led(); n[slow] == 0 {
-					t.Fatalf("groups left a node that is slow no more: %v", n)
+					t.Fatalf("the node lost its groups although it is no longer slow: %v", n)
 				}
 			}
 			stop()
@@ -88,7 +88,7 @@ func TestASlowNodeLeadsNothing(t *testing.T) {
 func TestLeadersStayWhereNobodyWouldBeQuicker(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
-		t.Skip("minutes of many nodes, and the goroutines of the test above")
+		t.Skip("long simulation; TestSlowNodeLosesLeadership covers the same concurrency")
 	}
 	for name, late := range map[string]func(from, to int) time.Duration{
 		"all": func(int, int) time.Duration { return 100 * time.Millisecond },

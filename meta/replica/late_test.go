@@ -39,7 +39,7 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 		s.waitEqual(1)
 		sorted := slices.Sorted(slices.Values(s.takes))
 		if sorted[0] != 0 || sorted[2] > writes/5 || sorted[3] < writes*9/10 {
-			t.Fatalf("the replicas were sent %v batches: the leader none, two few, two one for every write", sorted)
+			t.Fatalf("batches sent per replica: %v; want none for the leader, few for two followers, and one per write for the other two", sorted)
 		}
 
 		leader, silent := slices.Index(s.takes, sorted[0]), 0
@@ -52,11 +52,11 @@ func TestWritesWakeOnlyAMajority(t *testing.T) {
 			s.cut[[2]int{leader, prompt}], s.cut[[2]int{prompt, leader}] = true, true
 			s.mu.Unlock()
 			if took := write(20); took > 100*time.Millisecond {
-				t.Errorf("a write took %v when %d prompt followers fell silent", took, silent)
+				t.Errorf("a write took %v with %d unresponsive eager followers", took, silent)
 			}
 		}
 		if took := write(20); took > 50*time.Millisecond {
-			t.Errorf("a write took %v after that was seen", took)
+			t.Errorf("a write took %v after the leader detected the unresponsive followers", took)
 		}
 		s.settle()
 	})

@@ -50,7 +50,7 @@ func (l *loop) chooseLeader(r *replica, asked string) {
 	if next == raft.None || !must && busy || l.tick < l.crashed[r.config.members[next]] {
 		return
 	}
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "handing over a group", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", why)
+	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", why)
 	l.handOver(r, next)
 }
 
@@ -59,17 +59,17 @@ func (l *loop) chooseLeader(r *replica, asked string) {
 func (l *loop) unfit(r *replica) (why string, must bool) {
 	switch stuck := l.stuck(r); {
 	case stuck:
-		return "its drive is stuck", true
+		return "drive is stalled", true
 	case l.resigns.Load():
-		return "its drive is about to stop", true
+		return "drive is stopping", true
 	case r.suspect.Load() != nil:
-		return "it cannot read its state", true
+		return "replica cannot read its state", true
 	case l.leaves(l.drive.ID):
-		return "its drive is emptied", false
+		return "drive is draining", false
 	case l.tick < l.declined[l.drive.ID]:
-		return "its disk is slower than the others'", false
+		return "disk is slower than the followers' disks", false
 	case l.tick < l.offered && l.hearsLate(r):
-		return "its node responds slowly", false
+		return "node responds slowly", false
 	}
 	return "", false
 }
@@ -154,7 +154,7 @@ func (l *loop) first(r *replica) uint64 {
 // requestStepDown makes the group's local leader, if any, transfer leadership to any eligible
 // member.
 func (h *Host) askToGo(group uint32) {
-	h.toLeader(group, func(l *loop, r *replica) { l.chooseLeader(r, "it was asked to") })
+	h.toLeader(group, func(l *loop, r *replica) { l.chooseLeader(r, "step-down was requested") })
 }
 
 // Resign transfers the leadership of all local leaders to other processes, so that closing the host

@@ -33,21 +33,21 @@ func TestADriveThatLeavesLeadsNothing(t *testing.T) {
 			}
 		}
 		if led(busy) == 0 {
-			t.Fatal("nobody leads")
+			t.Fatal("no host leads any group")
 		}
 		leaving.Store(&s.drives[busy].ID)
 		time.Sleep(5 * time.Second)
 		if n := led(busy); n != 0 {
-			t.Errorf("it still leads %d groups", n)
+			t.Errorf("the draining drive still leads %d groups", n)
 		}
 		time.Sleep(30 * time.Second)
 		if n := led(busy); n != 0 {
-			t.Errorf("it leads %d groups again", n)
+			t.Errorf("the draining drive leads %d groups again", n)
 		}
 		leaving.Store(nil)
 		time.Sleep(2 * time.Minute)
 		if led(busy) == 0 {
-			t.Error("it stays, and leads nothing")
+			t.Error("the drive leads no groups after its drain was canceled")
 		}
 		s.settle()
 	})

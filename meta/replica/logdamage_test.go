@@ -24,7 +24,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var damages = flag.Int("damages", 200, "places of a raft log that are damaged; 0: every byte of it")
+var damages = flag.Int("damages", 200, "number of raft log offsets to corrupt; 0 means every byte")
 
 // loggedDrive is an in-memory drive with a real log. Its KV is never flushed, so only the log
 // survives a power loss.
@@ -242,7 +242,7 @@ func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs, _ := sampleLogs(t)
 		if !two(t, "undamaged", newLoggedDrive(t, 2, logs[1]), newLoggedDrive(t, 3, logs[2])) {
-			t.Error("two good drives of three do not answer")
+			t.Error("the group is unavailable with two of three healthy drives")
 		}
 		refused := 0
 		all := places(logs[1], few(*damages))
@@ -254,9 +254,9 @@ func TestADamagedLogNeverLosesACommittedEntry(t *testing.T) {
 			}
 			three(t, what, i%10 == 0, newLoggedDrive(t, 1, logs[0]), damaged, late)
 		}
-		t.Logf("%d damaged places, %d refused", len(all), refused)
+		t.Logf("%d corrupted offsets, %d rejected", len(all), refused)
 		if refused < len(all)/2 {
-			t.Errorf("only %d of %d damaged logs were refused", refused, len(all))
+			t.Errorf("only %d of %d corrupt logs were rejected", refused, len(all))
 		}
 	})
 }
@@ -272,7 +272,7 @@ func TestDamagedLogThatIsNotReadLosesNoEntry(t *testing.T) {
 			what := fmt.Sprintf("byte %d of %s (hole: %t)", p.at, p.name, i%2 == 1)
 			damaged, late := newLoggedDrive(t, 2, spoil(logs[1], p, i%2 == 1)), newLoggedDrive(t, 3, logs[2])
 			if damaged.kept = left[1]; damaged.kept.summary == nil {
-				t.Fatal("the stop has left no summary")
+				t.Fatal("the shutdown saved no summary")
 			}
 			h, c := openLogged(t, damaged, late)
 			if damaged.log != nil && damaged.Failed() == nil {
@@ -302,7 +302,7 @@ func three(t *testing.T, what string, rebuild bool, drives ...*loggedDrive) {
 	h, c := openLogged(t, drives...)
 	defer mustClose(t, h)
 	if err := holds(t, c, what); err != nil {
-		t.Fatalf("%s: two good drives of three do not answer: %v", what, err)
+		t.Fatalf("%s: the group is unavailable with two of three healthy drives: %v", what, err)
 	}
 	if rebuild {
 		mustBeReady(t, h)

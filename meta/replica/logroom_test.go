@@ -8,10 +8,10 @@ func TestOwedEntriesGrowWithSnapshot(t *testing.T) {
 	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r, 2: {st: &storage{}}}}
 	r.sending[2].set(1, 50)
 	if room := l.logRoom(); room != 1000+2*50 {
-		t.Errorf("a room of %d", room)
+		t.Errorf("unexpected log size limit %d", room)
 	}
 	l.full.Store(true)
 	if room := l.logRoom(); room != owedLogs*10 {
-		t.Errorf("a room of %d on a full drive", room)
+		t.Errorf("unexpected log size limit %d on a full drive", room)
 	}
 }

@@ -29,17 +29,17 @@ func TestAReplicaWhoseGroupMovedAwayIsDismissed(t *testing.T) {
 				continue
 			}
 			from := old[slices.IndexFunc(old, func(d id.Drive) bool { return slices.Contains(members(), d) })]
-			s.wait("a move", time.Minute, func() bool {
+			s.wait("the move succeeds", time.Minute, func() bool {
 				return s.host(s.waitLeads(1)).MoveReplica(t.Context(), 1, from, d.ID) == nil
 			})
 		}
 		if now := members(); slices.ContainsFunc(now, func(d id.Drive) bool { return slices.Contains(old, d) }) {
-			t.Fatalf("the members are %v, as before some of %v", now, old)
+			t.Fatalf("members %v still overlap the old members %v", now, old)
 		}
 		s.mu.Lock()
 		s.cut = map[[2]int]bool{}
 		s.mu.Unlock()
-		s.wait("the old replica to go", 20*time.Second, func() bool {
+		s.wait("the old replica is dropped", 20*time.Second, func() bool {
 			return len(s.host(away).Status(t.Context()).Groups[1].Replicas) == 0
 		})
 		s.settle()

@@ -127,7 +127,7 @@ func TestHungReceiverRefusesSnapshots(t *testing.T) {
 		time.Sleep(time.Second)
 		it := s.drives[3].KV.Begin(false).Iterate([]byte("g"))
 		if it.Seek([]byte("g")); it.Valid() {
-			t.Error("the chunk that was written late is left")
+			t.Error("the chunk from the abandoned write was not deleted")
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestSnapshotDelaysHandOverForBalance(t *testing.T) {
 
 func TestUselessSnapshotIsCanceled(t *testing.T) {
 	for name, change := range map[string]func(*longSnapshot){
-		"lead lost":       func(s *longSnapshot) { _, _ = s.RemoveDrive(s.drives[1].ID), s.RemoveDrive(s.drives[2].ID) },
+		"leadership lost": func(s *longSnapshot) { _, _ = s.RemoveDrive(s.drives[1].ID), s.RemoveDrive(s.drives[2].ID) },
 		"learner removed": func(*longSnapshot) { time.Sleep(32 * time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -182,7 +182,7 @@ func TestUselessSnapshotIsCanceled(t *testing.T) {
 				s := newLongSnapshot(t, 20, func() { time.Sleep(3 * time.Second) })
 				defer mustClose(t, s.Host)
 				if err := s.move(3 * time.Second); err == nil || s.chunks.Load() == 0 {
-					t.Fatalf("the snapshot is not under way: %v", err)
+					t.Fatalf("the snapshot is not in progress: %v", err)
 				}
 				change(s)
 				time.Sleep(5 * time.Second)

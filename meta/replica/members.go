@@ -120,7 +120,7 @@ func (c *groupConfig) encode() []byte {
 func decodeConfig(b []byte) (*groupConfig, error) {
 	d := fields.Reader{Buf: b}
 	if v := d.Uint8(); v != configVersion {
-		return nil, fmt.Errorf("%w: group configuration of version %d", errRecord, v)
+		return nil, fmt.Errorf("%w: unsupported group configuration version %d", errRecord, v)
 	}
 	c := &groupConfig{next: d.Uint64(), members: make(map[uint64]id.Drive), conf: &pb.ConfState{}}
 	for n := int(d.Uint32()); n > 0 && !d.Bad; n-- {
@@ -138,7 +138,7 @@ func decodeConfig(b []byte) (*groupConfig, error) {
 		c.conf.AutoLeave = new(true)
 	}
 	if d.Bad || d.Off != len(b) {
-		return nil, fmt.Errorf("%w: group configuration", errRecord)
+		return nil, fmt.Errorf("%w: invalid group configuration", errRecord)
 	}
 	return c, nil
 }
@@ -157,7 +157,7 @@ func decodeAdded(b []byte) (map[uint64]id.Drive, error) {
 	d := fields.Reader{Buf: b}
 	raftID, drive := d.Uint64(), d.Bytes(id.Size)
 	if d.Bad || d.Off != len(b) {
-		return nil, fmt.Errorf("%w: context of a configuration change", errRecord)
+		return nil, fmt.Errorf("%w: invalid configuration change context", errRecord)
 	}
 	return map[uint64]id.Drive{raftID: id.Drive(drive)}, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errRefused = kind.New(kind.Conflict, "another change of the group's members is under way")
+	errRefused = kind.New(kind.Conflict, "another membership change is in progress for the group")
 	errNoMove  = errors.New("replica: neither drive holds a replica of the group")
 )
 
@@ -36,7 +36,7 @@ const moveStall = 5 * transferStall
 // There is no overall time limit, but the move fails after moveStallTimeout without progress.
 func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	if int(group) >= len(h.groups) {
-		return fmt.Errorf("replica: no group %d", group)
+		return fmt.Errorf("replica: group %d does not exist", group)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -123,14 +123,14 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		if old == 0 {
 			return true, nil
 		}
-		return false, fmt.Errorf("replica: drive %s has a replica of group %d already", to, group)
+		return false, fmt.Errorf("replica: drive %s already has a replica of group %d", to, group)
 	case old == 0:
 		return false, errNoMove
 	case v.LeaderRaftID == old && len(v.givenUp) > 0: // no other member could win an election
-		return false, kind.New(kind.Conflict, "group %d keeps its leader until the replicas that were given up are rebuilt", group)
+		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
 	// creating the new replica drops the old one long before the new one can vote
 	case !begun && from == to && !v.majorityWithout(old, false):
-		return false, kind.New(kind.Conflict, "group %d has no majority while its replica on drive %s is made anew", group, from)
+		return false, kind.New(kind.Conflict, "group %d would have no quorum while its replica on drive %s is rebuilt", group, from)
 	case learner == 0 && from == to && !v.majorityWithout(old, true):
 		return false, nil
 	case learner == 0 && v.LeaderRaftID == old && len(c.conf.Voters) > 1:
@@ -140,7 +140,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, nil
 	case learner == 0:
 		if h.loopOf(to) == nil && h.cfg.Transport == nil {
-			return false, fmt.Errorf("replica: no drive %s here", to)
+			return false, fmt.Errorf("replica: drive %s not found on this host", to)
 		}
 		return false, h.proposeConfig(ctx, group, change(pb.ConfChangeAddLearnerNode, c.next), encodeAdded(c.next, to))
 	case !v.caughtUp(learner) || v.member(learner).Uninformed:

@@ -41,7 +41,7 @@ func TestReadsWithinAProcessNeedNoQuestion(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		mustPut(t, h, 1, "a", "newest")
 		if near() {
-			t.Error("the old leader counts as confirmed, and would answer with what was there before")
+			t.Error("the old leader is still confirmed and would serve stale reads")
 		}
 		if got := mustGet(t, h, 1, "a"); got != "newest" {
 			t.Errorf("read %q", got)

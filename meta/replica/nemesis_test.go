@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 8, "simulations to run")
-	seed0 = flag.Uint64("seed", 1, "the first seed")
+	seeds = flag.Int("seeds", 8, "number of simulations to run")
+	seed0 = flag.Uint64("seed", 1, "seed of the first simulation")
 )
 
 // scaleForShort returns a quarter of n in short mode, and n otherwise. Short mode is used with the
@@ -31,7 +31,7 @@ func few(n int) int {
 func heavy(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("much data, and little that goes on at once")
+		t.Skip("skipping data-heavy test in short mode")
 	}
 }
 

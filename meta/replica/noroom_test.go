@@ -31,7 +31,7 @@ func (t crowdedTxn) Commit() error {
 	if !t.kv.full.Load() {
 		return t.Txn.Commit()
 	}
-	err := kind.New(kind.Full, "too little room for tables")
+	err := kind.New(kind.Full, "not enough space for tables")
 	t.kv.out(err)
 	return err
 }
@@ -64,7 +64,7 @@ func TestAStartWithoutRoomLosesNoReplica(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, d := range drives {
 			if !kind.Is(d.Failed(), kind.Full) {
-				t.Errorf("drive %s is not out for want of room: %v", d.ID, d.Failed())
+				t.Errorf("drive %s did not fail with a disk-full error: %v", d.ID, d.Failed())
 			}
 		}
 		full.Store(false)
@@ -94,7 +94,7 @@ func addAgain(t *testing.T, h *replica.Host, d *replicatest.Drive, cfg replica.C
 	time.Sleep(time.Second)
 	for _, g := range h.Status(t.Context()).Groups {
 		if len(g.Replicas) != 1 || g.Replicas[0].Failed != "" {
-			t.Errorf("group %d has not got its replica back: %+v", g.Group, g.Replicas)
+			t.Errorf("group %d did not recover its replica: %+v", g.Group, g.Replicas)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (o *opening) restore() {
 		st.rangeID = l.newRange()
 		if err := l.storeState(group, *st); err != nil {
 			// stops the loop before it does any work
-			l.apply.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: store the state of its replicas: %w", l.drive.ID, err)})
+			l.apply.report(applyDone{driveErr: fmt.Errorf("replica: drive %s: store replica state: %w", l.drive.ID, err)})
 			return
 		}
 	}
@@ -104,7 +104,7 @@ func (o *opening) restore() {
 			continue
 		}
 		owned[st.rangeID] = true
-		l.giveUp(group, st.raftID, fmt.Errorf("%w: there is no log of the replica", errLost))
+		l.giveUp(group, st.raftID, fmt.Errorf("%w: the replica's log is missing", errLost))
 	}
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
@@ -113,7 +113,7 @@ func (o *opening) restore() {
 // acknowledged entries. Its state stays in the KV until the replica is replaced, as a last resort
 // for manual recovery.
 func (l *loop) giveUp(group uint32, raftID uint64, err error) {
-	l.cfg.Logger.Error("a metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
+	l.cfg.Logger.Error("metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
 	l.halted[group] = haltedReplica{max(raftID, l.halted[group].raftID), err}
 	l.writeDead(group, raftID, true)
 }

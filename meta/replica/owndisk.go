@@ -44,6 +44,6 @@ func (l *loop) yieldIfSlow() {
 	if behind < slowAfter {
 		return
 	}
-	l.cfg.Logger.Warn("handing over metadata leaders, because this disk is slower than others", "drive", l.drive.ID, "behind", behind)
+	l.cfg.Logger.Warn("transferring metadata leadership because this disk is slower than the others", "drive", l.drive.ID, "behind", behind)
 	l.own, l.declined[l.drive.ID] = lag{}, l.tick+declineTicks
 }

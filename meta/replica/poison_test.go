@@ -21,7 +21,7 @@ func TestWhatIsNoCommandStopsNobody(t *testing.T) {
 	cfg.Beginning = beginning(3, drives)
 	h := mustOpen(t, cfg)
 	if _, err := h.Propose(t.Context(), 1, []byte{0xff}); !kind.Is(err, kind.InvalidArgument) {
-		t.Errorf("a proposal of one byte ff: %v", err)
+		t.Errorf("proposing the single byte 0xff: %v", err)
 	}
 	mustPut(t, h, 1, "k", "v")
 	mustClose(t, h)
@@ -55,7 +55,7 @@ func TestWhoWaitsBehindAStoppedReplicaIsToldSo(t *testing.T) {
 		for range 4 {
 			err := <-answers
 			if u := (*replica.UnknownError)(nil); !errors.As(err, &u) || u.Index == 0 {
-				t.Errorf("the answer is %v", err)
+				t.Errorf("got %v, want an UnknownError with an index", err)
 			}
 		}
 		_ = h.Close()

@@ -95,7 +95,7 @@ func crashCopy(t testing.TB, from string) (to string) {
 			return to
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%s does not come to rest", from)
+			t.Fatalf("%s keeps changing", from)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func TestRealLogsAreCutOnlyBehindWhatTheTablesHold(t *testing.T) {
 	}
 	for !cut() {
 		if ctx.Err() != nil {
-			t.Fatalf("logs are not cut: %+v", c.host.Status(t.Context()).Drives)
+			t.Fatalf("logs were not truncated: %+v", c.host.Status(t.Context()).Drives)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -289,7 +289,7 @@ func TestNoFlippedByteInARaftLogLosesACommittedEntry(t *testing.T) {
 		c.close(t)
 	}
 	if refused == 0 {
-		t.Error("no damage was noticed")
+		t.Error("no corruption was detected")
 	}
 }
 

@@ -63,7 +63,7 @@ func TestWhatEveryCommandReadsIsReadOnce(t *testing.T) {
 		}
 	}
 	if txn.reads != 4 {
-		t.Fatalf("%d reads: other keys are remembered", txn.reads)
+		t.Fatalf("%d reads, want 4: other keys must not be cached", txn.reads)
 	}
 }
 
@@ -144,15 +144,15 @@ func TestAFullDriveKeepsNoMoreLogForOthersThanAnyDoes(t *testing.T) {
 	r := &replica{st: &storage{}}
 	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{LogRoom: 1000}, replicas: map[uint32]*replica{1: r}}
 	if room := l.logRoom(); room != 1000 {
-		t.Errorf("a room of %d", room)
+		t.Errorf("unexpected log size limit %d", room)
 	}
 	l.full.Store(true)
 	if room := l.logRoom(); room != owedLogs*10 {
-		t.Errorf("a room of %d on a full drive", room)
+		t.Errorf("unexpected log size limit %d on a full drive", room)
 	}
 	l.full.Store(false)
 	r.st.refs = make([]entryRef, maxOwedEntries+1)
 	if room := l.logRoom(); room != owedLogs*10 {
-		t.Errorf("a room of %d for too many entries", room)
+		t.Errorf("unexpected log size limit %d with too many entries", room)
 	}
 }

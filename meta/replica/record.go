@@ -156,7 +156,7 @@ func decodeRecord(payload []byte, visit func(*section) error) error {
 		entries := s.entries[:0]
 		s = section{flags: d.Uint8(), group: d.Uint32(), raftID: d.Uint64(), entries: entries}
 		if s.flags&^knownParts != 0 {
-			return fmt.Errorf("%w: flags %#x", errRecord, s.flags)
+			return fmt.Errorf("%w: unknown flags in %#x", errRecord, s.flags)
 		}
 		if s.flags&hasBase != 0 {
 			s.base = entryID{d.Uint64(), d.Uint64()}

@@ -52,7 +52,7 @@ func newRecovery(kv map[uint32]*kvState, cache int) *recovery {
 
 func (r *recovery) record(pos log.Pos, kind uint8, payload []byte) error {
 	if kind != kindSections {
-		return fmt.Errorf("%w: kind %d at %s", errRecord, kind, pos)
+		return fmt.Errorf("%w: unknown record kind %d at %s", errRecord, kind, pos)
 	}
 	return decodeRecord(payload, func(s *section) error { return r.section(pos, s) })
 }
@@ -76,7 +76,7 @@ func (r *recovery) section(pos log.Pos, s *section) error {
 		r.groups[s.group] = g
 	}
 	if g.raftID != s.raftID {
-		return fmt.Errorf("%w: group %d: raft ID %d begins without a base at %s", errRecord, s.group, s.raftID, pos)
+		return fmt.Errorf("%w: group %d: raft ID %d starts without a base at %s", errRecord, s.group, s.raftID, pos)
 	}
 	if based {
 		g.floating, g.config = false, slices.Clone(s.config)
@@ -146,7 +146,7 @@ func (g *found) merge(kv *kvState) (*kvState, error) {
 	if st == nil || st.raftID != g.raftID {
 		switch {
 		case g.floating && len(g.st.refs) == 0: // the end of the log is unknown too
-			return nil, fmt.Errorf("%w: the log was cut and the KV has no state", errLost)
+			return nil, fmt.Errorf("%w: the log was truncated and the KV has no state", errLost)
 		case g.floating, g.st.base.index > 1:
 			return g.mergeStateless(kv)
 		}
@@ -175,7 +175,7 @@ func (g *found) merge(kv *kvState) (*kvState, error) {
 			g.hard.term, g.hard.vote = st.applied.term, 0
 		}
 	default:
-		return nil, fmt.Errorf("%w: applied %d of term %d, the log ends at %d", errLost, st.applied.index, st.applied.term, g.st.last())
+		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", errLost, st.applied.index, st.applied.term, g.st.last())
 	}
 	if g.floating && g.st.base.index < st.applied.index {
 		g.st.compact(st.applied.index) // moves the base to an entry with a known term
@@ -189,7 +189,7 @@ func (g *found) mergeStateless(old *kvState) (*kvState, error) {
 	st := &kvState{raftID: g.raftID, config: emptyConfig()}
 	if old != nil {
 		if old.raftID > g.raftID {
-			return nil, fmt.Errorf("%w: the KV has replica %d", errLost, old.raftID)
+			return nil, fmt.Errorf("%w: the KV holds the state of newer replica %d", errLost, old.raftID)
 		}
 		st.rangeID = old.rangeID
 	}
@@ -201,7 +201,7 @@ func (g *found) mergeStateless(old *kvState) (*kvState, error) {
 // applied, because the stored commit index can lag.
 func (g *found) finish(applied uint64) error {
 	if last, _ := g.st.Term(g.st.last()); g.hard.term < last {
-		return fmt.Errorf("%w: term %d, but the last entry is of term %d", errLost, g.hard.term, last)
+		return fmt.Errorf("%w: hard state term %d is lower than the last entry's term %d", errLost, g.hard.term, last)
 	}
 	if g.gap != nil {
 		g.hard.commit = g.appendCommit

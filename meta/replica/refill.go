@@ -31,7 +31,7 @@ func (l *loop) restoreStateless(r *replica, st *kvState) error {
 	}
 	l.place(r)
 	l.touch(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica has lost its tables; it votes, and gets its state from another", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
+	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica lost its state; it continues to vote while waiting for a snapshot", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 	return nil
 }
 
@@ -132,5 +132,5 @@ func (l *loop) refilled(r *replica, job *installJob) {
 		return
 	}
 	l.touch(r)
-	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "a replica has its state again", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
+	l.cfg.Logger.Log(context.Background(), loglevel.Detail, "replica state restored", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 }

@@ -27,7 +27,7 @@ func TestAReplicaWithoutTablesStillVotes(t *testing.T) {
 		s.drives[bare].KV = replicatest.NewKV()
 		s.start(bare)
 		s.put(1, 20) // needs the stateless replica's acknowledgments
-		s.wait("the state is back", 10*time.Second, func() bool {
+		s.wait("the state is restored", 10*time.Second, func() bool {
 			index, _, err := s.host(bare).Hash(t.Context(), 1, s.drives[bare].ID)
 			return err == nil && index > 300
 		})
@@ -54,7 +54,7 @@ func TestAReplicaWithoutTablesWhoseLogIsTheLongest(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		if _, err := s.host(old).Propose(ctx, 1, encode(put("alone", "v"))); err == nil {
-			t.Fatal("an entry was committed by one of three")
+			t.Fatal("an entry was committed by one of three replicas")
 		}
 		gone := (old + 1) % 3
 		s.crash(gone)
@@ -62,13 +62,13 @@ func TestAReplicaWithoutTablesWhoseLogIsTheLongest(t *testing.T) {
 		s.mu.Lock()
 		s.cut = map[[2]int]bool{}
 		s.mu.Unlock()
-		s.wait("the two commit", 20*time.Second, func() bool {
+		s.wait("the two remaining replicas commit an entry", 20*time.Second, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := everywhere{s}.Propose(ctx, 1, encode(put("k", "v")))
 			return err == nil
 		})
-		s.wait("the state is back", 10*time.Second, func() bool { return s.hasState(old, 1) })
+		s.wait("the state is restored", 10*time.Second, func() bool { return s.hasState(old, 1) })
 		s.start(gone)
 		s.settle()
 		s.close()

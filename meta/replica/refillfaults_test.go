@@ -68,7 +68,7 @@ func TestAPowerCutAfterARefillCostsNoReplica(t *testing.T) {
 			s.loseTablesOf(bare, time.Second)
 			time.Sleep(1500 * time.Millisecond) // the snapshot is now in flight
 			s.drives[bare].Disk.Slow(4 * time.Second)
-			s.wait("the state is back", 20*time.Second, func() bool { return s.hasState(bare, 1) })
+			s.wait("the state is restored", 20*time.Second, func() bool { return s.hasState(bare, 1) })
 			time.Sleep(time.Duration(6+offset) * 100 * time.Millisecond)
 			_ = s.drives[bare].KV.Flush(t.Context(), 0)
 			s.crash(bare)
@@ -90,7 +90,7 @@ func TestAReplicaGetsItsStateWhileItsGroupIsBusy(t *testing.T) {
 		s.drives[bare].LogRoom = 1 << 20
 		stop := s.write(1, 5*time.Millisecond)
 		s.loseTablesOf(bare, 0)
-		s.wait("the state is back", 25*time.Second, func() bool { return s.hasState(bare, 1) })
+		s.wait("the state is restored", 25*time.Second, func() bool { return s.hasState(bare, 1) })
 		stop()
 		s.settle()
 		s.close()
@@ -120,7 +120,7 @@ func TestReplicasWaitForTheirStateInTurn(t *testing.T) {
 			}
 		}
 		if time.Since(begin) < time.Minute {
-			t.Errorf("all took %s: nobody waited", time.Since(begin))
+			t.Errorf("all refills finished in %s, so none had to wait", time.Since(begin))
 		}
 		s.close()
 	})
@@ -135,16 +135,16 @@ func TestALearnerWithoutStateDoesNotReplaceAMember(t *testing.T) {
 		from, to := s.outsider(1, lead)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = s.host(lead).MoveReplica(ctx, 1, from, to) }()
-		s.wait("a learner has its state", 10*time.Second, func() bool { return s.hasState(s.at(to), 1) })
+		s.wait("the learner has its state", 10*time.Second, func() bool { return s.hasState(s.at(to), 1) })
 		cancel()
 		if st := s.host(lead).Status(t.Context()).Groups[1]; len(st.Members) != 4 {
-			t.Fatalf("it has become a member already: %+v", st.Members)
+			t.Fatalf("the learner was already promoted: %+v", st.Members)
 		}
 		s.chunk = 3 * time.Second
 		s.loseTablesOf(s.at(to), 0)
 		s.moveAnywhere(1, from, to)
 		if !s.hasState(s.at(to), 1) {
-			t.Error("a replica without state has taken the place of a sound one")
+			t.Error("a stateless replica replaced a healthy one")
 		}
 		s.settle()
 		s.close()
@@ -163,7 +163,7 @@ func TestAPowerCutAfterALearnersStateCostsNoReplica(t *testing.T) {
 		stop := s.write(1, time.Millisecond) // write more than the leader can retain for the learner
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = s.host(lead).MoveReplica(ctx, 1, from, to) }()
-		s.wait("a learner has its state", time.Minute, func() bool { return s.hasState(s.at(to), 1) })
+		s.wait("the learner has its state", time.Minute, func() bool { return s.hasState(s.at(to), 1) })
 		stop()
 		cancel()
 		s.crash(s.at(to))
@@ -203,7 +203,7 @@ func TestAStuckLeaderGoesToADriveThatWasSlow(t *testing.T) {
 			}
 			seen[lead] = true
 			s.drives[lead].Disk.Slow(200 * time.Millisecond)
-			s.wait("it has handed over", time.Minute, func() bool { at := s.leads(1); return at >= 0 && at != lead })
+			s.wait("leadership has moved", time.Minute, func() bool { at := s.leads(1); return at >= 0 && at != lead })
 			s.drives[lead].Disk.Slow(time.Millisecond)
 		}
 		stop()
@@ -271,14 +271,14 @@ func TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		if _, err := s.host(old).Propose(ctx, 1, encode(put("lost", "v"))); err == nil {
-			t.Fatal("an entry was committed by one of three")
+			t.Fatal("an entry was committed by one of three replicas")
 		}
 		for i, d := range s.drives {
 			if i != old {
 				d.Disk.Slow(300 * time.Millisecond)
 			}
 		}
-		s.wait("another leads", 20*time.Second, func() bool { return s.leads(1) >= 0 && s.leads(1) != old })
+		s.wait("another host leads", 20*time.Second, func() bool { return s.leads(1) >= 0 && s.leads(1) != old })
 		lead := s.leads(1)
 		s.crash(3 - old - lead) // before it receives the new leader's first entry
 		s.crash(old)
@@ -290,13 +290,13 @@ func TestALogThatBeginsWithAnEntryOfAnotherLeaderIsTaken(t *testing.T) {
 		s.mu.Unlock()
 		s.cfg.Logger = testLogger(t) // bypass leaderWatch, because this drive's system group replica is lost
 		s.start(old)
-		s.wait("the two commit", 20*time.Second, func() bool {
+		s.wait("the two remaining replicas commit an entry", 20*time.Second, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := everywhere{s}.Propose(ctx, 1, encode(put("k", "v")))
 			return err == nil
 		})
-		s.wait("the state is back", 10*time.Second, func() bool { return s.hasState(old, 1) })
+		s.wait("the state is restored", 10*time.Second, func() bool { return s.hasState(old, 1) })
 		s.close()
 	})
 }

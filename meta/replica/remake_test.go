@@ -23,7 +23,7 @@ func TestAReplicaIsNotMadeAnewWhileItsVoteIsNeeded(t *testing.T) {
 				s := newSimWith(t, 1, members, 1, members, 1, func(s *sim) {
 					s.cfg.Answer = func(r fsm.Reader, g uint32, q *metapb.Query) (*metapb.Answer, error) {
 						if failing.Load() {
-							return nil, fmt.Errorf("%w: as the test wants", fsm.ErrDamaged)
+							return nil, fmt.Errorf("%w: injected by test", fsm.ErrDamaged)
 						}
 						return testAnswer(r, g, q)
 					}
@@ -47,7 +47,7 @@ func TestAReplicaIsNotMadeAnewWhileItsVoteIsNeeded(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				if err := s.host(s.waitLeads(1)).MoveReplica(ctx, 1, s.drives[bad].ID, s.drives[bad].ID); !kind.Is(err, kind.Conflict) {
-					t.Errorf("the replica whose vote is needed is made anew: %v", err)
+					t.Errorf("rebuilding a replica that is needed for the quorum: got %v, want a conflict", err)
 				}
 				s.put(1, 5)
 				if members > 1 {

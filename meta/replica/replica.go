@@ -113,7 +113,7 @@ func (r *replica) leads() bool { return r.state == raft.StateLeader }
 func (r *replica) newNode(cfg *Config, applied uint64) (err error) {
 	defer func() { // the Raft library panics on invalid state
 		if p := recover(); p != nil {
-			err = fmt.Errorf("replica: group %d: %v", r.group, p)
+			err = fmt.Errorf("replica: group %d: create Raft node: %v", r.group, p)
 		}
 	}()
 	r.st.conf = r.config.conf

@@ -39,7 +39,7 @@ func TestAHostThatResignsCostsNoElection(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			h.Resign(ctx)
 			if err := ctx.Err(); err != nil {
-				t.Errorf("host %d did not hand %d groups over", i, led)
+				t.Errorf("host %d did not transfer its %d leaderships", i, led)
 			}
 			cancel()
 			s.crash(i)

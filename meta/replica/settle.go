@@ -100,7 +100,7 @@ func (l *loop) settleMembers(r *replica) {
 		} else {
 			// The successor must complete the change. If this leader removed itself and the
 			// successor missed the commit, neither of them could win an election.
-			l.chooseLeader(r, "its replica is being moved")
+			l.chooseLeader(r, "replica is being moved")
 		}
 	}
 	switch {
@@ -111,7 +111,7 @@ func (l *loop) settleMembers(r *replica) {
 	case now-since.learner >= learnerTicks:
 		since.learner = now
 		learner := r.config.conf.Learners[0]
-		l.cfg.Logger.Warn("a learner that nobody needs is removed", "group", r.group, "raft_id", learner, "drive", r.config.members[learner])
+		l.cfg.Logger.Warn("removing unused learner", "group", r.group, "raft_id", learner, "drive", r.config.members[learner])
 		l.proposeChange(newChange(r.group, change(pb.ConfChangeRemoveNode, learner), nil))
 	}
 }

@@ -321,10 +321,10 @@ var becameLeader = regexp.MustCompile(`became leader at term (\d+)$`)
 func (w leaderWatch) Enabled(context.Context, slog.Level) bool { return true }
 
 func (w leaderWatch) Handle(ctx context.Context, r slog.Record) error {
-	if r.Message == "a metadata replica is lost; rebuilding it" {
+	if r.Message == "metadata replica is lost; rebuilding it" {
 		var what []string
 		r.Attrs(func(a slog.Attr) bool { what = append(what, a.String()); return true })
-		w.t.Errorf("a power cut cost a replica: %s", what)
+		w.t.Errorf("a replica was lost: %s", what)
 	}
 	if m := becameLeader.FindStringSubmatch(r.Message); m != nil {
 		var group, raftID string
@@ -462,7 +462,7 @@ func (s *sim) settle() {
 	}
 	for g := range s.cfg.Groups + 1 {
 		if _, err := c.Apply(s.t.Context(), g, put("last", "one")); err != nil {
-			s.t.Errorf("group %d takes no writes after all faults ended: %v", g, err)
+			s.t.Errorf("group %d rejects writes after all faults were cleared: %v", g, err)
 			continue
 		}
 		if a, err := c.Ask(s.t.Context(), g, &metapb.Query{Key: "#twice"}); err != nil || a.GetMessage() != "0" {

@@ -35,7 +35,7 @@ func TestGroupsElectLeadersOnDisksThatAreSlow(t *testing.T) {
 			}
 		}
 		if led < looks*3/4 { // typically 95%, or 10% if the election timer is not paused
-			t.Errorf("a leader was there in %d of %d looks", led, looks)
+			t.Errorf("a group had a leader in only %d of %d checks", led, looks)
 		}
 		s.close()
 	})
@@ -72,12 +72,12 @@ func TestAGroupGoesOnWhenItsLeadersDiskHangs(t *testing.T) {
 					// the read starts when the write is committed but not applied
 					time.Sleep(time.Duration(i) * time.Second)
 					if err := f(); err != nil {
-						t.Errorf("with %d disks that hang, after %v: %v", 1+more, time.Since(begin), err)
+						t.Errorf("with %d hung disks, after %v: %v", 1+more, time.Since(begin), err)
 					}
 				})
 			}
 			waiting.Wait()
-			s.wait("another leads the idle group as soon", 3*time.Second, func() bool { return s.leads(idle) != at })
+			s.wait("the idle group has a new leader too", 3*time.Second, func() bool { return s.leads(idle) != at })
 		})
 	}
 }
@@ -92,7 +92,7 @@ func TestALeaderWhoseDiskIsSlowHandsOver(t *testing.T) {
 		at := s.waitLeads(1)
 		s.drives[at].Disk.Slow(200 * time.Millisecond)
 		write := func() bool { s.put(1, 1); return s.waitLeads(1) != at }
-		s.wait("another leads", 5*time.Second, write)
+		s.wait("another host leads", 5*time.Second, write)
 		for range 300 {
 			time.Sleep(500 * time.Millisecond)
 			if !write() {
@@ -101,7 +101,7 @@ func TestALeaderWhoseDiskIsSlowHandsOver(t *testing.T) {
 		}
 		s.drives[at].Disk.Slow(0)
 		time.Sleep(8 * time.Minute)
-		s.wait("it leads again", 3*time.Minute, func() bool { time.Sleep(time.Second); return !write() })
+		s.wait("the original host leads again", 3*time.Minute, func() bool { time.Sleep(time.Second); return !write() })
 		s.close()
 	})
 }

@@ -91,7 +91,7 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 			if err != nil {
 				delete(r.sending, m.GetTo())
 				status = raft.SnapshotFailure
-				l.cfg.Logger.Warn("snapshot not sent", "group", r.group, "to", to, "error", err)
+				l.cfg.Logger.Warn("failed to send snapshot", "group", r.group, "to", to, "error", err)
 			}
 			if !r.gone {
 				r.node.ReportSnapshot(m.GetTo(), status)
@@ -224,7 +224,7 @@ func (c *rowSum) read(chunk []byte, row func(key, value []byte) error) error {
 func (h *Host) Receive(ctx context.Context, head SnapshotHead, next func() ([]byte, error)) error {
 	l := h.loopOf(head.To)
 	if l == nil {
-		return fmt.Errorf("replica: no drive %s here", head.To)
+		return fmt.Errorf("replica: drive %s not found on this host", head.To)
 	}
 	meta := head.Message.GetSnapshot().GetMetadata()
 	staged := &stagedRange{rangeID: l.newRange(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
@@ -270,7 +270,7 @@ func (l *loop) stage(ctx context.Context, group uint32, staged *stagedRange, nex
 // an abandoned write returns, so that retries do not pile up blocked goroutines.
 func (l *loop) awaitChunk(ctx context.Context, staged *stagedRange, c *rowSum, chunk []byte) error {
 	if l.abandoned.Load() > 0 {
-		return fmt.Errorf("replica: drive %s still writes a chunk of an earlier snapshot", l.drive.ID)
+		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
 	}
 	// the caller reuses the buffer, even if the write is abandoned
 	done, own := make(chan error, 1), bytes.Clone(chunk)
@@ -283,7 +283,7 @@ func (l *loop) awaitChunk(ctx context.Context, staged *stagedRange, c *rowSum, c
 	l.abandoned.Add(1)
 	go func() {
 		if err := <-done; err != nil {
-			l.cfg.Logger.Debug("an abandoned write of a snapshot has failed", "drive", l.drive.ID, "error", err)
+			l.cfg.Logger.Debug("abandoned snapshot write failed", "drive", l.drive.ID, "error", err)
 		}
 		l.abandoned.Add(-1)
 		l.sweep(staged.rangeID) // the first sweep may have missed this chunk
@@ -353,7 +353,7 @@ func (l *loop) install(r *replica, m *pb.Message) {
 	meta := m.GetSnapshot().GetMetadata()
 	config, err := decodeConfig(m.GetSnapshot().GetData())
 	if err != nil || r.staged == nil || r.staged.at != (entryID{meta.GetIndex(), meta.GetTerm()}) {
-		panic(fmt.Sprintf("replica: group %d: snapshot %d without content (%v)", r.group, meta.GetIndex(), err))
+		panic(fmt.Sprintf("replica: group %d: snapshot %d has no staged data (%v)", r.group, meta.GetIndex(), err))
 	}
 	job := &installJob{staged: r.staged, config: config, message: m}
 	r.staged, r.installing, r.stateless, r.config = nil, true, false, config
@@ -390,7 +390,7 @@ func (a *applier) swap(j *applyJob) error {
 	a.l.flush(func(err error) {
 		d := applyDone{r: r, install: job}
 		if err != nil {
-			d = applyDone{driveErr: fmt.Errorf("replica: drive %s: flush a snapshot: %w", a.l.drive.ID, err)}
+			d = applyDone{driveErr: fmt.Errorf("replica: drive %s: flush snapshot: %w", a.l.drive.ID, err)}
 		}
 		a.report(d)
 	})

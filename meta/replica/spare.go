@@ -19,7 +19,7 @@ const spareTicks = 50
 // drive received the reply.
 func (h *Host) Spare(ctx context.Context, group uint32, drive id.Drive) error {
 	if int(group) >= len(h.groups) {
-		return fmt.Errorf("replica: no group %d", group)
+		return fmt.Errorf("replica: group %d does not exist", group)
 	}
 	if !h.Leads(group) {
 		return h.askSpare(ctx, group, drive)
@@ -101,7 +101,7 @@ func (l *loop) spare(r *replica, drive id.Drive) string {
 			}
 		}
 		if member = member || here; here && well <= len(voters)/2 {
-			return fmt.Sprintf("group %d has %d of %d replicas that are well on other drives, and needs more than half", r.group, well, len(voters))
+			return fmt.Sprintf("group %d has only %d of %d replicas healthy on other drives, and needs more than half", r.group, well, len(voters))
 		}
 	}
 	if !member {
@@ -110,7 +110,7 @@ func (l *loop) spare(r *replica, drive id.Drive) string {
 	// The previous leader may have approved its own removal and then transferred leadership. Such a
 	// drive appears healthy until it stops.
 	if l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks {
-		return fmt.Sprintf("group %d has a new leader, which does not know yet whom the one before has let go", r.group)
+		return fmt.Sprintf("group %d has a new leader, which does not yet know which drive removals the previous leader approved", r.group)
 	}
 	r.spared[drive] = l.tick + spareTicks
 	return ""

@@ -19,12 +19,12 @@ func TestUnansweredSpareQuestionsDoNotPileUp(t *testing.T) {
 		for range 3 {
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			if err := h.Spare(ctx, 1, drive); err == nil || ctx.Err() == nil {
-				t.Fatalf("the question did not time out: %v", err)
+				t.Fatalf("the check did not time out: %v", err)
 			}
 			cancel()
 		}
 		if n := h.Sparing(1, drive); n > 1 {
-			t.Errorf("%d questions still wait", n)
+			t.Errorf("%d checks are still pending", n)
 		}
 	})
 }

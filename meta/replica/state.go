@@ -73,10 +73,10 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	d := fields.Reader{Buf: v}
 	st := &kvState{rangeID: d.Uint64(), raftID: d.Uint64(), installed: d.Uint64()}
 	if d.Bad {
-		return nil, fmt.Errorf("replica: state of group %d: %w", group, errRecord)
+		return nil, fmt.Errorf("replica: read state of group %d: %w", group, errRecord)
 	}
 	if st.config, err = decodeConfig(v[d.Off:]); err != nil {
-		return nil, fmt.Errorf("replica: state of group %d: %w", group, err)
+		return nil, fmt.Errorf("replica: read state of group %d: %w", group, err)
 	}
 	if v, err = r.Get(appliedKey(group)); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func loadState(r fsm.Reader, group uint32) (*kvState, error) {
 	raftID := d.Uint64()
 	st.applied = entryID{d.Uint64(), d.Uint64()}
 	if d.Bad || raftID != st.raftID {
-		return nil, fmt.Errorf("replica: applied index of group %d is missing or another replica's", group)
+		return nil, fmt.Errorf("replica: applied index of group %d is missing or belongs to another replica", group)
 	}
 	return st, nil
 }

@@ -176,7 +176,7 @@ func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (ds DriveStatus,
 	defer l.leave()
 	found, answered := onLoop(ctx, l, (*loop).report)
 	if !answered {
-		ds.Out = "its metadata replicas do not respond"
+		ds.Out = "the drive's metadata replicas are not responding"
 		return ds, nil
 	}
 	for _, seg := range l.log.Segments() {
@@ -263,7 +263,7 @@ func (h *Host) Troubles(ctx context.Context) []GroupStatus {
 func (h *Host) Hash(ctx context.Context, group uint32, drive id.Drive) (index, sum uint64, err error) {
 	l := h.loopOf(drive)
 	if l == nil || !l.enter() {
-		return 0, 0, fmt.Errorf("replica: no drive %s here", drive)
+		return 0, 0, fmt.Errorf("replica: drive %s not found on this host", drive)
 	}
 	defer l.leave()
 	if l.running(group) == nil {
@@ -273,7 +273,7 @@ func (h *Host) Hash(ctx context.Context, group uint32, drive id.Drive) (index, s
 	defer txn.Discard()
 	st, err := loadState(txn, group)
 	if err != nil || st == nil {
-		return 0, 0, fmt.Errorf("replica: no state of group %d on drive %s: %w", group, drive, err)
+		return 0, 0, fmt.Errorf("replica: cannot load state of group %d on drive %s: %w", group, drive, err)
 	}
 	prefix := rangePrefix(st.rangeID)
 	it := txn.Iterate(prefix)

@@ -202,7 +202,7 @@ func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	}
 	s.scratch = payload[:0]
 	if kind != kindSections {
-		return nil, fmt.Errorf("%w: kind %d at %s", errRecord, kind, pos)
+		return nil, fmt.Errorf("%w: unknown record kind %d at %s", errRecord, kind, pos)
 	}
 	if cap(s.scratch) > maxRecordBytes/4 {
 		s.scratch = nil
@@ -211,7 +211,7 @@ func (s *storage) read(lo, hi uint64) ([]*pb.Entry, error) {
 	for i := lo; i < min(hi, cached) && s.ref(i).pos == pos; i++ {
 		r := s.ref(i)
 		if int(r.offset)+int(r.size) > len(payload) {
-			return nil, fmt.Errorf("%w: entry %d at %s", errRecord, i, pos)
+			return nil, fmt.Errorf("%w: entry %d extends past the end of the record at %s", errRecord, i, pos)
 		}
 		out = append(out, newEntry(pb.EntryType(r.typ), entryID{i, r.term}, append([]byte(nil), payload[r.offset:r.offset+r.size]...)))
 	}

@@ -31,7 +31,7 @@ func (s *sim) leaveALearner(lead int, old replica.MemberStatus) {
 	ctx, interrupt := context.WithTimeout(s.t.Context(), time.Second)
 	defer interrupt()
 	if err := s.host(lead).MoveReplica(ctx, 1, old.Drive, old.Drive); err == nil {
-		s.t.Fatal("the move is done without its learner")
+		s.t.Fatal("the move completed although its learner is unreachable")
 	}
 }
 
@@ -49,7 +49,7 @@ func TestAVoterWithASuccessorDoesNotComeBack(t *testing.T) {
 		s.reconnect()
 		time.Sleep(3 * time.Second)
 		if s.spare(1, s.drives[third].ID) == nil {
-			t.Error("a second drive may go, although the learner is about to end a voter")
+			t.Error("a second removal was approved although the learner is about to drop a voter")
 		}
 		s.deafLearners.Store(false)
 		if err := <-moved; err != nil {
@@ -79,11 +79,11 @@ func TestALearnerEndsNoVoterThatIsNeeded(t *testing.T) {
 			s.deafLearners.Store(false)
 			time.Sleep(5 * time.Second)
 			if s.leads(1) < 0 {
-				t.Fatalf("the leader died: %v; two sound voters have no leader", leaderDies)
+				t.Fatalf("leader crashed: %v; two healthy voters have no leader", leaderDies)
 			}
 			s.put(1, 1)
 			if err := s.host(s.waitLeads(1)).MoveReplica(t.Context(), 1, old.Drive, old.Drive); !kind.Is(err, kind.Conflict) {
-				t.Errorf("a move that cannot go on: %v", err)
+				t.Errorf("move without a quorum: got %v, want a conflict", err)
 			}
 		})
 	}
@@ -141,7 +141,7 @@ func TestALearnerThatHasBegunGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !s.memberOn(1, s.at(second)).Lost {
-			t.Fatal("the second replica is well")
+			t.Fatal("the second replica is not reported as lost")
 		}
 		if err := s.host(lead).MoveReplica(t.Context(), 1, second, second); err != nil {
 			t.Fatal(err)

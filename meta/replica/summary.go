@@ -28,7 +28,7 @@ const summaryVersion = 1
 
 // errMalformedSummary indicates an invalid summary. The log is replayed instead, so no data is
 // lost.
-var errSummary = errors.New("replica: malformed summary of a raft log")
+var errSummary = errors.New("replica: malformed raft log summary")
 
 // encodeSummary returns a summary of the closed log, or nil if the next start has to replay it.
 func (l *loop) summary() []byte {
@@ -88,7 +88,7 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 func (r *recovery) summary(s []byte) error {
 	d := fields.Reader{Buf: s}
 	if version := d.Uvarint(); version != summaryVersion {
-		return fmt.Errorf("%w: version %d", errSummary, version)
+		return fmt.Errorf("%w: unsupported version %d", errSummary, version)
 	}
 	for range d.Count() {
 		r.dead[uint32(d.Uvarint())] = deadReplica{d.Uvarint(), d.Uvarint() == 1}

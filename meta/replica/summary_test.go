@@ -47,7 +47,7 @@ func TestSummaryTellsWhatAReplayFinds(t *testing.T) {
 			}
 			for cut := range summaries[d.ID] {
 				if replica.CheckSummary(summaries[d.ID][:cut], func(replica.Replay) error { return nil }) == nil {
-					t.Fatalf("a summary of %d bytes was taken although %d are missing", cut, len(summaries[d.ID])-cut)
+					t.Fatalf("a summary of %d bytes was accepted although %d bytes are missing", cut, len(summaries[d.ID])-cut)
 				}
 			}
 		}

@@ -36,7 +36,7 @@ func TestDeletionsAreLookedAtBeforeAClientAsks(t *testing.T) {
 	stored := func(n int) []byte { return fmt.Appendf(nil, "c%s%s\x00\x01", benchBucket[:], key(n)) }
 	want := stored(objects - 100)
 	if to := c.host.Surveyed(1, stored(100), want); bytes.Compare(to, want) < 0 {
-		t.Errorf("nothing is known behind %q", to)
+		t.Errorf("prescan stopped at %q", to)
 	}
 }
 
@@ -72,6 +72,6 @@ func TestDeletionsOfManyClientsAreLookedAt(t *testing.T) {
 	stored := func(n int) []byte { return fmt.Appendf(nil, "c%s%s\x00\x01", benchBucket[:], key(n)) }
 	want := stored(clients*each - 1)
 	if to := c.host.Surveyed(1, stored(early), want); bytes.Compare(to, want) < 0 {
-		t.Errorf("nothing is known behind %q", to)
+		t.Errorf("prescan stopped at %q", to)
 	}
 }

@@ -48,7 +48,7 @@ func TestSweepIsLinearAndPaced(t *testing.T) {
 			t.Errorf("%d of %d keys were deleted, in %d steps", kv.deleted, kv.keys, kv.steps)
 		}
 		if time.Since(began) == 0 {
-			t.Error("the sweep made no pause")
+			t.Error("the sweep did not pause between batches")
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (m *midway) third() id.Drive {
 // transferLeadership makes the given drive the leader.
 func (m *midway) handOver(to id.Drive) {
 	m.t.Helper()
-	m.wait("another leads", 20*time.Second, func() bool {
+	m.wait("leadership has moved", 20*time.Second, func() bool {
 		now := m.waitLeads(1)
 		if now != m.at(to) {
 			m.host(now).TransferTo(1, to)
@@ -89,11 +89,11 @@ func (m *midway) handOver(to id.Drive) {
 // timeout.
 func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 	stages := map[string]func(replica.MemberStatus) bool{
-		"a learner that has nothing":     func(m replica.MemberStatus) bool { return !m.Voter },
-		"a learner that has its state":   func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
-		"the new replica, which votes":   func(m replica.MemberStatus) bool { return m.Voter },
-		"a learner whose host was away":  func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
-		"a learner, and the old one led": func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+		"learner is empty":      func(m replica.MemberStatus) bool { return !m.Voter },
+		"learner has state":     func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+		"learner is promoted":   func(m replica.MemberStatus) bool { return m.Voter },
+		"learner host restarts": func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+		"source becomes leader": func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
 	}
 	for what, is := range stages {
 		t.Run(what, func(t *testing.T) {
@@ -101,10 +101,10 @@ func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 				m := beginMove(t, 50)
 				learner := m.learner(what, is)
 				switch what {
-				case "a learner whose host was away":
+				case "learner host restarts":
 					m.crash(m.at(m.to))
 					m.start(m.at(m.to))
-				case "a learner, and the old one led":
+				case "source becomes leader":
 					m.handOver(m.from)
 				}
 				m.handOver(m.third())
@@ -114,7 +114,7 @@ func TestAMoveIsTakenOverByTheNextLeader(t *testing.T) {
 				begin := time.Now()
 				m.moveAnywhere(1, m.from, m.to)
 				if took := time.Since(begin); took > 5*time.Second {
-					t.Errorf("the next leader took %v to go on", took)
+					t.Errorf("the new leader took %v to complete the move", took)
 				}
 				for _, member := range m.members() {
 					if member.Drive == m.from || member.Drive == m.to && (member.RaftID != learner || !member.Voter) {

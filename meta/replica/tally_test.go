@@ -47,7 +47,7 @@ func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 	}
 	for i := range txns {
 		if txns[i].walks != 1 {
-			t.Errorf("replica %d has walked through the buckets %d times", i, txns[i].walks)
+			t.Errorf("replica %d scanned the buckets %d times, want 1", i, txns[i].walks)
 		}
 	}
 }

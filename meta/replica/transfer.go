@@ -13,8 +13,8 @@ import (
 const transferStall = time.Minute
 
 var (
-	errStalled  = kind.New(kind.Timeout, "the new replica makes no progress")
-	errObsolete = kind.New(kind.Canceled, "the leader has changed, or the replica has left the group")
+	errStalled  = kind.New(kind.Timeout, "the new replica is not making progress")
+	errObsolete = kind.New(kind.Canceled, "the leader changed or the replica was removed from the group")
 )
 
 // transfer tracks, on the sender, an outgoing snapshot and the recipient's catch-up after it.

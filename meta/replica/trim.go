@@ -241,7 +241,7 @@ func (l *loop) heldUp() {
 	l.trim.stuck = 0
 	l.flush(func(err error) {
 		if err != nil {
-			l.cfg.Logger.Warn("memtable not pushed out", "drive", l.drive.ID, "error", err)
+			l.cfg.Logger.Warn("failed to flush memtable", "drive", l.drive.ID, "error", err)
 		}
 	})
 }
@@ -269,7 +269,7 @@ func (l *loop) rewrite(pinned []*replica) {
 		written += r.st.bytesBehind(0)
 		entries, err := r.st.Entries(r.st.base.index+1, r.st.last()+1, math.MaxUint64)
 		if err != nil {
-			l.cfg.Logger.Warn("log not rewritten", "drive", l.drive.ID, "group", r.group, "error", err)
+			l.cfg.Logger.Warn("failed to rewrite raft log", "drive", l.drive.ID, "group", r.group, "error", err)
 			return
 		}
 		l.writeAll(r, &section{

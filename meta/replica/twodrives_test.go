@@ -42,7 +42,7 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 		go func() { _ = h.MoveReplica(t.Context(), 1, lost.ID, lost.ID) }()
 		waitSwapped(t, h)
 		if err := h.Spare(t.Context(), 1, lead.ID); err != nil {
-			t.Fatalf("the leader does not let its drive go: %v", err)
+			t.Fatalf("the leader denied the removal of its own drive: %v", err)
 		}
 		// like an I/O error or corruption, without a leadership transfer
 		if err := h.RemoveDriveAtOnce(lead.ID); err != nil {
@@ -53,7 +53,7 @@ func TestLeaderLostJustAfterAReplicaWasRebuilt(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(begin); took > 10*time.Second {
-			t.Errorf("no leader for %s, although two of three voters are well; may the drive be reopened? %v\n%s", took, h.Spare(t.Context(), 1, lead.ID), groupOne(h))
+			t.Errorf("no leader for %s although two of three voters are healthy; CheckRemovable: %v\n%s", took, h.Spare(t.Context(), 1, lead.ID), groupOne(h))
 		}
 		mustClose(t, h)
 	})
@@ -91,10 +91,10 @@ func TestGroupIsLostForGoodByTwoFaultsOneAfterTheOther(t *testing.T) {
 		go func() { _ = h.MoveReplica(t.Context(), 1, second.ID, second.ID) }()
 		waitSwapped(t, h)
 		if h.Leaders()[1] != first.ID {
-			t.Fatal("another leads by now")
+			t.Fatal("leadership moved unexpectedly")
 		}
 		if err := h.Spare(t.Context(), 1, first.ID); err != nil {
-			t.Fatalf("the leader does not let its drive go: %v", err)
+			t.Fatalf("the leader denied the removal of its own drive: %v", err)
 		}
 		if err := h.RemoveDriveAtOnce(first.ID); err != nil {
 			t.Fatal(err)
@@ -125,7 +125,7 @@ func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		first := h.Leaders()[1]
 		if err := h.Spare(t.Context(), 1, first); err != nil {
-			t.Fatalf("all is well, but: %v", err)
+			t.Fatalf("removal denied in a healthy group: %v", err)
 		}
 		if err := h.RemoveDrive(first); err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func TestTheNextLeaderLetsASecondDriveGo(t *testing.T) {
 				continue
 			}
 			if err := h.Spare(t.Context(), 1, d.ID); err == nil {
-				t.Errorf("drive %s was let go, and now %s as well: only one of three replicas is left", first, d.ID)
+				t.Errorf("removal of both %s and %s was approved, leaving one of three replicas", first, d.ID)
 			}
 		}
 		mustClose(t, h)
@@ -181,7 +181,7 @@ func waitSwapped(t *testing.T, h *replica.Host) {
 		joint = joint || st.Joint
 		time.Sleep(100 * time.Microsecond)
 	}
-	t.Fatalf("not whole: %s", groupOne(h))
+	t.Fatalf("group is not stable: %s", groupOne(h))
 }
 
 // formatGroupStatus returns the status of group 1 for use in failure messages.

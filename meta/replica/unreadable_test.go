@@ -31,15 +31,15 @@ func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 		s.host(lead).Deliver([]replica.Message{{
 			Group: 1, From: from.Drive, To: to.Drive, Control: &replica.Control{Kind: replica.ReplicaLost, From: from.RaftID, To: to.RaftID},
 		}})
-		s.wait("it counts as lost", time.Second, func() bool { m := s.memberOn(1, bad); return m.Lost })
+		s.wait("the replica is reported as lost", time.Second, func() bool { m := s.memberOn(1, bad); return m.Lost })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := s.host(lead).MoveReplica(ctx, 1, from.Drive, from.Drive); err == nil {
-			t.Error("it was replaced")
+			t.Error("the replica was replaced")
 		}
 		s.put(1, 1)
 		s.loseTablesOf(bad, 0)
-		s.wait("it is well", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() })
+		s.wait("the replica is ready", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() })
 		s.close()
 	})
 }
@@ -48,7 +48,7 @@ func TestAnUnreadableReplicaIsNeededBesideADeadOne(t *testing.T) {
 // member. It must not be reported as lost, or repair would start to replace it. A replica with
 // intact tables and invalid state is lost, because reopening would not help.
 func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
-	for name, tables := range map[string]bool{"damaged tables": true, "a state that makes no sense": false} {
+	for name, tables := range map[string]bool{"corrupt tables": true, "invalid state": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSimWith(t, 1, 3, 1, 3, 1, func(s *sim) {
@@ -61,10 +61,10 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 				s.drives[bad].KV.CommitTime = 5 * time.Second
 				s.lateness(func(int, int) time.Duration { return 20 * time.Millisecond })
 				if tables {
-					s.drives[bad].KV.Damage(errors.New("a block of a table has a wrong checksum"))
+					s.drives[bad].KV.Damage(errors.New("table block checksum mismatch"))
 				}
 				if _, err := s.host(bad).Ask(t.Context(), 1, &metapb.Query{}); err == nil {
-					t.Fatal("it answers")
+					t.Fatal("the query succeeded")
 				}
 				lost := map[bool]bool{} // keyed by whether the reporting leader is on another host
 				for range 1000 {
@@ -77,11 +77,11 @@ func TestAReplicaWithDamagedTablesIsNotLost(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 				}
 				if want := map[bool]bool{false: !tables, true: !tables}; !maps.Equal(lost, want) {
-					t.Fatalf("it was lost, by whether another led: %v; want %v", lost, want)
+					t.Fatalf("reported as lost, keyed by whether the leader was remote: got %v, want %v", lost, want)
 				}
 				if tables {
 					s.loseTablesOf(bad, 0)
-					s.wait("it is well", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() && m.RaftID == before.RaftID })
+					s.wait("the replica is ready", 20*time.Second, func() bool { m := s.memberOn(1, bad); return m.Well() && m.RaftID == before.RaftID })
 				}
 				s.close()
 			})
@@ -106,7 +106,7 @@ func TestTheReplicasOfAFailingDriveAreNotLost(t *testing.T) {
 		for range 1000 {
 			for _, m := range status().Members {
 				if missed = missed || !m.Active; m.Lost {
-					t.Fatalf("it is lost: %+v", m)
+					t.Fatalf("member is reported as lost: %+v", m)
 				}
 			}
 			time.Sleep(10 * time.Millisecond)
@@ -136,7 +136,7 @@ func TestDamageEverywhereIsNoFaultOfTheRequest(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if !seen[kind.Unavailable] || seen[kind.Unknown] {
-			t.Errorf("the answers have the kinds %v", seen)
+			t.Errorf("unexpected error kinds %v", seen)
 		}
 		s.close()
 	})

@@ -36,7 +36,7 @@ func voteFor(t *testing.T, h *replica.Host, r recorder, drives []*replicatest.Dr
 	t.Helper()
 	granted, answered := askVote(h, r, drives, candidate, term)
 	if !answered {
-		t.Fatal("no answer to a vote")
+		t.Fatal("no response to the vote request")
 	}
 	return granted
 }
@@ -96,7 +96,7 @@ func TestNobodyIsElectedByAReplicaThatJustCrashed(t *testing.T) {
 			}
 		}
 		if !voteFor(t, h, r, drives, 2, 10) {
-			t.Error("it does not vote at all")
+			t.Error("the replica does not vote after the delay")
 		}
 		powerCut(h, drives[0])
 	})
@@ -126,7 +126,7 @@ func TestVoteIsRememberedAfterAPowerCut(t *testing.T) {
 				t.Errorf("term %d: voted twice", term)
 			}
 			if !voteFor(t, h, r, drives, 2, term) {
-				t.Errorf("term %d: took its vote back", term)
+				t.Errorf("term %d: the repeated request from the first candidate was denied", term)
 			}
 			powerCut(h, drives[0])
 		}
@@ -146,7 +146,7 @@ func TestALoneVoterReadsWhatItAcknowledgedBeforeAPowerCut(t *testing.T) {
 		s.crash(0)
 		s.start(0)
 		var a *metapb.Answer
-		s.wait("an answer", 5*time.Second, func() (ok bool) {
+		s.wait("the query succeeds", 5*time.Second, func() (ok bool) {
 			var err error
 			if a, err = s.host(0).Ask(t.Context(), 1, &metapb.Query{Key: "k"}); err != nil && !kind.Is(err, kind.NotLeader) {
 				t.Fatal(err)

@@ -32,9 +32,9 @@ func TestAMemberThatWasAwayIsWellWhenItHasCaughtUp(t *testing.T) {
 		last := s.host(lead).Status(t.Context()).Groups[1].Last
 		s.chunk = 100 * time.Millisecond
 		s.start(away)
-		s.wait("the group is whole", time.Minute, func() bool { return s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Whole() })
+		s.wait("the group is stable", time.Minute, func() bool { return s.host(s.waitLeads(1)).Status(t.Context()).Groups[1].Whole() })
 		if has := s.host(away).Status(t.Context()).Groups[1].Replicas[0].Last; has < last {
-			t.Errorf("the group is whole, but a member has entries up to %d of %d", has, last)
+			t.Errorf("the group is stable, but a member has entries only up to %d of %d", has, last)
 		}
 		s.close()
 	})
@@ -54,10 +54,10 @@ func TestAMemberWithoutStateIsNotWell(t *testing.T) {
 		s.loseTablesOf(bare, 0)
 		for begin := time.Now(); !s.hasState(bare, 1); time.Sleep(5 * time.Millisecond) {
 			if m := s.memberOn(1, bare); m.Well() {
-				t.Fatalf("well without state, %s after it is back: %+v", time.Since(begin), m)
+				t.Fatalf("stateless member is ready %s after its restart: %+v", time.Since(begin), m)
 			}
 		}
-		s.wait("it is well", 10*time.Second, func() bool { m := s.memberOn(1, bare); return m.Well() })
+		s.wait("the member is ready", 10*time.Second, func() bool { m := s.memberOn(1, bare); return m.Well() })
 		s.close()
 	})
 }
@@ -74,11 +74,11 @@ func TestALostDriveAfterLostTablesCostsNoMajority(t *testing.T) {
 		s.loseTablesOf(bare, 0)
 		time.Sleep(2500 * time.Millisecond)
 		if s.leads(1) != lead || s.hasState(bare, 1) {
-			t.Fatal("nothing is tested")
+			t.Fatal("test setup failed: the leader changed or the refill already finished")
 		}
 		s.put(1, 3)
 		s.crash(lead) // permanently
-		s.wait("another leads", 20*time.Second, func() bool { return s.leads(1) >= 0 })
+		s.wait("another host leads", 20*time.Second, func() bool { return s.leads(1) >= 0 })
 		s.put(1, 1)
 		s.close()
 	})
@@ -93,7 +93,7 @@ func TestAReplicaThatForgotAfterItGotItsStateIsLost(t *testing.T) {
 		s.crash(liar)
 		s.drives[liar].KV = replicatest.NewKV() // a KV that flushes only on request
 		s.start(liar)
-		s.wait("the state is back", 10*time.Second, func() bool { return s.hasState(liar, 1) })
+		s.wait("the state is restored", 10*time.Second, func() bool { return s.hasState(liar, 1) })
 		time.Sleep(time.Second)
 		s.isolate(liar)
 		s.crash(liar)
@@ -101,7 +101,7 @@ func TestAReplicaThatForgotAfterItGotItsStateIsLost(t *testing.T) {
 		s.cfg.Logger = testLogger(t) // bypass leaderWatch, which fails the test on a lost replica
 		s.start(liar)
 		if r := s.host(liar).Status(t.Context()).Groups[1].Replicas; len(r) != 1 || r[0].Failed == "" {
-			t.Errorf("it goes on: %+v", r)
+			t.Errorf("the replica is still running: %+v", r)
 		}
 		s.close()
 	})

@@ -20,7 +20,7 @@ const (
 	metaPieces byte = 1
 )
 
-var errPieces = errors.New("store: value in pieces is damaged")
+var errPieces = errors.New("store: split value is corrupt")
 
 func pieceKey(key []byte, n int) []byte {
 	k := append(make([]byte, 0, len(keyPiece)+len(key)+2+8), keyPiece...)
@@ -62,7 +62,7 @@ func (t *transaction) join(key []byte, item item) ([]byte, error) {
 	for n := range pieces(length) {
 		piece, err := t.txn.Get(pieceKey(key, n))
 		if err == nil && piece == nil {
-			err = errors.New("it is not there")
+			err = errors.New("piece is missing")
 		}
 		if err == nil {
 			err = piece.Value(func(v []byte) error { value = append(value, v...); return nil })

@@ -70,7 +70,7 @@ func (b *store) Flush(ctx context.Context, version uint64) error {
 		if pushes > 0 {
 			pushes--
 			if err := b.writeFiller(filler); err != nil {
-				return fmt.Errorf("store: push memtable out: %w", err)
+				return fmt.Errorf("store: flush memtable: %w", err)
 			}
 			continue
 		}

@@ -92,7 +92,7 @@ func TestFlushMovesWhatWasCommittedIntoTables(t *testing.T) {
 	version := txn.Version()
 	txn.Discard()
 	if kv.Flushed() >= version {
-		t.Fatal("flushed before it was asked to")
+		t.Fatal("transaction was flushed before Flush was called")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

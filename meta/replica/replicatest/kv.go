@@ -140,7 +140,7 @@ func (m *KV) at(key string, version uint64) []byte {
 
 func (t *memTxn) Set(key, value []byte) error {
 	if !t.write || t.ended {
-		return errors.New("not a writing transaction")
+		return errors.New("transaction is read-only or already finished")
 	}
 	t.size += len(key) + len(value)
 	if t.kv.Limit > 0 && t.size > t.kv.Limit {

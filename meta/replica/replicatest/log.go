@@ -63,7 +63,7 @@ func (d *Disk) Replay(replay replica.Replay) error {
 	d.mu.Unlock()
 	for i, r := range records {
 		if damaged && i >= len(records)/2 {
-			return fmt.Errorf("%w: as the test wants", log.ErrDamaged)
+			return fmt.Errorf("%w: injected by test", log.ErrDamaged)
 		}
 		if err := replay(r.pos, r.kind, bytes.Clone(r.payload)); err != nil {
 			return err
@@ -190,7 +190,7 @@ type memEntry struct {
 func (l *memLog) Append(kind uint8, payload [][]byte, done func(log.Pos, error)) {
 	e := memEntry{kind, bytes.Join(payload, nil), done}
 	if len(e.payload) > log.MaxPayload {
-		done(log.Pos{}, fmt.Errorf("replicatest: record of %d bytes", len(e.payload)))
+		done(log.Pos{}, fmt.Errorf("replicatest: record of %d bytes is too large", len(e.payload)))
 		return
 	}
 	l.mu.Lock()
