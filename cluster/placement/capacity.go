@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Pool is free space together with the drives that use it: usually one, but several if they share
-// a file system.
+// Pool is an amount of free space and the drives that use it. A pool has several drives only if
+// they share a file system.
 type Pool struct {
 	Drives []Candidate
 	Free   int64 // bytes available for shards
@@ -103,7 +103,8 @@ func shardShares(drives []Candidate, n, m int) []float64 {
 	return shares
 }
 
-// distribute spreads shards over the children of d: in full rounds of one each, then by weight.
+// distribute spreads shards over the children of d. It assigns full rounds of one shard per child,
+// and then the remainder by weight.
 func (d *domain) distribute(shards float64) {
 	open := slices.Clone(d.children)
 	for len(open) > 0 && shards > float64(len(open))-1e-6 {
@@ -121,11 +122,11 @@ func (d *domain) distribute(shards float64) {
 	}
 }
 
-// race distributes fewer shards than there are domains. In an exponential race a domain has
-// finished at time t with probability 1-exp(-weight·t). Newton's method finds the time at which
-// these probabilities add up to shards.
+// distributeByWeight distributes fewer shards than there are domains. It models an exponential
+// race, in which a domain has finished by time t with probability 1-exp(-weight·t). Newton's method
+// finds the time at which these probabilities add up to shards.
 func race(domains []*domain, shards float64) {
-	if shards <= 1 { // The first place is exactly proportional to the weight.
+	if shards <= 1 { // The probability of finishing first is exactly proportional to the weight.
 		total := 0.0
 		for _, d := range domains {
 			total += d.weight

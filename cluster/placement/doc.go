@@ -1,20 +1,23 @@
-// Package placement says which drives the shards of a data ID go to. It is a pure function of the
-// drives and the ID: no state, no clock, no randomness. So every node comes to the same result, and a
-// test can try a million IDs.
+// Package placement selects the drives for the shards of a data ID. The result is a pure function
+// of the drives and the ID, so every node computes the same placement, and tests can check millions
+// of IDs.
 //
-// Each drive gets a score from hash(data ID, drive ID) and its weight, such that the lowest score
-// falls on a drive with a probability proportional to its weight (weighted rendezvous hashing: an
-// exponential race). Shards are then dealt one by one to the healthy drive that is
+// It uses weighted rendezvous hashing (an exponential race). Each drive gets a score from hash(data
+// ID, drive ID) and its weight, such that the probability of having the lowest score is
+// proportional to the weight. Each shard in turn is assigned to the best healthy drive, ranked by:
 //
-//  1. on a node with fewer shards of this data ID so far than may be lost, if there are enough of these, then
-//  2. in the zone with the fewest, then
-//  3. on the node with the fewest, then
-//  4. of the lowest score.
+//  1. whether its node has fewer shards of the data ID than may be lost, if there are enough such
+//     drives;
+//  2. the fewest shards in its zone;
+//  3. the fewest shards on its node;
+//  4. the lowest score.
 //
-// So shards spread over zones, then nodes, then drives; two shards never share a drive. Scores of
-// the other drives do not change when a drive comes or goes, so little moves. Spreading goes before
-// weight: a small zone gets as many shards as a large one, until its drives report that they are full.
+// Shards are thus spread across zones, then nodes, then drives, and two shards never share a drive.
+// Adding or removing a drive does not change the other scores, so few shards move. Spreading takes
+// precedence over weight: a small zone gets as many shards as a large one until its drives are
+// full.
 //
-// The replicas of the metadata groups spread in the same way (Replicas). There are few groups, so
-// hashing alone would load the drives unequally: a drive that has its share is passed over.
+// Metadata replicas are spread in the same way (see Replicas). Because there are few groups,
+// hashing alone would load the drives unevenly, so drives that have reached their share are
+// skipped.
 package placement

@@ -8,28 +8,28 @@ import (
 	"holdfast/internal/id"
 )
 
-// MaxSpares bounds the spares of one choice: more drives than that failing while one object is
-// written is an outage, not a case for another drive.
+// MaxSpares is the maximum number of spare drives that Choose returns. If more drives fail during a
+// single write, there is an outage, and further spares would not help.
 const MaxSpares = 4
 
-// Candidate is a drive that could take a shard.
+// Candidate is a drive that may receive a shard.
 type Candidate struct {
 	ID      id.Drive
 	Zone    string
 	Node    id.Node
-	Weight  float64 // relative share of the data, such as its size; not positive: takes none
-	Healthy bool    // alive, not draining, not full
+	Weight  float64 // relative share of the data, such as the drive's size; the drive is unused unless positive
+	Healthy bool    // online, not draining and not full
 }
 
-// entry is a candidate while shards are dealt.
+// scoredDrive is a candidate with its score for one data ID.
 type entry struct {
 	score      float64 // lower is better
 	drive      int32   // index into the candidates
-	zone, node int32   // index into the counts
+	zone, node int32   // indexes into the zone and node counts
 }
 
-// Choose deals n shards of data, of which m may be lost, to drives, in shard order; where too few drives are healthy the
-// last ones are zero. spares are the next ones, in order.
+// Choose selects drives for the n shards of data, of which m may be lost. chosen is in shard order,
+// and ends with zero IDs if too few drives are healthy. spares lists the next best drives in order.
 func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Drive) {
 	if n <= 0 {
 		return nil, nil
@@ -74,9 +74,13 @@ func Choose(drives []Candidate, data id.Data, n, m int) (chosen, spares []id.Dri
 	return picked[:n:n], picked[n:]
 }
 
-// mostOnNode is how many of n pieces, of which spare may be lost, a node gets while others have room: spare, or more if all
-// would not find a place then. It bounds nothing where any zone may be lost, but where a node is one of few zones by itself:
-// it would get as many as all nodes of another together, and nothing could be read without it.
+// maxPerNode returns the maximum number of n pieces that one node receives while other nodes have
+// capacity. This is tolerance, the number of pieces that may be lost, or more if not all pieces
+// would fit otherwise.
+//
+// The limit has no effect if the loss of any zone is already tolerated. It matters when a single
+// node forms one of only a few zones. That node would otherwise get as many pieces as a whole zone,
+// and its failure would make the data unreadable.
 func mostOnNode(nodes []count, n, spare int) int {
 	for most := max(1, spare); most < n; most++ {
 		room := 0
@@ -90,8 +94,9 @@ func mostOnNode(nodes []count, n, spare int) int {
 	return n
 }
 
-// better reports whether a goes before b; most is what a node gets while others have room. That two scores are equal is as
-// likely as that two random numbers of 53 bits are: position decides, so that at least one front answers the same each time.
+// ranksHigher reports whether a is preferred over b. nodeLimit is the result of maxPerNode. Equal
+// scores require a 53-bit hash collision. Such ties are broken by position, so that each node at
+// least gets a repeatable result.
 func better(a, b *entry, zones, nodes []count, most int) bool {
 	if x, y := nodes[a.node].shards >= most, nodes[b.node].shards >= most; x != y {
 		return y
@@ -108,17 +113,20 @@ func better(a, b *entry, zones, nodes []count, most int) bool {
 	return a.drive < b.drive
 }
 
-// score is an exponentially distributed number with the rate weight, fixed by data and drive.
+// rendezvousScore returns an exponentially distributed value with rate weight, derived from the
+// data and drive IDs.
 func score(data id.Data, drive id.Drive, weight float64) float64 {
 	var name [2 * id.Size]byte
 	copy(name[:], data[:])
 	copy(name[id.Size:], drive[:])
-	// 53 bits and a half: never 0 and never 1, so the logarithm is finite and not zero.
+	// Adding 0.5 to the 53-bit value keeps u strictly between 0 and 1, so the logarithm is finite
+	// and nonzero.
 	u := (float64(xxh3.Hash(name[:])>>11) + 0.5) / (1 << 53)
 	return -math.Log(u) / weight
 }
 
-// count is how many drives a zone or node has, and shards it got; first is one of its candidates.
+// domainCount holds the number of drives in a zone or node, and the number of shards assigned to
+// it. first is the index of its first candidate.
 type count struct {
 	first  int
 	drives int
@@ -128,9 +136,10 @@ type count struct {
 func sameZone(a, b *Candidate) bool { return a.Zone == b.Zone }
 func sameNode(a, b *Candidate) bool { return a.Node == b.Node && a.Zone == b.Zone }
 
-// slot finds the count of the zone or node of candidate i, or begins one.
+// addToDomain counts candidate i in the entry for its zone or node, appending a new entry if
+// needed. It returns the updated slice and the index of the entry.
 func slot(seen []count, drives []Candidate, i int, same func(a, b *Candidate) bool) ([]count, int32) {
-	// Candidates of a node usually come one after the other: look at the latest first.
+	// The candidates of a node are usually adjacent, so search backwards.
 	for s := len(seen) - 1; s >= 0; s-- {
 		if same(&drives[seen[s].first], &drives[i]) {
 			seen[s].drives++

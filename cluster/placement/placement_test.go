@@ -18,7 +18,8 @@ func dataID(n int) id.Data {
 	return d
 }
 
-// cluster makes zones of nodes of drives, all of weight 1.
+// makeCluster returns candidates of weight 1 for the given numbers of zones, nodes per zone and
+// drives per node.
 func cluster(zones, nodes, drives int) []Candidate {
 	var all []Candidate
 	for z := range zones {
@@ -53,8 +54,8 @@ func TestShardsFollowTheWeights(t *testing.T) {
 		drives[i].Weight = float64(1 + i%3) // 1, 2 and 3 TB
 		total += drives[i].Weight
 	}
-	// One shard an ID: exactly proportional. More shards an ID: no drive takes two of one, so
-	// heavy drives fall a little short; equal ones stay equal.
+	// With one shard per ID, the distribution is exactly proportional. With more, heavy drives get
+	// slightly less because no drive holds two shards of an ID, but equal drives stay equal.
 	for d, n := range counts(drives, ids, 1) {
 		i := slices.IndexFunc(drives, func(c Candidate) bool { return c.ID == d })
 		want := ids * drives[i].Weight / total
@@ -84,8 +85,8 @@ func TestEqualZonesAreFilledEqually(t *testing.T) {
 	}
 }
 
-// TestShardsSpreadOverZonesThenNodesThenDrives: the numbers in any two domains differ by at most one
-// as long as neither has run out of drives, and no drive gets two.
+// The shard counts of any two domains differ by at most one unless a domain runs out of drives. No
+// drive gets two shards.
 func TestShardsSpreadOverZonesThenNodesThenDrives(t *testing.T) {
 	for _, c := range []struct{ zones, nodes, drives, n int }{
 		{3, 3, 2, 6}, {2, 2, 4, 6}, {1, 4, 2, 8}, {6, 1, 1, 6}, {4, 2, 2, 10}, {1, 1, 8, 6}, {3, 1, 4, 12}, {2, 3, 2, 12},
@@ -125,7 +126,7 @@ func within[K comparable](m map[K]int, lo, hi int) bool {
 	return true
 }
 
-// TestUnevenZonesAreUsedAsFarAsTheyGo: a zone with few drives gives all of them.
+// All drives of a zone with few drives must be used.
 func TestUnevenZonesAreUsedAsFarAsTheyGo(t *testing.T) {
 	drives := append(cluster(1, 5, 2), Candidate{ID: id.Drive{9, 1, 1}, Zone: "small", Node: id.Node{9}, Weight: 0.1, Healthy: true})
 	for i := range 200 {
@@ -136,7 +137,8 @@ func TestUnevenZonesAreUsedAsFarAsTheyGo(t *testing.T) {
 	}
 }
 
-// TestANodeThatIsAZoneByItselfCanBeLost: it joins four that have no zone, and would get half of everything.
+// A node in its own zone joins four nodes without a zone. Spreading by zone alone would give it
+// half of all shards.
 func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
 	drives := slices.Concat(cluster(1, 4, 2), cluster(2, 1, 4)[4:])
 	onNew := func(drives []id.Drive) (n int) {
@@ -159,7 +161,8 @@ func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
 	}
 }
 
-// TestNodesAreBoundedOnlyWhereOneCouldNotBeLost: everywhere else zones alone decide, as they always did.
+// If spreading by zone already tolerates the loss of any node, the per-node limit must not change
+// the placement.
 func TestNodesAreBoundedOnlyWhereOneCouldNotBeLost(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	bounded := 0
@@ -224,7 +227,7 @@ func TestUnfitDrivesAreNotChosen(t *testing.T) {
 	}
 }
 
-// TestTheOrderOfCandidatesDoesNotMatter: fronts learn of drives in different orders.
+// Front nodes learn about drives in different orders.
 func TestTheOrderOfCandidatesDoesNotMatter(t *testing.T) {
 	drives := cluster(3, 3, 3)
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -239,7 +242,8 @@ func TestTheOrderOfCandidatesDoesNotMatter(t *testing.T) {
 	}
 }
 
-// moved counts the shards that are on another set of drives, in a share of all.
+// movedFraction returns the fraction of shards that move when the candidates change from before to
+// after.
 func moved(before, after []Candidate, n int) float64 {
 	const ids = 5000
 	sum := 0
@@ -255,8 +259,8 @@ func moved(before, after []Candidate, n int) float64 {
 	return float64(sum) / (ids * float64(n))
 }
 
-// TestLittleMovesWhenADriveComesOrGoes. With one zone and one node the minimum is met: what the new
-// drive gets, what the old one had. With zones the spread may force a second shard to move.
+// With one zone and one node, only the shards of the added or removed drive move. With several
+// zones, spreading can force a second shard to move.
 func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
@@ -277,8 +281,8 @@ func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
 	}
 }
 
-// TestASpareIsWhereTheShardWouldGo: with one failure domain, when a chosen drive is gone the first
-// spare takes its place and the others stay.
+// With a single failure domain, removing a chosen drive promotes the first spare and leaves the
+// other drives unchanged.
 func TestASpareIsWhereTheShardWouldGo(t *testing.T) {
 	drives := cluster(1, 1, 12)
 	for i := range 300 {

@@ -10,23 +10,25 @@ import (
 	"holdfast/internal/id"
 )
 
-// round is how many groups are dealt before the drives must be level again: as many as a cluster has by
-// default, with the system group. Within a round hashing decides, so that little moves when a drive
-// comes or goes.
+// groupsPerRound is the number of groups after which the drives must be balanced again. It equals
+// the default number of groups, including the system group. Within a round the hash decides, so few
+// replicas move when a drive is added or removed.
 const round = 17
 
-// Replicas are the drives of a group's replicas; the first should lead it. Where fewer drives are healthy
-// than factor says there are fewer.
+// Replicas returns the drives for a group's replicas, with the preferred leader first. It returns
+// fewer than factor drives if too few are healthy.
 //
-// Replicas spread over zones, then nodes, then drives, as shards do. Then hashing decides (rendezvous),
-// but a drive that has its equal share of the round is passed over: drives take part alike, whatever
-// their size, for a replica costs much the same as any other. The order of the candidates does not matter.
+// Like shards, replicas are spread across zones, then nodes, then drives. Rendezvous hashing breaks
+// ties, but drives that have reached their share for the round are skipped. Shares are equal
+// regardless of drive size, because all replicas cost about the same. The order of the candidates
+// does not matter.
 func Replicas(drives []Candidate, group uint32, factor int) []id.Drive {
 	plan := ReplicaPlan(drives, group+1, factor)
 	return plan[group]
 }
 
-// ReplicaPlan is Replicas of the groups from 0 to groups-1. Its cost is groups × factor × drives.
+// ReplicaPlan returns the result of Replicas for groups 0 to groups-1. It runs in O(groups × factor
+// × drives) time.
 func ReplicaPlan(drives []Candidate, groups uint32, factor int) [][]id.Drive {
 	d := newDealer(drives)
 	plan := make([][]id.Drive, groups)
@@ -36,15 +38,15 @@ func ReplicaPlan(drives []Candidate, groups uint32, factor int) [][]id.Drive {
 	return plan
 }
 
-// dealer knows what the groups so far have got.
+// replicaAssigner assigns replicas to drives one group at a time, tracking the accumulated load.
 type dealer struct {
-	drives       []Candidate // healthy ones, by ID
-	zone, node   []int32     // of each drive, index into the counts
-	zones, nodes []count     // replicas of this group
-	load, leads  []int       // of each drive
+	drives       []Candidate // healthy drives, sorted by ID
+	zone, node   []int32     // per drive: indexes into zones and nodes
+	zones, nodes []count     // replica counts for the current group
+	load, leads  []int       // per drive: number of replicas and of leaders
 	nodeLeads    []int
-	left, share  int // groups of this round; replicas to its end
-	most         int // replicas of a group that a node gets while others have room
+	left, share  int // groups left in this round; total replicas by the end of the round
+	most         int // result of maxPerNode for the current group
 	scores       []uint64
 }
 
@@ -84,7 +86,7 @@ func (d *dealer) deal(group uint32, factor int) []id.Drive {
 		d.nodes[i].shards = 0
 	}
 	d.left = round - int(group)%round
-	d.share = (int(group) + d.left) * factor // to the end of the round, by all drives together
+	d.share = (int(group) + d.left) * factor
 	taken := make([]int, 0, factor)
 	for range factor {
 		best := -1
@@ -106,10 +108,10 @@ func (d *dealer) deal(group uint32, factor int) []id.Drive {
 	return out
 }
 
-// minority is how many of a group's replicas may be lost.
+// faultTolerance returns how many replicas a group can lose without losing its quorum.
 func minority(replicas int) int { return (replicas - 1) / 2 }
 
-// before reports whether drive i takes the next replica rather than j.
+// ranksHigher reports whether drive i is preferred over drive j for the next replica.
 func (d *dealer) before(i, j int) bool {
 	if x, y := d.nodes[d.node[i]].shards >= d.most, d.nodes[d.node[j]].shards >= d.most; x != y {
 		return y
@@ -129,8 +131,8 @@ func (d *dealer) before(i, j int) bool {
 	return i < j
 }
 
-// need is 1 if a drive must be in every group left of the round to come to its share, -1 if it has
-// that already, else 0.
+// loadPriority returns 1 if drive i must join every remaining group of the round to reach its
+// share, -1 if it has already reached its share, and 0 otherwise.
 func (d *dealer) need(i int) int {
 	switch n := len(d.drives); {
 	case d.load[i]*n >= d.share:
@@ -141,8 +143,8 @@ func (d *dealer) need(i int) int {
 	return 0
 }
 
-// lead moves the drive to the front that should lead: on the node that leads least so far, then the one
-// that leads least itself.
+// chooseLeader moves the preferred leader to the front of taken. It prefers the node that leads the
+// fewest groups, and then the drive that leads the fewest.
 func (d *dealer) lead(taken []int) {
 	best := 0
 	for k := range taken {
@@ -159,7 +161,7 @@ func (d *dealer) lead(taken []int) {
 	d.nodeLeads[d.node[leader]]++
 }
 
-// groupScore is a random number fixed by group and drive.
+// groupScore returns a pseudorandom value derived from the group number and the drive ID.
 func groupScore(group uint32, drive id.Drive) uint64 {
 	var name [4 + id.Size]byte
 	binary.BigEndian.PutUint32(name[:4], group)

@@ -11,7 +11,7 @@ import (
 
 const testGroups = 17
 
-// shuffledCluster has random IDs, as real ones are.
+// makeRandomIDCluster is like makeCluster, but uses random drive IDs as a real cluster does.
 func shuffledCluster(rng *rand.Rand, zones, nodes, drives int) []Candidate {
 	all := cluster(zones, nodes, drives)
 	for i := range all {
@@ -32,7 +32,8 @@ func loads(plan [][]id.Drive) map[id.Drive]int {
 	return n
 }
 
-// arrivals counts the replicas that are on a drive of which the plan before had none of the group.
+// countNewReplicas counts the replicas in after that are on a drive where their group had none in
+// before.
 func arrivals(before, after [][]id.Drive) (n int) {
 	for g := range after {
 		for _, d := range after[g] {
@@ -73,8 +74,8 @@ func TestReplicasSpreadOverZonesThenNodesThenDrives(t *testing.T) {
 	}
 }
 
-// TestReplicasAreSharedEqually: no drive is further from its share than the spread over
-// nodes forces it to be, and no node leads more than one group above its share.
+// A drive may deviate from its share only as far as spreading across nodes requires. No node may
+// lead more than one group above its share.
 func TestReplicasAreSharedEqually(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, s := range shapes() {
@@ -104,7 +105,7 @@ func nodeOf(drives []Candidate, d id.Drive) id.Node {
 	return drives[slices.IndexFunc(drives, func(c Candidate) bool { return c.ID == d })].Node
 }
 
-// TestFewReplicasMoveWhenDrivesComeOrGo: against the least that the new shares allow.
+// The number of moves is compared with the minimum that the new shares require.
 func TestFewReplicasMoveWhenDrivesComeOrGo(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for _, s := range shapes() {

@@ -7,17 +7,18 @@ import (
 	"holdfast/internal/id"
 )
 
-// Spread is how evenly n pieces can lie on drives.
+// Spread describes how evenly a number of shards or replicas can be placed on a set of drives.
 type Spread struct {
-	Zones, Nodes, Drives int // that are healthy
-	Placed               int // pieces that have a drive
-	// InZone and OnNode are the most pieces that one zone and one node get, and which.
+	Zones, Nodes, Drives int // numbers of healthy zones, nodes and drives
+	Placed               int // number of pieces that were assigned a drive
+	// MaxInZone and MaxOnNode are the largest numbers of pieces in one zone and on one node. Zone
+	// and Node identify that zone and node.
 	InZone, OnNode int
 	Zone           string
 	Node           id.Node
 }
 
-// SpreadOf deals n pieces, of which spare may be lost, as Choose and Replicas do.
+// ComputeSpread simulates how Choose and Replicas place n pieces, of which tolerance may be lost.
 func SpreadOf(drives []Candidate, n, spare int) Spread {
 	var (
 		s            Spread
@@ -55,8 +56,9 @@ func SpreadOf(drives []Candidate, n, spare int) Spread {
 	return s
 }
 
-// Shortcomings says, for people, what keeps k+m shards and factor replicas from lying so that any one
-// zone, or any one node, may be lost. name is what people call a node. It is empty when all is well.
+// RedundancyWarnings returns a human-readable warning for each reason why k+m shards and factor
+// replicas cannot be placed to survive the loss of any one zone or node. The name function returns
+// the display name of a node.
 func Shortcomings(drives []Candidate, k, m, factor int, name func(id.Node) string) []string {
 	var out []string
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
@@ -91,7 +93,7 @@ func Shortcomings(drives []Candidate, k, m, factor int, name func(id.Node) strin
 	return out
 }
 
-// largestNode is the node with the most healthy drives.
+// largestNode returns the node with the most healthy drives, and their number.
 func largestNode(drives []Candidate) (node id.Node, most int) {
 	has := map[id.Node]int{}
 	for i := range drives {

@@ -7,10 +7,11 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestStatusSaysWhenOneDomainCannotBeLost: and is silent when it can.
+// Warnings must be returned if and only if the loss of one zone or node is not tolerated.
 func TestStatusSaysWhenOneDomainCannotBeLost(t *testing.T) {
 	name := func(n id.Node) string { return string('a' + rune(n[1]) - 1) }
-	uneven := append(cluster(1, 3, 1), cluster(2, 1, 6)[6:]...) // one node of three in a zone, one of six drives
+	// one zone with three single-drive nodes, and one with a six-drive node
+	uneven := append(cluster(1, 3, 1), cluster(2, 1, 6)[6:]...)
 	mixed := cluster(2, 2, 2)
 	for i := range mixed[4:] {
 		mixed[4+i].Zone = ""
@@ -18,15 +19,15 @@ func TestStatusSaysWhenOneDomainCannotBeLost(t *testing.T) {
 	for what, c := range map[string]struct {
 		drives       []Candidate
 		k, m, factor int
-		want         []string // parts of the sentences, in order
+		want         []string // expected substrings of the warnings, in order
 	}{
 		"one node":               {cluster(1, 1, 6), 4, 2, 5, nil},
 		"four nodes":             {cluster(1, 4, 1), 2, 2, 3, nil},
 		"four zones":             {cluster(4, 1, 2), 5, 3, 7, nil},
 		"three zones":            {cluster(3, 2, 1), 4, 2, 5, nil},
-		"no group has a leader":  {cluster(3, 2, 1), 4, 2, 0, nil}, // then nobody says how many members they have
+		"no group has a leader":  {cluster(3, 2, 1), 4, 2, 0, nil}, // the replication factor is then unknown
 		"two zones":              {cluster(2, 3, 1), 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, "would stop the cluster: it has 3 of 5 metadata replicas"}},
-		"four nodes, two each":   {cluster(1, 4, 2), 4, 2, 5, nil}, // six drives are left for the next write
+		"four nodes, two each":   {cluster(1, 4, 2), 4, 2, 5, nil}, // six drives remain for writes
 		"three nodes, two each":  {cluster(1, 3, 2), 4, 2, 5, []string{"losing node a would stop writes, but not reads: the other nodes have 4 drives, and a write needs 5"}},
 		"two nodes":              {cluster(1, 2, 3), 4, 2, 5, []string{"losing node a would stop reads: it has 3 of 6 shards, and only 2 can be missing", "losing node a would stop the cluster: it has 3 of 5 metadata replicas"}},
 		"fewer drives than that": {cluster(1, 5, 1), 4, 2, 5, []string{"5 can take data, and each object has 6 shards, so 1", "losing node a would stop writes"}},
@@ -46,7 +47,7 @@ func TestStatusSaysWhenOneDomainCannotBeLost(t *testing.T) {
 	}
 }
 
-// TestSpreadIsWhatChooseDoes: the fullest domain of any data ID is what SpreadOf says.
+// For any data ID, the fullest zone and node must match the result of ComputeSpread.
 func TestSpreadIsWhatChooseDoes(t *testing.T) {
 	for _, drives := range [][]Candidate{cluster(3, 2, 2), cluster(1, 4, 3), append(cluster(1, 4, 1), cluster(2, 1, 5)[5:]...)} {
 		for n := 1; n <= len(drives)+1; n++ {

@@ -14,8 +14,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAMoveRebuildsNothingThatItCannotCompare: a node that is drained is down for a moment, with two shards of 4+2. One of the other four is
-// wrong. Shards rebuilt from these would agree with it, and take the place of right ones.
+// A draining node that holds two shards of 4+2 is briefly offline, and one of the other four shards
+// is corrupt. Shards rebuilt from those four would be corrupt too, and would replace intact ones.
 func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 2)
@@ -23,7 +23,8 @@ func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 		ref := w.refs()[0]
 		var leaving []id.Drive
 		for i, d := range ref.Drives {
-			if j := slices.IndexFunc(ref.Drives[:i], func(o id.Drive) bool { return o[2] == d[2] }); j >= 0 { // of one node
+			// two drives on the same node
+			if j := slices.IndexFunc(ref.Drives[:i], func(o id.Drive) bool { return o[2] == d[2] }); j >= 0 {
 				leaving = []id.Drive{ref.Drives[j], d}
 			}
 		}
@@ -44,14 +45,14 @@ func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 		if moved := b.Progress().MovedShards; moved != 2 {
 			t.Errorf("%d shards have moved, want 2", moved)
 		}
-		_ = w.read(t.Context(), "key0") // finds the wrong shard, if it is one of the data
+		_ = w.read(t.Context(), "key0") // detects the corrupt shard if it is a data shard
 		if err := w.read(t.Context(), "key0"); err != nil {
 			t.Errorf("five shards of six were right: %v", err)
 		}
 	})
 }
 
-// TestARottenShardThatMustLeaveGoesToRepair: with one parity shard, nothing that is rebuilt can be compared.
+// With only one parity shard, a rebuild can never be verified.
 func TestARottenShardThatMustLeaveGoesToRepair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 1}, 4, 1)

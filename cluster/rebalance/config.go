@@ -12,29 +12,30 @@ import (
 	"holdfast/internal/id"
 )
 
-// Shards rebuilds what cannot be copied.
+// Shards rebuilds the shards that cannot be copied.
 type Shards interface {
 	RebuildCompared(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
 }
 
-// Config is what a Rebalancer is made of.
+// Config holds the dependencies and settings of a Rebalancer.
 type Config struct {
 	Metadata upkeep.Metadata
 	Shards   Shards
 	Drives   upkeep.Ways
 	Layout   upkeep.Layout
-	// Groups has the metadata replicas and says which groups are led here.
+	// Groups manages the metadata replicas and reports which groups this node leads.
 	Groups upkeep.Groups
-	// Members are the drives that have a replica of each group, wherever it is led; a group that does
-	// not answer is not in it.
+	// Members returns the drives that hold a replica of each group in the cluster. Groups that do
+	// not respond are omitted.
 	Members func(ctx context.Context) map[uint32][]id.Drive
-	// ReclaimAfter is how long a shard that was moved stays where it was for readers that have
-	// found it there. Default 1 min.
+	// ReclaimAfter is how long the old copy of a moved shard is kept for readers that have already
+	// looked it up. The default is 1 minute.
 	ReclaimAfter time.Duration
-	// poll is how soon a change of the layout is noticed, or that rebalancing was paused. Default 1 s.
+	// pollInterval is how often the layout and the pause setting are checked for changes. The
+	// default is 1 second.
 	poll time.Duration
-	// recordsPerSecond bounds what is looked at. Default 20,000: some tenth of a core here and at the
-	// leader, which is the same process.
+	// recordsPerSecond limits the scan rate. The default of 20,000 uses about a tenth of a core,
+	// including the work of the group leader in the same process.
 	recordsPerSecond int
 	Now              func() time.Time
 	Logger           *slog.Logger
@@ -55,26 +56,31 @@ func (c *Config) validate() error {
 }
 
 const (
-	// bytesPerSecond of shards are moved by this node when the cluster's settings do not say: a third of what a disk does.
+	// defaultBytesPerSecond is the rate at which this node moves shards unless the cluster settings
+	// override it. It is about a third of the throughput of a disk.
 	bytesPerSecond = 64 << 20
-	// parallel is how many shards are moved at the same time, each with a buffer of one block: a small one waits for a commit on a drive
-	// and one in its group.
+	// maxConcurrentMoves is the number of shards moved concurrently, each with a one-block buffer.
+	// Concurrency matters for small shards, which mostly wait for a drive commit and a group
+	// commit.
 	parallel = 8
-	// settle is how long the cluster must not have changed before anything is moved: a node that starts again is soon back. maxSettle is
-	// waited at most: a drive that comes and goes, or is now and then full, may go on with it.
+	// debounceDelay is how long the cluster must be unchanged before anything moves, so that a node
+	// restart causes no moves. maxDebounceDelay limits the total wait, because a drive can flap or
+	// fill up repeatedly.
 	settle, maxSettle = 10 * time.Second, 100 * time.Second
-	// settleNew is the same where all that changed is that drives came which had not been there: those of a node are registered one
-	// after the other.
+	// newDriveDebounceDelay replaces debounceDelay if the only change is that drives were added.
+	// The drives of a node register one after another.
 	settleNew = 3 * time.Second
-	// batchSeconds is how long groups are surveyed before their shards move. A small cluster is counted whole by then, so that
-	// what is left is known from the start. In a large one each group is a batch.
+	// batchSeconds is how long groups are surveyed before their shards start to move. A small
+	// cluster is fully surveyed within this time, so the total work is known from the start. In a
+	// large cluster each group is its own batch.
 	batchSeconds = 60
-	// interval is the longest time after which what failed is tried again.
+	// maxRetryInterval is the maximum delay before failed work is retried.
 	interval = 10 * time.Minute
-	// surveyInterval is the time after which records are looked at again although nothing changed: a write that found a drive slow put
-	// its shard elsewhere. While a drive leaves it is interval.
+	// surveyInterval is how often records are surveyed when nothing has changed. This is needed
+	// because writes place shards elsewhere when a drive is slow. While a drive is draining,
+	// maxRetryInterval applies instead.
 	surveyInterval = 24 * time.Hour
-	// drainInterval is the time between two questions whether a drive that leaves is empty, and the longest between two attempts to move
-	// replicas that wait.
+	// drainCheckInterval is how often a draining drive is checked for being empty. It is also the
+	// maximum delay between attempts to move pending replicas.
 	drainInterval = 10 * time.Second
 )

@@ -9,12 +9,11 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestADriveThatHangsHoldsUpNoOtherMoves: whether shards are to leave it or to come to it, the others get
-// to where they should be, and its own when it lets go.
+// A hung source or target drive must not block other moves. Its own shards move after it recovers.
 func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 	for how, c := range map[string]struct {
 		op     nodetest.Op
-		joined bool // it is one of the new drives that hangs
+		joined bool // the hung drive is one of the new drives
 	}{
 		"on reading": {nodetest.Read, false},
 		"on writing": {nodetest.Write, true},
@@ -45,7 +44,7 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 	}
 }
 
-// misplacedBut counts the shards that should be elsewhere, without those that a drive has or should have.
+// countMisplacedExcept counts the misplaced shards, ignoring moves from or to the hung drive.
 func (w *world) misplacedBut(hung id.Drive) (n int) {
 	p := newPlanner(upkeep.NewFleet(w.layout.View()), func(id.Drive) bool { return true })
 	for _, ref := range w.refs() {

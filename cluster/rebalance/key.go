@@ -8,22 +8,23 @@ import (
 	"holdfast/internal/id"
 )
 
-// situation is all that decides where shards should be, and whether they can go there, as hashes. While
-// it is the same a survey would find what the last one found.
+// fingerprint is a hash of the cluster state that determines where shards belong and whether they
+// can move there. While it is unchanged, a new survey would give the same result as the last one.
 type situation struct {
-	aim  uint64 // the drives, what is to become of them, and whether they answer
-	room uint64 // which of them take shards
+	aim  uint64 // hash of the drives, their dispositions and their liveness
+	room uint64 // hash of the drives that accept shards
 }
 
-// picture is a situation drive by drive.
+// driveSnapshot holds a fingerprint together with the hash of each drive.
 type picture struct {
 	key    situation
-	drives map[id.Drive]uint64 // hash of what is known of each
+	drives map[id.Drive]uint64 // hash of each drive's state
 }
 
 func (b *Rebalancer) keyNow() situation { return b.pictureNow().key }
 
-// extends reports whether nothing has changed about the drives of old; others may have come.
+// isSupersetOf reports whether all drives in old are present and unchanged in p. Drives may have
+// been added.
 func (p *picture) extends(old map[id.Drive]uint64) bool {
 	for d, sum := range old {
 		if now, ok := p.drives[d]; !ok || now != sum {
@@ -33,11 +34,13 @@ func (p *picture) extends(old map[id.Drive]uint64) bool {
 	return true
 }
 
-// driveFacts is what a situation has of one drive.
+// fingerprintInput is the state of one drive that is hashed into a fingerprint.
 type driveFacts struct {
-	placement.Candidate // Healthy says that it answers
+	placement.Candidate // Healthy means that the drive is online
 	fate                upkeep.Fate
-	since               int64 // tells one that was away and is back, however shortly: what was written meanwhile may be elsewhere
+	// Including the time of the last liveness change detects even brief outages, during which
+	// shards may have been written elsewhere.
+	since int64
 }
 
 func (b *Rebalancer) pictureNow() picture {

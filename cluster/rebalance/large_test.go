@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// smallPages makes walks of few records long.
+// smallPages limits the page size, so that scans of few records take many queries.
 type smallPages struct{ upkeep.Metadata }
 
 func (m smallPages) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
@@ -22,7 +22,7 @@ func (m smallPages) Ask(ctx context.Context, group uint32, q *metapb.Query) (*me
 	return m.Metadata.Ask(ctx, group, q)
 }
 
-// drainLarge begins a drain where the survey of each group takes some 100 seconds.
+// startLargeDrain starts a drain in which the survey of each group takes about 100 seconds.
 func drainLarge(t *testing.T) (w *world, b *Rebalancer, leaving id.Drive) {
 	w = newWorld(t, scheme42, 3, 3)
 	w.fill(100*groupsOfTests, 17_000)
@@ -30,13 +30,13 @@ func drainLarge(t *testing.T) (w *world, b *Rebalancer, leaving id.Drive) {
 	w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 	cfg := w.config()
 	cfg.Metadata, cfg.recordsPerSecond = smallPages{cfg.Metadata}, 1
-	cfg.Members = func(context.Context) map[uint32][]id.Drive { return nil } // no walks to retire it
+	cfg.Members = func(context.Context) map[uint32][]id.Drive { return nil } // disables the scans for retirement
 	b, stop := w.start(cfg)
 	t.Cleanup(stop)
 	return w, b, leaving
 }
 
-// TestLargeDrainOutlastsAbsences: another drive is away and back during each survey of a group.
+// Another drive goes offline and returns during the survey of each group.
 func TestLargeDrainOutlastsAbsences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _, leaving := drainLarge(t)
@@ -50,7 +50,8 @@ func TestLargeDrainOutlastsAbsences(t *testing.T) {
 	})
 }
 
-// TestLargeDrainMovesBeforeAllIsCounted: and what is left counts as known only when it is.
+// Shards start to move after the first group is surveyed, but Surveyed stays false until all groups
+// are.
 func TestLargeDrainMovesBeforeAllIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, b, _ := drainLarge(t)

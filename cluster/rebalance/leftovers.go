@@ -16,16 +16,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// leftover is a shard that was moved elsewhere.
+// leftover is the old copy of a shard that has been moved.
 type leftover struct {
 	shard node.Shard
 	on    id.Drive
 }
 
-// maxLeftovers bounds what waits to be deleted; the sweep finds what is dropped.
+// maxLeftovers is the maximum number of leftovers awaiting deletion. Any beyond that are left to
+// the sweep.
 const maxLeftovers = 200_000
 
-// leftovers are what was left behind, and when it may be deleted.
+// leftoverSet tracks leftovers and the earliest time at which each may be deleted.
 type leftovers struct {
 	mu  sync.Mutex
 	all map[leftover]time.Time
@@ -39,8 +40,8 @@ func (l *leftovers) add(x leftover, due time.Time) {
 	}
 }
 
-// holds reports whether the target of a move has the shard from before, about to be deleted: then the
-// move has to wait.
+// pendingOnTarget reports whether the target of a move still has an old copy of the shard that is
+// about to be deleted. If so, the move must wait.
 func (l *leftovers) holds(ref fanout.Ref, m relocation) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,8 +74,9 @@ func (b *Rebalancer) leftoverLoop(ctx context.Context) {
 	}
 }
 
-// clearLeftovers deletes what is due, of what its group does not name where it lies, if the drive that it does
-// name has it. Whatever is in doubt is left to the sweep.
+// deleteLeftovers deletes each expired leftover, provided that its record references a different
+// drive and that drive has the shard. If either cannot be confirmed, the leftover is left to the
+// sweep.
 func (b *Rebalancer) clearLeftovers(ctx context.Context) {
 	for page := range slices.Chunk(b.old.due(b.cfg.Now()), upkeep.PageSize) {
 		byGroup := map[uint32][]leftover{}
@@ -123,10 +125,10 @@ func (b *Rebalancer) clearGroup(ctx context.Context, group uint32, list []leftov
 
 var errMislaid = errors.New("rebalance: the drive that the record names does not have the shard")
 
-// useless reports whether a shard that was moved may be deleted where it was.
+// canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
 func (b *Rebalancer) useless(ctx context.Context, x leftover, rec *metapb.DataRecord) (bool, error) {
 	if rec.GetPlacement().GetLayout() == nil || rec.SinceMs != 0 {
-		return true, nil // the data is gone, or is where the record says for those who read it still
+		return true, nil // The data was deleted. Any remaining readers use the drives in the record.
 	}
 	ref, err := upkeep.RefOf(rec)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// interrupted calls others between its own steps.
+// hookedMetadata calls one-shot hooks after a GetData query and before a swap.
 type interrupted struct {
 	upkeep.Metadata
 	answered, swapping func()
@@ -35,8 +35,8 @@ func (m *interrupted) Apply(ctx context.Context, g uint32, cmd *metapb.Command) 
 	return m.Metadata.Apply(ctx, g, cmd)
 }
 
-// TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt: another leader moves it to the drive on which this one still clears up. Whichever comes
-// last finds out.
+// Another leader moves a shard back to the drive from which this node is deleting its old copy.
+// Whichever operation finishes last must detect the missing shard.
 func TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt(t *testing.T) {
 	for _, swapFirst := range []bool{true, false} {
 		w := newWorld(t, scheme42, 4, 3)
@@ -52,7 +52,7 @@ func TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt(t *testing.T) {
 		must(t, w.shards.Rebuild(t.Context(), ref, []int{0}, []id.Drive{now}))
 		must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: now}}))
 		ref.Drives = slices.Clone(ref.Drives)
-		ref.Drives[0] = now // and the shard on the old drive is left over
+		ref.Drives[0] = now // the copy on the old drive is now a leftover
 		cfg := w.config()
 		meta := &interrupted{Metadata: cfg.Metadata}
 		cfg.Metadata = meta

@@ -8,16 +8,17 @@ import (
 	"holdfast/internal/beat"
 )
 
-// pacer is a token bucket whose rate may change at any time. It holds a second's worth.
+// rateLimiter is a token bucket whose rate can change at any time. Its capacity is one second of
+// tokens.
 type pacer struct {
 	rate func() int64 // bytes per second
 
 	mu     sync.Mutex
-	tokens float64 // below zero: what was taken in advance
+	tokens float64 // negative if tokens are reserved in advance
 	last   time.Time
 }
 
-// take waits until n bytes may be moved.
+// waitN blocks until n bytes may be transferred.
 func (p *pacer) take(ctx context.Context, n int) error {
 	return beat.Pause(ctx, p.reserve(n))
 }
@@ -27,7 +28,8 @@ func (p *pacer) reserve(n int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	p.tokens = min(rate, p.tokens+rate*max(0, now.Sub(p.last).Seconds())) // full at first: the zero time is long ago
+	// The bucket starts full, because last is initially the zero time.
+	p.tokens = min(rate, p.tokens+rate*max(0, now.Sub(p.last).Seconds()))
 	p.last = now
 	p.tokens -= float64(n)
 	if p.tokens >= 0 {
@@ -36,14 +38,14 @@ func (p *pacer) reserve(n int) time.Duration {
 	return time.Duration(-p.tokens / rate * float64(time.Second))
 }
 
-// meterSeconds is the time over which the present rate is taken.
+// meterWindowSeconds is the length of the window over which the transfer rate is averaged.
 const meterSeconds = 30
 
-// meter counts bytes by the second.
+// rateMeter measures a transfer rate using one bucket per second.
 type meter struct {
 	counts [meterSeconds]int64
-	second int64 // Unix time of the newest count
-	begun  int64 // of the first
+	second int64 // Unix time of the newest bucket
+	begun  int64 // Unix time of the first sample
 }
 
 func (m *meter) add(now time.Time, n int64) {
@@ -53,7 +55,8 @@ func (m *meter) add(now time.Time, n int64) {
 
 func (m *meter) turn(now time.Time) {
 	s := now.Unix()
-	if m.second == 0 || s-m.second >= meterSeconds || m.second-s >= meterSeconds { // the last: the clock was set back
+	// The last condition detects that the clock was set back.
+	if m.second == 0 || s-m.second >= meterSeconds || m.second-s >= meterSeconds {
 		clear(m.counts[:])
 		m.begun, m.second = s, s
 	}
@@ -63,7 +66,8 @@ func (m *meter) turn(now time.Time) {
 	}
 }
 
-// rate is bytes per second over the last half minute, or since it began.
+// rate returns the average bytes per second over the window, or since the first sample if that is
+// more recent.
 func (m *meter) rate(now time.Time) int64 {
 	if m.second == 0 {
 		return 0

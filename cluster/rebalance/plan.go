@@ -9,12 +9,12 @@ import (
 	"holdfast/internal/id"
 )
 
-// planner says which shards of some data should be elsewhere, as the cluster is at one moment.
+// planner determines which shards must move, based on a snapshot of the cluster.
 type planner struct {
 	fleet  *upkeep.Fleet
-	takes  func(id.Drive) bool   // drives that can be given a shard now
-	stay   []placement.Candidate // where shards should be in the end
-	usable []placement.Candidate // where they can go now
+	takes  func(id.Drive) bool   // reports whether a drive accepts shards now
+	stay   []placement.Candidate // candidates for the final placement
+	usable []placement.Candidate // candidates that accept shards now
 }
 
 func newPlanner(f *upkeep.Fleet, takes func(id.Drive) bool) *planner {
@@ -25,28 +25,28 @@ func newPlanner(f *upkeep.Fleet, takes func(id.Drive) bool) *planner {
 	}
 }
 
-// relocation is one shard that should be on another drive.
+// relocation describes a shard that belongs on another drive.
 type relocation struct {
 	index    int
-	from, to id.Drive // to is zero while there is no drive for it
-	leaves   bool     // its drive is to be emptied
+	from, to id.Drive // to is zero if no target is available
+	leaves   bool     // the source drive is being drained
 }
 
-// plan is what is to be done about some data.
+// movePlan lists the moves needed for one data ID.
 type plan struct {
 	moves   []relocation
-	wanted  []id.Drive // that placement chooses
-	missing int        // shards that are missing or lost
-	held    int        // moves that wait until they are repaired
+	wanted  []id.Drive // drives selected by placement
+	missing int        // number of missing or lost shards
+	held    int        // number of moves that must wait for repair
 }
 
-// plan compares the drives of some data with those that placement wants.
+// plan compares the current drives of a data ID with the drives that placement selects.
 //
-// Where a shard is missing or lost, repair goes first: it takes one of the drives that are wanted. Only what
-// must leave a drive moves meanwhile, as repair may have to wait for that.
+// If a shard is missing or lost, repair has priority, because it will use one of the selected
+// drives. Until then only shards on draining drives move, since repair may depend on those moves.
 func (p *planner) plan(ref fanout.Ref) (out plan) {
 	out.wanted, _ = placement.Choose(p.stay, ref.Data, len(ref.Drives), ref.Layout.M)
-	leaving := 0 // what must leave is served first
+	leaving := 0 // shards on draining drives get targets first
 	for i, d := range ref.Drives {
 		switch fate := p.fleet.Fate(d); {
 		case d.IsZero() || fate == upkeep.Lost:
@@ -67,7 +67,8 @@ func (p *planner) plan(ref fanout.Ref) (out plan) {
 	return out
 }
 
-// crowded reports whether a node has more shards of some data than may be missing, as of what was written while another node was away.
+// exceedsNodeTolerance reports whether any node holds more than m shards of the data. This can
+// happen to data written while another node was offline.
 func (p *planner) crowded(ref fanout.Ref) bool {
 	shards := map[id.Node]int{}
 	for _, d := range ref.Drives {
@@ -80,8 +81,8 @@ func (p *planner) crowded(ref fanout.Ref) bool {
 	return false
 }
 
-// assign gives each move a drive that is wanted and has no shard of the data. What must leave takes
-// another if none of those can take it now.
+// assignTargets assigns each move a wanted drive that has no shard of the data. A shard on a
+// draining drive falls back to any other drive if no wanted drive is available.
 func (p *planner) assign(ref fanout.Ref, moves []relocation, wanted []id.Drive) {
 	used := slices.Clone(ref.Drives)
 	next := func(from []id.Drive) id.Drive {
@@ -96,7 +97,7 @@ func (p *planner) assign(ref fanout.Ref, moves []relocation, wanted []id.Drive) 
 	for i := range moves {
 		m := &moves[i]
 		if !m.leaves && !p.fleet.Alive(m.from) {
-			continue // it may stay until its drive is back: copying is cheaper than rebuilding
+			continue // Wait for the drive to return, because copying is cheaper than rebuilding.
 		}
 		m.to = next(wanted)
 		if m.to.IsZero() && m.leaves {

@@ -7,48 +7,55 @@ import (
 	"holdfast/meta"
 )
 
-// Progress is how far the groups led here are. Of a cluster it is the sum over its nodes.
+// Progress describes the rebalancing of the groups that this node leads. The cluster's progress is
+// the sum over all nodes.
 type Progress struct {
-	// Scanned are the records looked at by the survey that is under way, or was the last one.
+	// Scanned is the number of records scanned by the current or most recent survey.
 	Scanned int64
-	// Surveyed: the figures below are of all groups led here, as the cluster is now, by the layout of that version.
+	// Surveyed reports whether the counts below are up to date for all groups that this node leads,
+	// as of the version in Layout.
 	Surveyed bool
 	Layout   uint64
 	Paused   bool
-	// Moved since the present change began, and what is left, in shards and bytes.
+	// These fields count the shards and bytes moved since the current rebalance started, and those
+	// that remain.
 	MovedShards, MovedBytes int64
 	LeftShards, LeftBytes   int64
-	// WaitingShards of those left have no drive to go to: it is down or full, or there is none.
+	// WaitingShards is the number of remaining shards whose target drive is offline, full or
+	// nonexistent.
 	WaitingShards int64
-	// Crowded is how much data has more shards on one node than may be missing, in data IDs: without that node it cannot be read.
+	// Crowded is the number of data IDs with more than m shards on one node. They are unreadable if
+	// that node fails.
 	Crowded int64
-	// LeastBytes is what the present change takes at the least: what the drives that gain gain.
+	// MinBytes is a lower bound on the bytes that the current rebalance must move. It is the total
+	// growth of all drives that gain data.
 	LeastBytes int64
-	// BytesPerSecond of late; Limit is what is set.
+	// BytesPerSecond is the recent transfer rate, and Limit is the configured maximum.
 	BytesPerSecond, Limit int64
-	// Eta is the time left at that rate; 0 when there is nothing left or nothing moves.
+	// Eta is the estimated time remaining at the recent rate. It is 0 if nothing remains or nothing
+	// is moving.
 	Eta time.Duration
-	// MovedReplicas since the start; LeftReplicas is how many groups led here have one that is to move, or has
-	// begun to.
+	// MovedReplicas counts the replicas moved since startup. LeftReplicas counts the groups led by
+	// this node that have a replica move pending or in progress.
 	MovedReplicas, LeftReplicas int64
-	// Drives that shards or replicas are to leave.
+	// Drives holds the remaining work for each drive that shards or replicas must move off.
 	Drives map[id.Drive]Left
 }
 
-// Left is what is still to leave a drive.
+// Remaining counts the shards and replicas that still have to move off a drive.
 type Left struct {
 	Shards, Bytes int64
 	Replicas      int64
 }
 
-// tally is what a survey of a group counts.
+// surveyCounts holds the results of surveying one or more groups.
 type tally struct {
 	scanned       int64
-	shards, bytes int64 // that should be elsewhere
-	movable       int64 // of the shards: there is a drive for them
-	held          int64 // shards that wait for a repair
+	shards, bytes int64 // totals for the misplaced shards
+	movable       int64 // misplaced shards that have a target drive
+	held          int64 // shards that must wait for a repair
 	crowded       int64
-	gain          map[id.Drive]int64 // bytes that a drive should have, less those that it has
+	gain          map[id.Drive]int64 // target bytes minus current bytes, per drive
 	left          map[id.Drive]Left
 }
 
@@ -67,7 +74,8 @@ func (t *tally) add(o *tally) {
 	}
 }
 
-// least is what has to arrive somewhere whatever is moved: drives end up with what they should have.
+// minBytesToMove returns the minimum number of bytes that must move for every drive to reach its
+// target size.
 func (t *tally) least() (n int64) {
 	for _, gain := range t.gain {
 		n += max(0, gain)
@@ -75,7 +83,7 @@ func (t *tally) least() (n int64) {
 	return n
 }
 
-// Progress reads the counters.
+// Progress returns a snapshot of the rebalancing progress.
 func (b *Rebalancer) Progress() Progress {
 	version, key, led, replicated := b.eye.Fleet().View.Version, b.keyNow(), b.led(), b.ledFrom(meta.SystemGroup)
 	b.mu.Lock()

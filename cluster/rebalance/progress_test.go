@@ -9,8 +9,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed: a script that waits until nothing is left must
-// not be told so of the layout before.
+// A script that waits for the rebalance to finish must not see the results for the previous layout.
 func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -39,7 +38,7 @@ func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
 	})
 }
 
-// TestDataThatNeedsANodeIsCounted: as long as it lasts. It was written while there were too few others.
+// Data written while there are too few nodes counts as crowded until it has been rebalanced.
 func TestDataThatNeedsANodeIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 2, 3)
@@ -58,7 +57,8 @@ func TestDataThatNeedsANodeIsCounted(t *testing.T) {
 	})
 }
 
-// TestAShortAbsenceIsLookedAt: what was written meanwhile is elsewhere, although nothing else has changed in the end.
+// Data written during an outage is placed elsewhere, so a survey is needed even though the final
+// state is unchanged.
 func TestAShortAbsenceIsLookedAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 3)

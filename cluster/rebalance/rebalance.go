@@ -17,7 +17,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Rebalancer runs what the package doc names.
+// Rebalancer runs the background loops described in the package comment.
 type Rebalancer struct {
 	cfg   Config
 	eye   *upkeep.Eye
@@ -25,24 +25,24 @@ type Rebalancer struct {
 	pace  *pacer
 	old   *leftovers
 	hung  upkeep.Held
-	seed  maphash.Seed        // of situations
-	known map[uint32]surveyed // of groups led here; the mover's own
-	// looked counts the records that were walked for the present batch; the mover's own.
+	seed  maphash.Seed        // seed for fingerprints
+	known map[uint32]surveyed // last survey of each group that this node leads; accessed only by moveLoop
+	// batchRecords counts the records scanned for the current batch. Only moveLoop accesses it.
 	looked int
 
 	mu           sync.Mutex
 	progress     Progress
 	left         map[id.Drive]Left
-	crowded      map[uint32]int64 // by group
+	crowded      map[uint32]int64 // per group
 	replicasLeft map[id.Drive]int64
 	meter        meter
-	refused      map[id.Drive]time.Time // drives that said that they are full
-	busy         bool                   // a change is under way
-	told         told                   // what the figures were counted for
-	replicasTold told                   // the same, of replicas
+	refused      map[id.Drive]time.Time // when each drive last rejected a shard as full
+	busy         bool                   // a rebalance is in progress
+	told         told                   // scope of the shard counts in progress
+	replicasTold told                   // scope of the replica counts in progress
 }
 
-// told is when figures hold: the situation, and the groups that were surveyed in it.
+// surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
 type told struct {
 	key    situation
 	groups []uint32
@@ -52,20 +52,20 @@ func (t *told) holds(key situation, led []uint32) bool {
 	return len(led) == 0 || t.key == key && among(led, t.groups)
 }
 
-// among reports whether every group in some is also in others.
+// isSubset reports whether every group in sub is also in super.
 func among(some, others []uint32) bool {
 	return !slices.ContainsFunc(some, func(g uint32) bool { return !slices.Contains(others, g) })
 }
 
-// surveyed is what the last survey of a group found.
+// surveyResult is the result of the latest survey of a group.
 type surveyed struct {
 	*tally
 	key     situation
 	at      time.Time
-	settled bool // nothing that could be done, while the key is the same
+	settled bool // nothing can be moved until the fingerprint changes
 }
 
-// refusedFor is how long a drive that said it is full is left alone.
+// fullDriveBackoff is how long a drive is skipped after it reports that it is full.
 const refusedFor = time.Minute
 
 var (
@@ -73,7 +73,7 @@ var (
 	errChanged = errors.New("rebalance: the layout has changed")
 )
 
-// New makes a Rebalancer; Run starts it.
+// New creates a Rebalancer. Call Run to start it.
 func New(cfg Config) (*Rebalancer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -86,7 +86,8 @@ func New(cfg Config) (*Rebalancer, error) {
 	return b, nil
 }
 
-// Run works until ctx ends, and no drive holds anything any more that was asked of it.
+// Run runs the background loops until ctx is done and all outstanding drive operations have
+// returned.
 func (b *Rebalancer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){b.moveLoop, b.leftoverLoop, b.retireLoop, b.replicaLoop} {
@@ -96,7 +97,7 @@ func (b *Rebalancer) Run(ctx context.Context) {
 	b.hung.Wait()
 }
 
-// Kick has everything looked at anew, now.
+// Kick triggers an immediate survey of all groups that this node leads.
 func (b *Rebalancer) Kick() {
 	beat.Poke(b.kick)
 }
@@ -109,7 +110,7 @@ func (b *Rebalancer) settings() *metapb.Settings { return b.eye.Fleet().View.Set
 
 func (b *Rebalancer) paused() bool { return b.settings().GetRebalancePaused() }
 
-// limit is the rate that is set, in bytes per second.
+// rateLimit returns the configured transfer rate in bytes per second.
 func (b *Rebalancer) limit() int64 {
 	if n := b.settings().GetRebalanceBytesPerSecond(); n > 0 {
 		return int64(min(n, 1<<50))
@@ -119,14 +120,14 @@ func (b *Rebalancer) limit() int64 {
 
 func (b *Rebalancer) leads(group uint32) bool { return b.cfg.Groups.Leads(group) }
 
-// led are the groups with shards that are led here.
+// ledGroups returns the object groups that this node leads.
 func (b *Rebalancer) led() []uint32 { return b.ledFrom(meta.SystemGroup + 1) }
 
 func (b *Rebalancer) ledFrom(first uint32) []uint32 {
 	return upkeep.Led(b.cfg.Groups, first, b.cfg.Metadata.Groups())
 }
 
-// takes reports whether a drive can be given a shard now.
+// acceptsShardsFunc returns a function that reports whether a drive can currently receive a shard.
 func (b *Rebalancer) takes(f *upkeep.Fleet) func(id.Drive) bool {
 	return func(d id.Drive) bool {
 		drive, ok := b.cfg.Drives.Drive(d)
@@ -143,10 +144,10 @@ func (b *Rebalancer) takes(f *upkeep.Fleet) func(id.Drive) bool {
 	}
 }
 
-// moveLoop surveys and moves whenever drives have come, gone, returned or filled up, and when there is
-// something left that could not be done.
+// moveLoop surveys groups and moves shards whenever a drive joins, leaves, returns or fills up. It
+// retries unfinished work with backoff.
 func (b *Rebalancer) moveLoop(ctx context.Context) {
-	var again time.Time // when what failed is tried again
+	var again time.Time
 	var delay time.Duration
 	steady := steady{}
 	for ctx.Err() == nil {
@@ -171,17 +172,21 @@ func (b *Rebalancer) moveLoop(ctx context.Context) {
 	}
 }
 
-// firstDelay is how soon what failed is tried again at first; twice as late each time.
+// minRetryInterval is the initial delay before failed work is retried. The delay doubles with each
+// failure.
 const firstDelay = 10 * time.Second
 
-// steady tells when the cluster has not changed for settle, or settleNew.
+// debouncer detects when the cluster has been unchanged for debounceDelay, or for
+// newDriveDebounceDelay after drives were added.
 type steady struct {
 	key     situation
-	now     bool                // do not wait this once
-	changed bool                // since the last time that it was steady
-	base    map[id.Drive]uint64 // drives when it was steady, or those that were there changed; nil: not looked yet
-	until   time.Time           // it is waited
-	latest  time.Time           // that it is waited, whatever changes; zero while it is steady
+	now     bool // skip the delay on the next poll
+	changed bool // the cluster has changed since it was last stable
+	// drive hashes when the cluster was last stable or an existing drive changed; nil before the
+	// first poll
+	base   map[id.Drive]uint64
+	until  time.Time // end of the current delay
+	latest time.Time // end of the wait regardless of further changes; zero while stable
 }
 
 func (s *steady) look(b *Rebalancer) (situation, bool) {
@@ -207,12 +212,15 @@ func (s *steady) look(b *Rebalancer) (situation, bool) {
 	return s.key, ok
 }
 
-// unsettled are the groups led here that are to be looked at, the longest unseen first: a round may be cut short again and
-// again. What is known of others is forgotten.
+// groupsToSurvey returns the groups led by this node that need a survey. The least recently
+// surveyed group comes first, so that repeatedly interrupted rounds starve no group. It also
+// discards the results for groups that this node no longer leads.
 func (b *Rebalancer) unsettled(now situation) (groups []uint32) {
 	led, paused, again := b.led(), b.paused(), surveyInterval
 	if f := b.eye.Fleet(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Fate(d.ID) == upkeep.Leaves }) {
-		again = min(again, interval) // a write that began before may have named it since
+		// A write that started before the drain may have referenced the drive since the last
+		// survey.
+		again = min(again, interval)
 	}
 	for _, g := range led {
 		s, ok := b.known[g]
@@ -225,8 +233,8 @@ func (b *Rebalancer) unsettled(now situation) (groups []uint32) {
 	return groups
 }
 
-// round surveys a batch of groups, moves what can be moved there, and goes on until the surveys of all find nothing more.
-// failed is whether something is left that should be tried again, although nothing has changed.
+// runRound surveys groups in batches and moves their shards, until no survey finds anything left to
+// move. It reports whether work remains that should be retried even if the cluster does not change.
 func (b *Rebalancer) round(ctx context.Context, groups []uint32, key situation) (failed bool) {
 	for len(groups) > 0 && ctx.Err() == nil {
 		n, found, err := b.survey(ctx, groups, key)
@@ -237,7 +245,7 @@ func (b *Rebalancer) round(ctx context.Context, groups []uint32, key situation) 
 		groups = groups[n:]
 		b.begin(key, groups)
 		if found.movable == 0 || b.paused() {
-			failed = failed || found.held > 0 // a shard waits for the repair of another of its data
+			failed = failed || found.held > 0 // a move is waiting for another shard of its data to be repaired
 			continue
 		}
 		switch moved, err := b.move(ctx, batch, key); {
@@ -252,7 +260,8 @@ func (b *Rebalancer) round(ctx context.Context, groups []uint32, key situation) 
 	return failed
 }
 
-// begin adds up what the surveys of the groups led here have found, but for outdated ones of groups that are still to come.
+// updateProgress recomputes the progress counters from the latest surveys. It excludes outdated
+// surveys of the groups in pending.
 func (b *Rebalancer) begin(key situation, toCome []uint32) {
 	t := newTally()
 	outdated := func(g uint32) bool {
@@ -273,7 +282,8 @@ func (b *Rebalancer) begin(key situation, toCome []uint32) {
 	if b.busy && !busy {
 		b.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.LeastBytes)
 	}
-	// The least is what the first survey says; another situation, or other groups, make it another change.
+	// MinBytes comes from the first survey of a rebalance. A different fingerprint or set of groups
+	// counts as a new rebalance.
 	if t.shards > 0 && (!b.busy || key != b.told.key || !slices.Equal(groups, b.told.groups)) {
 		p.LeastBytes = p.MovedBytes + t.least()
 	}
@@ -287,7 +297,7 @@ func (b *Rebalancer) begin(key situation, toCome []uint32) {
 	}
 }
 
-// relocated counts a shard that was moved.
+// recordMove updates the progress counters after a shard has moved.
 func (b *Rebalancer) relocated(m relocation, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -26,8 +26,8 @@ import (
 
 var scheme42 = erasure.Scheme{K: 4, M: 2}
 
-// TestANodeThatJoinsTakesItsShareAndNoMore: every shard ends up where placement wants it, what was left
-// behind is deleted, and hardly more is moved than the least possible.
+// Every shard must end up on a drive that placement selects, the old copies must be deleted, and
+// the bytes moved must be close to the minimum.
 func TestANodeThatJoinsTakesItsShareAndNoMore(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
@@ -79,7 +79,7 @@ func containsDrive(all []id.Drive, d id.Drive) bool {
 	return false
 }
 
-// TestDrainEmptiesADriveAndANode: and says so, when nothing names them any more.
+// Drained drives must be retired once nothing references them.
 func TestDrainEmptiesADriveAndANode(t *testing.T) {
 	for what, whole := range map[string]bool{"a drive": false, "a node": true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -123,7 +123,8 @@ func TestDrainEmptiesADriveAndANode(t *testing.T) {
 	}
 }
 
-// TestALostDriveIsRetiredWhenNothingNeedsIt: no record in any group, and no metadata group; and one that does not say may need it.
+// A lost drive is retired only when no record references it and no group has a replica on it. A
+// group that does not respond blocks retirement.
 func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 3)
@@ -135,7 +136,7 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 				to = d
 			}
 		}
-		for _, r := range w.refs() { // one record names it
+		for _, r := range w.refs() { // leave only one record that references the drive
 			if i := slices.Index(r.Drives, lost); i >= 0 && r.Data != ref.Data {
 				must(t, upkeep.Swap(t.Context(), w.meta, 1, r, []upkeep.Move{{Index: i}}))
 			}
@@ -173,7 +174,7 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 	})
 }
 
-// slowWalk takes eight seconds to say nothing about which records name a drive, as where there are very many.
+// slowScanMetadata makes scans for a drive time out after eight seconds, as in a very large group.
 type slowWalk struct {
 	upkeep.Metadata
 	walks *atomic.Int64
@@ -188,7 +189,8 @@ func (m slowWalk) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.A
 	return nil, kind.New(kind.Timeout, "too many records")
 }
 
-// TestWalksForADriveThatIsToBeRetiredRest: the leader of a group goes on with one that nobody waits for any more.
+// Scans that time out must back off, because the group's leader keeps running them after the caller
+// has stopped waiting.
 func TestWalksForADriveThatIsToBeRetiredRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 3)
@@ -204,8 +206,8 @@ func TestWalksForADriveThatIsToBeRetiredRest(t *testing.T) {
 	})
 }
 
-// TestARetiredDriveThatARecordNamesIsLost: somebody wrote to it while it was emptied, and committed late. What should be there
-// has to be made anew on others.
+// A write to a draining drive commits after the drive was retired. Its shards must be rebuilt on
+// other drives.
 func TestARetiredDriveThatARecordNamesIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 3)
@@ -224,7 +226,7 @@ func TestARetiredDriveThatARecordNamesIsLost(t *testing.T) {
 	})
 }
 
-// TestADriveIsNotRetiredAfterTheLayoutChanged: its draining may have been called off while all records were looked at.
+// The drain may have been canceled while the records were being scanned.
 func TestADriveIsNotRetiredAfterTheLayoutChanged(t *testing.T) {
 	w := newWorld(t, scheme42, 4, 3)
 	d, other := w.layout.View().Drives[0].ID, w.layout.View().Drives[1].ID
@@ -240,7 +242,7 @@ func TestADriveIsNotRetiredAfterTheLayoutChanged(t *testing.T) {
 	}
 }
 
-// put changes the recorded state of a drive, and returns the layout's version.
+// setDriveState changes the recorded state of a drive and returns the new layout version.
 func (w *world) put(d id.Drive, s metapb.Drive_State) uint64 {
 	w.t.Helper()
 	res, err := w.meta.Apply(w.t.Context(), meta.SystemGroup, &metapb.Command{Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
@@ -262,7 +264,7 @@ func (w *world) record(d id.Drive) *metapb.Drive {
 	return nil
 }
 
-// TestMovingKeepsToTheRateThatIsSet: in time, and when it is changed.
+// The transfer rate must follow the configured limit, including changes to it.
 func TestMovingKeepsToTheRateThatIsSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 2)
@@ -303,7 +305,7 @@ func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
 		w.layout.change(func(v *cluster.View) {
 			v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000, RebalancePaused: true}
 		})
-		time.Sleep(time.Minute) // what is under way ends
+		time.Sleep(time.Minute) // let the moves in progress finish
 		before := b.Progress()
 		if !before.Paused || before.LeftShards == 0 {
 			t.Fatalf("%+v", before)
@@ -320,8 +322,8 @@ func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
 	})
 }
 
-// TestKilledHalfWayItIsCompletedElsewhere: nothing but the records is needed, and nothing is moved twice but
-// what was under way.
+// A new Rebalancer resumes from the records alone, and repeats only the moves that were in
+// progress.
 func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 2)
@@ -344,7 +346,7 @@ func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
 		if need := least(before, w.bytesOn()); float64(moved) > 1.1*float64(need) {
 			t.Errorf("moved %d bytes, the least possible is %d", moved, need)
 		}
-		// What those who were killed left behind, and nothing else, is for the sweep.
+		// The only orphans are the leftovers of the interrupted runs.
 		if n := w.census(); n > 3*(5+8+8) {
 			t.Errorf("%d shards are orphans", n)
 		}
@@ -352,7 +354,7 @@ func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
 	})
 }
 
-// TestNodesThatMoveAtOnceDoNoHarm: two that both believe they lead everything.
+// Two rebalancers both act as the leader of every group.
 func TestNodesThatMoveAtOnceDoNoHarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 2)
@@ -370,8 +372,8 @@ func TestNodesThatMoveAtOnceDoNoHarm(t *testing.T) {
 	})
 }
 
-// TestReadersAlwaysGetTheRightBytes: those that look data up before, during and after their shards move. No
-// reader even misses a shard where it was told to look, within the grace.
+// Readers look up objects before, during and after their shards move. Within the grace period, no
+// reader may find a shard missing.
 func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -387,7 +389,7 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 		var readers sync.WaitGroup
 		reads := make([]int, 12)
 		for n := range reads {
-			wait := 300 * time.Millisecond // between looking up and reading
+			wait := 300 * time.Millisecond // delay between the lookup and the read
 			if n > 1 {
 				wait = time.Duration(n) * 4 * time.Second
 			}
@@ -407,7 +409,7 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 			})
 		}
 		w.until("level", settledNow(w, b))
-		time.Sleep(90 * time.Second) // leftovers are cleared
+		time.Sleep(90 * time.Second) // let the leftovers be deleted
 		cancel()
 		readers.Wait()
 		stop()
@@ -425,8 +427,8 @@ func TestReadersAlwaysGetTheRightBytes(t *testing.T) {
 	})
 }
 
-// TestADriveThatFillsUp: what should go there stays where it is; what must leave its drive goes elsewhere;
-// and when there is room again it is made good.
+// Shards destined for a full drive stay in place, unless their drive is draining, in which case
+// they move elsewhere. Placement is corrected once the drive has free space.
 func TestADriveThatFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -458,8 +460,8 @@ func TestADriveThatFillsUp(t *testing.T) {
 	})
 }
 
-// TestAnAbsentDriveMovesNothing: neither off it nor onto it, nor because of it; a drain rebuilds what it
-// cannot copy.
+// An outage alone must not move any shards. Draining an offline drive rebuilds its shards instead
+// of copying them.
 func TestAnAbsentDriveMovesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 4, 2)
@@ -476,7 +478,7 @@ func TestAnAbsentDriveMovesNothing(t *testing.T) {
 		if p := b.Progress(); p.MovedShards != 0 {
 			t.Fatalf("%d shards were moved for an absence", p.MovedShards)
 		}
-		w.fill(40, 30_000) // goes elsewhere
+		w.fill(40, 30_000) // written to other drives
 		out(false)
 		w.until("level", settledNow(w, b))
 		if p := b.Progress(); p.MovedShards == 0 {
@@ -489,7 +491,6 @@ func TestAnAbsentDriveMovesNothing(t *testing.T) {
 	})
 }
 
-// TestAShardThatCannotBeReadIsRebuilt.
 func TestAShardThatCannotBeReadIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -513,7 +514,7 @@ func TestAShardThatCannotBeReadIsRebuilt(t *testing.T) {
 	})
 }
 
-// TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere: a sweep that was held up may have deleted it.
+// A delayed sweep may have deleted the new copy.
 func TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -550,7 +551,7 @@ func TestAnOldShardStaysUntilTheNewOneIsSeenToBeThere(t *testing.T) {
 	})
 }
 
-// TestAShardThatHasGoneBackIsKept: a to b, and to a again before the old shard was to be deleted.
+// A shard moves from drive A to drive B, and back to A before the old copy is due for deletion.
 func TestAShardThatHasGoneBackIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -577,7 +578,7 @@ func TestAShardThatHasGoneBackIsKept(t *testing.T) {
 	})
 }
 
-// TestAMoveIsNotEnteredWhenTheRecordHasChanged: nor counted, and nothing is deleted for it.
+// A rejected move must not be counted, and must not cause any deletion.
 func TestAMoveIsNotEnteredWhenTheRecordHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -595,12 +596,12 @@ func TestAMoveIsNotEnteredWhenTheRecordHasChanged(t *testing.T) {
 		if p := b.Progress(); m.meddled == 0 || p.MovedShards != int64(m.swapped) {
 			t.Errorf("%d shards were counted, %d were moved; %d times another was faster", p.MovedShards, m.swapped, m.meddled)
 		}
-		w.census() // the copies that were not entered are orphans
+		w.census() // copies from rejected moves remain as orphans
 		w.readAll()
 	})
 }
 
-// meddling moves another shard of the same data before every third swap.
+// conflictInjector moves another shard of the same data before every third swap.
 type meddling struct {
 	*world
 	mu               sync.Mutex
@@ -631,7 +632,7 @@ func (m *meddling) Apply(ctx context.Context, group uint32, cmd *metapb.Command)
 	return res, err
 }
 
-// meddle rebuilds a shard that stays on the drive that another is about to go to.
+// injectConflict moves a different shard of the data to the target drive of the pending swap.
 func (m *meddling) meddle(ctx context.Context, group uint32, c *metapb.SwapDrives) error {
 	a, err := m.meta.Ask(ctx, group, &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{c.DataId}}}})
 	if err != nil {
@@ -665,7 +666,6 @@ func containsShard(all []node.Shard, s node.Shard) bool {
 	return false
 }
 
-// TestNothingIsDeletedWhileAGroupDoesNotAnswer: and what was deleted meanwhile leaves no copy.
 func TestNothingIsDeletedWhileAGroupDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -685,7 +685,6 @@ func TestNothingIsDeletedWhileAGroupDoesNotAnswer(t *testing.T) {
 	})
 }
 
-// TestDataThatIsDeletedWhileItMovesLeavesNoCopy.
 func TestDataThatIsDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 3)
@@ -706,13 +705,13 @@ func TestDataThatIsDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
 			s, _ := d.Census()
 			shards += len(s)
 		}
-		if shards != 20*6 { // where they were: for the reaper
+		if shards != 20*6 { // the original shards are left to the reaper
 			t.Errorf("%d shards, want %d", shards, 20*6)
 		}
 	})
 }
 
-// deleting deletes all objects before the first swap.
+// deleteBeforeSwap deletes all objects before the first swap.
 type deleting struct{ *world }
 
 func (d deleting) Groups() uint32 { return d.meta.Groups() }

@@ -15,7 +15,8 @@ import (
 	"holdfast/node"
 )
 
-// move walks the groups again and moves what can be. moved are the shards that were.
+// moveGroups scans the groups again and performs all possible moves. It returns the number of
+// shards moved.
 func (b *Rebalancer) move(ctx context.Context, groups []uint32, key situation) (moved int64, err error) {
 	var done atomic.Int64
 	for _, g := range groups {
@@ -47,8 +48,8 @@ func (b *Rebalancer) move(ctx context.Context, groups []uint32, key situation) (
 	return done.Load(), nil
 }
 
-// moveData moves shards of one data ID, one after the other: each swap depends on the whole record, and
-// readers who looked it up before lose no more than they must.
+// moveData moves the shards of one data ID sequentially. Each swap is conditional on the whole
+// record, and sequential moves minimize the impact on readers that hold an older record.
 func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
 	for _, m := range moves {
 		if m.to.IsZero() || b.old.holds(ref, m) || b.hung.By(m.to) || b.hung.By(m.from) && !m.leaves {
@@ -61,7 +62,8 @@ func (b *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, m
 			ref.Drives = append([]id.Drive(nil), ref.Drives...)
 			ref.Drives[m.index] = m.to
 			moved++
-		case ctx.Err() != nil, kind.Is(err, kind.Conflict), kind.Is(err, kind.NotFound): // changed, or deleted meanwhile
+		// changed or deleted concurrently
+		case ctx.Err() != nil, kind.Is(err, kind.Conflict), kind.Is(err, kind.NotFound):
 			return moved
 		case kind.Is(err, kind.Full):
 			b.mu.Lock()
@@ -81,13 +83,13 @@ func shardOf(ref fanout.Ref, m relocation) node.Shard {
 	return node.Shard{Data: ref.Data, Index: uint8(m.index)}
 }
 
-// relocate copies a shard, or rebuilds it, and swaps the drives in its record.
+// relocate transfers a shard to its new drive and updates its data record.
 func (b *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m relocation) error {
 	size := ref.Layout.ShardLen()
 	slow := time.Duration(float64(size) * float64(parallel) / float64(max(1, b.limit())) * float64(time.Second))
-	ctx, cancel := context.WithTimeout(ctx, upkeep.Patience(size)+2*slow) // besides what the pace makes it wait
+	ctx, cancel := context.WithTimeout(ctx, upkeep.Patience(size)+2*slow) // allow extra time for rate limiting
 	defer cancel()
-	at := new(atomic.Pointer[id.Drive]) // the drive that is waited for: the other one is well
+	at := new(atomic.Pointer[id.Drive]) // the drive to mark as hung if the transfer blocks
 	err := b.hung.Do(ctx, func() []id.Drive { return []id.Drive{*at.Load()} }, func(ctx context.Context) error { return b.transfer(ctx, p, ref, m, at) })
 	if err != nil {
 		return err
@@ -99,7 +101,8 @@ func (b *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m
 	return err
 }
 
-// transfer brings a shard to its new drive: a copy, or rebuilt where the old one does not answer. A rebuild that cannot be compared is left to repair.
+// transferShard copies a shard to its new drive, or rebuilds it there if the source cannot be read.
+// Rebuilds that cannot be verified are left to repair.
 func (b *Rebalancer) transfer(ctx context.Context, p *planner, ref fanout.Ref, m relocation, at *atomic.Pointer[id.Drive]) error {
 	at.Store(&m.to)
 	there := p.fleet.Alive(m.from) && !b.hung.By(m.from)
@@ -113,14 +116,14 @@ func (b *Rebalancer) transfer(ctx context.Context, p *planner, ref fanout.Ref, m
 		return err
 	}
 	err := b.cfg.Shards.RebuildCompared(ctx, b.hung.Without(ref), []int{m.index}, []id.Drive{m.to})
-	if err != nil && there { // a drive that stays away is given up, which queues its data
+	if err != nil && there { // If the source is offline, its data is queued when it is marked as lost.
 		err = errors.Join(err, b.keeper().QueueRepair(ctx, ref.Data.Group(), [][]byte{ref.Data[:]}))
 	}
 	return err
 }
 
-// copy streams a shard from one drive to another, a block at a time. The checksum that each block got when it was
-// encoded goes with it. readable is false if the shard could not be read.
+// copyShard streams a shard to another drive one block at a time, preserving each block's original
+// checksum. It returns readable as false if the source could not be read.
 func (b *Rebalancer) copy(ctx context.Context, ref fanout.Ref, m relocation, at *atomic.Pointer[id.Drive]) (readable bool, err error) {
 	from, ok := b.cfg.Drives.Drive(m.from)
 	if !ok {
@@ -140,7 +143,7 @@ func (b *Rebalancer) copy(ctx context.Context, ref fanout.Ref, m relocation, at 
 	for n := range spec.Blocks() {
 		size := spec.BlockSize(n)
 		if buf == nil {
-			buf = node.AllocBlock(size) // the first is the largest
+			buf = node.AllocBlock(size) // the first block is the largest
 		}
 		if err := b.pace.take(ctx, size); err != nil {
 			return true, err

@@ -14,8 +14,9 @@ import (
 	"holdfast/meta/replica"
 )
 
-// A move between drives that both stay needs one with more replicas than the other by that many: a
-// fresh one is to make them level, one that has begun must not make it worse.
+// A replica moves between two staying drives only if the source has at least this many more
+// replicas than the target. A new move must improve the balance, whereas a resumed move only must
+// not worsen it.
 const (
 	freshGain = 2
 	begunGain = 1
@@ -29,7 +30,9 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	for beat.Pause(ctx, b.cfg.poll) == nil {
 		before := led
 		led = b.ledFrom(meta.SystemGroup)
-		if !among(led, before) { // one was handed over by a leader that should not move its own replica, or was gone in the middle
+		// This node has gained a group. The previous leader may have transferred leadership so that
+		// its own replica can move, or may have failed during a move.
+		if !among(led, before) {
 			next, delay = time.Time{}, 0
 		}
 		key, ok := steady.look(b)
@@ -38,7 +41,7 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 		}
 		steady.changed = false
 		switch moved, left := b.levelReplicas(ctx, key); {
-		case moved: // what follows from that is looked at, at once
+		case moved: // a move may enable further moves, so check again without delay
 			next, delay = time.Time{}, 0
 		case left:
 			delay = min(drainInterval, max(b.cfg.poll, 2*delay))
@@ -49,10 +52,10 @@ func (b *Rebalancer) replicaLoop(ctx context.Context) {
 	}
 }
 
-// spread is where the replicas of all groups are.
+// replicaCounts holds the number of metadata replicas on each drive.
 type spread struct {
 	counts map[id.Drive]int
-	all    bool // of all groups: else the counts say nothing
+	all    bool // all groups responded; otherwise counts is unreliable
 }
 
 func (b *Rebalancer) spreadNow(ctx context.Context) *spread {
@@ -67,8 +70,8 @@ func (b *Rebalancer) spreadNow(ctx context.Context) *spread {
 	return s
 }
 
-// levelReplicas moves at most one replica of each group led here, and reports whether it did, and whether there
-// is more to do.
+// balanceReplicas moves at most one replica of each group that this node leads. It reports whether
+// any replica moved and whether work remains.
 func (b *Rebalancer) levelReplicas(ctx context.Context, key situation) (moved, left bool) {
 	now := b.spreadNow(ctx)
 	groups := b.cfg.Groups.Status(ctx).Groups
@@ -89,7 +92,7 @@ func (b *Rebalancer) levelReplicas(ctx context.Context, key situation) (moved, l
 		if b.paused() || !b.leads(group) || step.to.IsZero() || b.moveReplica(ctx, group, step.from, step.to) != nil {
 			continue
 		}
-		moved, now = true, b.spreadNow(ctx) // others have moved some meanwhile
+		moved, now = true, b.spreadNow(ctx) // other nodes may have moved replicas in the meantime
 	}
 	b.mu.Lock()
 	b.replicasTold, b.progress.LeftReplicas = looked, unsettled
@@ -97,7 +100,7 @@ func (b *Rebalancer) levelReplicas(ctx context.Context, key situation) (moved, l
 	return moved, unsettled > 0
 }
 
-// countLeaving takes in how many replicas are on drives that are to be emptied.
+// countDrainingReplicas records the number of replicas on each draining drive.
 func (b *Rebalancer) countLeaving(f *upkeep.Fleet, groups []replica.GroupStatus) {
 	leaving := map[id.Drive]int64{}
 	for _, g := range groups {
@@ -112,24 +115,25 @@ func (b *Rebalancer) countLeaving(f *upkeep.Fleet, groups []replica.GroupStatus)
 	b.replicasLeft = leaving
 }
 
-// step is what a group needs next.
+// replicaStep is the next action needed to balance a group's replicas.
 type step struct {
-	rests    bool     // nothing
-	from, to id.Drive // a replica is to move; to is zero while there is no drive for it
+	rests    bool     // no action is needed
+	from, to id.Drive // the replica to move; to is zero if no target is available
 }
 
-// nextStep decides. A move that another leader has begun is gone on with if it is as good as it was then.
+// nextReplicaStep returns the next action for a group. It resumes a move started by a previous
+// leader if the move is still beneficial.
 func nextStep(f *upkeep.Fleet, g *replica.GroupStatus, now *spread, takes func(id.Drive) bool) step {
 	var s step
 	learner, begun := upkeep.Learner(g)
 	switch {
-	case g.Joint: // that passes
-	case !g.Whole(): // repair sees to it, or that passes, too; then there may be something to move
+	case g.Joint: // wait for the membership change to finish
+	case !g.Whole(): // Wait until the group recovers or is repaired. A move may be needed afterwards.
 		from, _ := moveOf(f, g, now, freshGain, takes)
 		s.rests = from.IsZero() && !begun
 	case begun:
 		s.from, s.to = moveOf(f, g, now, begunGain, func(d id.Drive) bool { return d == learner && takes(d) })
-		if s.to.IsZero() { // another drive may have to give up its replica
+		if s.to.IsZero() { // the started move is no longer useful, so look for another
 			s.from, s.to = moveOf(f, g, now, freshGain, takes)
 		}
 	default:
@@ -142,7 +146,8 @@ func nextStep(f *upkeep.Fleet, g *replica.GroupStatus, now *spread, takes func(i
 func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	begin := b.cfg.Now()
 	if err := upkeep.MoveReplica(ctx, b.cfg.Groups, group, from, to, func() bool { return b.takes(b.eye.Fleet())(to) }); err != nil {
-		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) { // else the new leader does it
+		// after a leader change, the new leader takes over the move
+		if ctx.Err() == nil && !kind.Is(err, kind.NotLeader) {
 			b.cfg.Logger.Warn("cannot move a metadata replica yet; retrying", "group", group, "from", from, "to", to, "error", err)
 		}
 		return err
@@ -157,8 +162,9 @@ func (b *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.
 	return nil
 }
 
-// moveOf chooses the replica of a group that should move next, and where to. from is zero if none
-// should, to is zero if there is no drive for it now. A learner is as if it were not there.
+// chooseReplicaMove returns the source and target drives for a group's next replica move. The
+// source is zero if no replica should move, and the target is zero if no drive is currently
+// available. Learners are not counted.
 func moveOf(f *upkeep.Fleet, g *replica.GroupStatus, now *spread, least int, takes func(id.Drive) bool) (from, to id.Drive) {
 	members := upkeep.Voters(g)
 	learner, _ := upkeep.Learner(g)

@@ -21,21 +21,21 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// replicas are the members of all groups, as those see them that lead them.
+// fakeReplicas simulates the membership of all groups, as seen by their leaders.
 type replicas struct {
 	mu      sync.Mutex
 	t       *testing.T
 	members [][]id.Drive
 	ill     map[uint32]bool
 	moving  map[uint32]bool
-	learner map[uint32]id.Drive // of moves that were begun
+	learner map[uint32]id.Drive // targets of the moves in progress
 	moves   int
-	begun   int // with a learner that was not there
+	begun   int // moves that added a new learner
 	took    time.Duration
 	fail    error
 }
 
-// newReplicas begins as a cluster of drives begins: rotated.
+// newFakeReplicas assigns replicas to drives round-robin, as in a newly formed cluster.
 func newReplicas(t *testing.T, groups, factor int, drives []id.Drive) *replicas {
 	r := &replicas{t: t, ill: map[uint32]bool{}, moving: map[uint32]bool{}, learner: map[uint32]id.Drive{}, took: 3 * time.Second}
 	for g := range groups {
@@ -61,7 +61,7 @@ func (r *replicas) all(context.Context) map[uint32][]id.Drive {
 	return all
 }
 
-// count is how many moves there were.
+// moveCount returns the number of moves attempted.
 func (r *replicas) count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func (r *replicas) counts() map[id.Drive]int {
 	return n
 }
 
-// at is what one node sees, which leads the groups of which led holds.
+// leaderView implements Groups for a node that leads the groups for which led returns true.
 type at struct {
 	*replicas
 	led func(uint32) bool
@@ -119,14 +119,14 @@ func (a at) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
 		a.begun++
 	}
 	a.mu.Unlock()
-	for begin := time.Now(); time.Since(begin) < a.took && a.led(g); { // a snapshot
+	for begin := time.Now(); time.Since(begin) < a.took && a.led(g); { // simulate the snapshot transfer
 		time.Sleep(100 * time.Millisecond)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.moving[g] = false
 	switch {
-	case !a.led(g): // another leader came in the middle, and finds the learner
+	case !a.led(g): // leadership changed during the move; the learner remains
 		return replica.ErrNotLeader
 	case a.fail != nil:
 		delete(a.learner, g)
@@ -144,7 +144,7 @@ func (w *world) names() (names []id.Drive) {
 	return names
 }
 
-// manyGroups gives the metadata as many groups as a cluster has; none has data.
+// manyGroups reports as many groups as a real cluster has. None of them has data.
 type manyGroups struct{ upkeep.Metadata }
 
 func (manyGroups) Groups() uint32 { return 16 }
@@ -152,7 +152,7 @@ func (m manyGroups) Ask(ctx context.Context, _ uint32, q *metapb.Query) (*metapb
 	return m.Metadata.Ask(ctx, 1, q)
 }
 
-// leaders starts a Rebalancer on each of n nodes, which lead every n-th group.
+// startLeaders starts a Rebalancer on each of n nodes. Each node leads every nth group.
 func (w *world) leaders(r *replicas, n int) (all []*Rebalancer, stop func()) {
 	var stops []func()
 	for i := range n {
@@ -177,16 +177,16 @@ func spreadOfCounts(counts map[id.Drive]int, drives []id.Drive) (lo, hi int) {
 	return lo, hi
 }
 
-// TestReplicasLevelWhenANodeJoins: with little more moves than the new drives have in the end; and then
-// they rest, however long one waits. Nothing moves in a cluster as it begins.
+// A newly formed cluster needs no moves. After a node joins, the number of moves must be close to
+// the number of replicas that it receives, and the moves must then stop.
 func TestReplicasLevelWhenANodeJoins(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
 		nodes, drives, factor int
-		planned               bool // they begin as placement would have it, not rotated
+		planned               bool // start from ReplicaPlan instead of round-robin
 	}{{4, 1, 3, false}, {4, 1, 3, true}, {4, 2, 7, false}, {4, 2, 7, true}, {6, 1, 5, false}, {8, 4, 5, true}} {
 		if testing.Short() && c.nodes*c.drives > 4 {
-			continue // ten times as long under the race detector
+			continue // takes ten times as long under the race detector
 		}
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, erasure.Scheme{K: 2, M: 2}, c.nodes, c.drives)
@@ -221,7 +221,7 @@ func TestReplicasLevelWhenANodeJoins(t *testing.T) {
 	}
 }
 
-// spreadNames are the drives in an order in which neighbours are on other nodes.
+// interleavedDriveIDs returns the drive IDs ordered so that adjacent drives are on different nodes.
 func (w *world) spreadNames(nodes int) (names []id.Drive) {
 	all := w.names()
 	per := len(all) / nodes
@@ -233,7 +233,7 @@ func (w *world) spreadNames(nodes int) (names []id.Drive) {
 	return names
 }
 
-// TestReplicasLeaveANodeThatIsDrained: and the drives are retired after that and not before.
+// The drives must be retired only after their replicas have moved.
 func TestReplicasLeaveANodeThatIsDrained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 2)
@@ -258,13 +258,13 @@ func TestReplicasLeaveANodeThatIsDrained(t *testing.T) {
 			}
 			return retired && w.record(drained[1]).State == metapb.Drive_RETIRED
 		})
-		if n := r.count(); n < need || n > need+4 { // a few more, to level
+		if n := r.count(); n < need || n > need+4 { // allow a few extra moves for balancing
 			t.Errorf("%d moves, %d replicas had to", n, need)
 		}
 	})
 }
 
-// TestAGroupThatIsNotWholeLosesNoMember: and a move that fails is tried again.
+// No replica of a degraded group may move. Failed moves must be retried.
 func TestAGroupThatIsNotWholeLosesNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
@@ -292,8 +292,7 @@ func TestAGroupThatIsNotWholeLosesNoMember(t *testing.T) {
 	})
 }
 
-// TestReplicasFollowTheSpread: when zones appear that the replicas do not use, they move although the
-// drives are level.
+// When zones are added, replicas must move to use them even if the drives are balanced.
 func TestReplicasFollowTheSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 6, 1)
@@ -319,8 +318,8 @@ func TestReplicasFollowTheSpread(t *testing.T) {
 	})
 }
 
-// TestAReplicaNeverMovesCloserToTheOthers, unless it must leave its drive; nor onto a drive that has one or
-// takes none.
+// A move from a staying drive must not increase crowding. Its target must accept replicas and must
+// not already be a member.
 func TestAReplicaNeverMovesCloserToTheOthers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 3)
@@ -364,8 +363,8 @@ func TestAReplicaNeverMovesCloserToTheOthers(t *testing.T) {
 	}
 }
 
-// TestAPlanIsSoundWhateverTheDrives: for random clusters and records a move never goes to a drive that has
-// a shard of the data, or takes none; carried out, nothing is left that could be moved.
+// A planned move must never target a drive that has a shard of the data or does not accept shards.
+// After the plan is applied, no possible move may remain.
 func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	w := newWorld(t, erasure.Scheme{K: 4, M: 2}, 5, 3)
@@ -384,7 +383,7 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 		p := newPlanner(f, f.Takes)
 		ref := refs[rng.IntN(len(refs))]
 		ref.Drives = slices.Clone(ref.Drives)
-		for i := range ref.Drives { // from wherever shards were put at some time
+		for i := range ref.Drives { // start from a random placement
 			for d := w.names()[rng.IntN(15)]; ; d = w.names()[rng.IntN(15)] {
 				if !slices.Contains(ref.Drives[:i], d) {
 					ref.Drives[i] = d

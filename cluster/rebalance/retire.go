@@ -13,22 +13,26 @@ import (
 )
 
 const (
-	// lateAfter is when a retired drive is checked once more. Nodes with an outdated view may have written to it while it was
-	// retired, and have committed by then. Longer writes leave it out of their records themselves.
+	// lateWriteCheckDelay is the time after retirement at which a drive is checked again for
+	// references. Nodes with a stale view may have written to the drive as it was retired, and
+	// those writes have committed by then. Longer writes omit the drive from their records.
 	lateAfter = time.Minute
-	// restFactor is how many times as long as it took there is no other look whether a drive is empty.
+	// emptyCheckBackoffFactor is the minimum delay between checks whether a drive is empty, as a
+	// multiple of the duration of the last check.
 	restFactor = 9
-	// lateUntil is when these checks end, also after a change of leaders.
+	// lateWriteCheckWindow is the time after retirement at which checks for late writes stop, even
+	// if the leader has changed.
 	lateUntil = time.Hour
 )
 
-// waiting is a drive that is to be retired: since when it was asked about, and until when it is not.
+// emptyCheckState holds the time of the first check whether a drive is empty, and the earliest time
+// for the next check.
 type waiting struct{ since, until time.Time }
 
 func (b *Rebalancer) retireLoop(ctx context.Context) {
-	last := map[id.Drive]uint32{}   // the group that named a drive last
-	waits := map[id.Drive]waiting{} // those that were not empty
-	sure := map[id.Drive]bool{}     // retired drives that were looked at once more
+	last := map[id.Drive]uint32{}   // the group last found to reference each drive
+	waits := map[id.Drive]waiting{} // drives that were not yet empty
+	sure := map[id.Drive]bool{}     // retired drives that passed the check for late writes
 	var next time.Time
 	for beat.Pause(ctx, b.cfg.poll) == nil {
 		if !b.leads(meta.SystemGroup) {
@@ -42,7 +46,8 @@ func (b *Rebalancer) retireLoop(ctx context.Context) {
 	}
 }
 
-// checkRetired marks a retired drive as lost if a record still names it. Repair then rebuilds its shards on other drives.
+// checkRetiredDrives marks a retired drive as lost if a record still references it. Repair then
+// rebuilds its shards on other drives.
 func (b *Rebalancer) checkRetired(ctx context.Context, sure map[id.Drive]bool) {
 	for _, d := range b.eye.Fleet().View.Drives {
 		age := b.cfg.Now().Sub(d.Changed)
@@ -62,9 +67,10 @@ func (b *Rebalancer) checkRetired(ctx context.Context, sure map[id.Drive]bool) {
 	}
 }
 
-// retireEmpty retires the drives that were to leave, or were lost, and that nothing names any more. Who leads the
-// system group asks all groups for it. That may be a walk through all records: so there is a while to the next one. But a drive that was
-// empty when it was removed is retired at once, and does not keep the next one from being removed.
+// retireEmptyDrives retires the draining and lost drives that are no longer referenced. It runs on
+// the leader of the system group and queries all groups. This can scan every record, so repeated
+// checks back off. The first check is immediate, so that a drive that is already empty does not
+// delay the next removal.
 func (b *Rebalancer) retireEmpty(ctx context.Context, last map[id.Drive]uint32, waits map[id.Drive]waiting) {
 	f := b.eye.Fleet()
 	version := f.View.Version
@@ -93,13 +99,13 @@ func (b *Rebalancer) retireEmpty(ctx context.Context, last map[id.Drive]uint32, 
 		waits[d.ID] = wait
 		switch {
 		case err != nil || !empty:
-		case lost: // it may register again by itself, unless an operator has removed it, perhaps just now
+		case lost: // The drive may register again unless an operator has removed it, so read the latest flag.
 			err = upkeep.SetState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, b.eye.Fleet().Removed(d.ID), metapb.Drive_RETIRED, metapb.Drive_GONE)
 			if err == nil {
 				b.cfg.Logger.Info("all data of a lost drive is rebuilt", "drive", d.ID)
-				return // the layout has changed, on which the others depend
+				return // the layout has changed, so the remaining checks would be stale
 			}
-		default: // removed: else it would register again
+		default: // mark the drive as removed, or it would register again
 			var now uint64
 			if now, err = upkeep.TakeOut(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, metapb.Drive_RETIRED, version); err == nil {
 				version = now
@@ -112,7 +118,7 @@ func (b *Rebalancer) retireEmpty(ctx context.Context, last map[id.Drive]uint32, 
 	}
 }
 
-// empty reports whether no record names a drive and no group has a replica there.
+// isDriveEmpty reports whether drive d has no referenced shards and no metadata replicas.
 func (b *Rebalancer) empty(ctx context.Context, d id.Drive, members map[uint32][]id.Drive, last map[id.Drive]uint32) (bool, error) {
 	if has, err := upkeep.HasReplica(members, b.cfg.Metadata.Groups(), d); has || err != nil {
 		return false, err

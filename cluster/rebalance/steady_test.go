@@ -15,13 +15,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestADriveThatIsNowAndThenFullStopsNoMoves: neither those of others, nor its own.
+// A drive that repeatedly fills up must not stall its own moves or the moves of other drives.
 func TestADriveThatIsNowAndThenFullStopsNoMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, scheme42, 3, 4)
 		w.fill(60, 30_000)
 		cfg := w.config()
-		cfg.recordsPerSecond = 2 // it fills up while a group is looked at
+		cfg.recordsPerSecond = 2 // slow enough that the drive fills up during a survey
 		b, stop := w.start(cfg)
 		defer stop()
 		w.until("at rest", settledNow(w, b))
@@ -40,7 +40,7 @@ func TestADriveThatIsNowAndThenFullStopsNoMoves(t *testing.T) {
 	})
 }
 
-// late is a body whose second half comes some time after the first.
+// stallingReader pauses halfway through its data.
 type late struct {
 	left, half int
 	wait       time.Duration
@@ -58,15 +58,16 @@ func (l *late) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestADrainEndsSoonAfterTheUploadsThatItFoundUnderWay: they name the drive when all groups were found without any shard there.
+// Uploads in flight at the start of a drain reference the drive only after all surveys have found
+// it empty.
 func TestADrainEndsSoonAfterTheUploadsThatItFoundUnderWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, scheme42, 3, 2) // each object has a shard on each drive
+		w := newWorld(t, scheme42, 3, 2) // each object has a shard on every drive
 		w.addNode(2)
 		d := w.layout.View().Drives[0].ID
 		cfg := w.config()
 		var empty atomic.Bool
-		cfg.Members = func(context.Context) map[uint32][]id.Drive { // which leave the drive last
+		cfg.Members = func(context.Context) map[uint32][]id.Drive { // the metadata replicas leave the drive last
 			m := map[uint32][]id.Drive{}
 			for g := range uint32(groupsOfTests + 1) {
 				if m[g] = []id.Drive{{99}}; !empty.Load() {

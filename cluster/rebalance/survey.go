@@ -12,8 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// survey counts what is to be moved in the first n of groups: in all, unless the batch is long before. It ends with an
-// error if one does not answer, or the cluster changes under it.
+// survey counts the shards to move in the given groups. It stops early if the batch becomes long,
+// and returns the number of groups surveyed. It returns an error if a group does not respond or the
+// cluster changes during the survey.
 func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key situation) (n int, found *tally, err error) {
 	found = newTally()
 	for b.looked = 0; n < len(groups) && !b.long(); n++ {
@@ -24,7 +25,7 @@ func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key situation)
 			return nil
 		})
 		switch {
-		case errors.Is(err, errNotLed): // its new leader surveys it
+		case errors.Is(err, errNotLed): // the new leader will survey it
 			delete(b.known, g)
 		case err != nil:
 			if ctx.Err() == nil && !errors.Is(err, errChanged) {
@@ -39,11 +40,14 @@ func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key situation)
 	return n, found, nil
 }
 
-// long reports whether the present batch has taken too long to begin it again.
+// isLongBatch reports whether the current batch has run too long to be worth restarting.
 func (b *Rebalancer) long() bool { return b.looked >= batchSeconds*b.cfg.recordsPerSecond }
 
-// walk calls fn for the data of a group, with a planner of the cluster as it is. seen is key, or none if the situation was
-// another meanwhile. That drives fill up or have room again does not end it, for that may go on for ever; in a long batch no change does.
+// scanGroup calls fn for each data record of a group, with a planner for the current cluster state.
+// It returns key, or the zero fingerprint if the state changed during the scan.
+//
+// A topology change aborts the scan unless the batch is long. Drives filling up or regaining free
+// space never abort it, because that can recur indefinitely.
 func (b *Rebalancer) walk(ctx context.Context, group uint32, key situation, fn func(*planner, fanout.Ref) error) (seen situation, err error) {
 	seen = key
 	err = upkeep.EachPage(ctx, b.cfg.Metadata, group, upkeep.ScanData(id.Drive{}), func(page []*metapb.DataRecord) error {
@@ -90,7 +94,7 @@ func (t *tally) count(p *planner, ref fanout.Ref) {
 		}
 	}
 	if plan.missing > 0 {
-		return // what repair does is not counted here
+		return // shards that repair will place are not counted
 	}
 	for _, d := range ref.Drives {
 		t.gain[d] -= size

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestTheNextLeaderGoesOnWithAMove that was begun: with the learner that is there, and at once.
+// The new leader must resume the move immediately, using the existing learner.
 func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
 	for what, change := range map[string]func(w *world){
 		"a node joins":       func(w *world) { w.addNode(1) },
@@ -33,7 +33,7 @@ func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
 			was := r.count()
 			change(w)
 			w.until(what+": a move has begun", func() bool { return r.count() > was })
-			time.Sleep(1050 * time.Millisecond) // one takes three seconds
+			time.Sleep(1050 * time.Millisecond) // a move takes three seconds
 			second.Store(true)
 			time.Sleep(3 * time.Second)
 			r.mu.Lock()
@@ -47,7 +47,7 @@ func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
 
 func drained(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }
 
-// stuck is a group whose moves never end.
+// stuckMoveGroups blocks moves in group 0 until they are canceled.
 type stuck struct{ at }
 
 func (s stuck) MoveReplica(ctx context.Context, g uint32, from, to id.Drive) error {
@@ -58,7 +58,7 @@ func (s stuck) MoveReplica(ctx context.Context, g uint32, from, to id.Drive) err
 	return ctx.Err()
 }
 
-// TestAMoveToADriveThatIsGoneHoldsUpNoOther for long.
+// A move to an offline drive is canceled soon, so that other groups can proceed.
 func TestAMoveToADriveThatIsGoneHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
@@ -67,12 +67,12 @@ func TestAMoveToADriveThatIsGoneHoldsUpNoOther(t *testing.T) {
 		cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versioned{w.meta, w.layout}}, stuck{at{r, func(uint32) bool { return true }}}, r.all
 		_, stop := w.start(cfg)
 		defer stop()
-		w.layout.set(w.names()[0], drained) // it has a replica of group 0
+		w.layout.set(w.names()[0], drained) // this drive has a replica of group 0
 		time.Sleep(20 * time.Second)
 		if r.count() > 0 {
 			t.Fatal("group 0 is the first, and is stuck")
 		}
-		for _, d := range w.names()[3:] { // one of them is the target
+		for _, d := range w.names()[3:] { // one of these is the target
 			w.layout.set(d, func(d *cluster.DriveView) { d.Alive = false })
 		}
 		time.Sleep(30 * time.Second)
@@ -82,7 +82,6 @@ func TestAMoveToADriveThatIsGoneHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange.
 func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
@@ -98,7 +97,7 @@ func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 		was = r.count()
 		w.addNode(1)
 		time.Sleep(2 * time.Second)
-		w.addNode(1) // the next drive of the same node would be the like
+		w.addNode(1) // equivalent to another drive of the same node registering
 		time.Sleep(2 * time.Second)
 		if begun() {
 			t.Error("it did not wait for drives that come one after the other")
@@ -113,14 +112,14 @@ func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.layout.set(w.names()[1], func(d *cluster.DriveView) { d.State, d.Alive = metapb.Drive_DRAINING, true })
 		time.Sleep(2 * time.Second)
-		w.addNode(1) // does not make it shorter
+		w.addNode(1) // must not shorten the delay
 		if time.Sleep(6 * time.Second); r.count() != moved {
 			t.Error("a change of a drive that was there was not waited for")
 		}
 	})
 }
 
-// twoKinds has few groups with data, and more without.
+// paddedGroups has a few groups with data, followed by empty ones.
 type twoKinds struct {
 	data interface {
 		Groups() uint32
@@ -137,7 +136,7 @@ func (m twoKinds) Ask(ctx context.Context, g uint32, q *metapb.Query) (*metapb.A
 	return m.data.Ask(ctx, g, q)
 }
 
-// TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt, either.
+// Progress must not report completion until the replicas have been surveyed too.
 func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, erasure.Scheme{K: 2, M: 2}, 5, 1)

@@ -30,7 +30,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// layout is a View that tests change.
+// fakeLayout provides a View that tests can modify.
 type layout struct {
 	mu   sync.Mutex
 	view *cluster.View
@@ -42,7 +42,7 @@ func (l *layout) View() *cluster.View {
 	return l.view
 }
 
-// change publishes a changed View.
+// update publishes a modified copy of the View.
 func (l *layout) change(edit func(v *cluster.View)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,19 +63,20 @@ func (l *layout) set(d id.Drive, edit func(d *cluster.DriveView)) {
 	})
 }
 
-// Place is the placer of writes: active drives that take shards.
+// Place implements object.Placer. It chooses among the drives that accept shards.
 func (l *layout) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	f := upkeep.NewFleet(l.View())
 	return placement.Choose(f.Candidates(f.Takes), data, n, f.View.Scheme.M)
 }
 
-// versioned has the groups take the layout's version for that of their own records, as it is where one is made of the other.
+// versionedMetadata makes the groups use the version of the fake layout. In production the two
+// match because the layout is derived from the groups.
 type versioned struct {
 	*records
 	layout *layout
 }
 
-type records = metatest.Groups // whose name is that of one of its methods
+type records = metatest.Groups // The alias avoids a conflict between the embedded field and the Groups method.
 
 func (m versioned) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	version := m.layout.View().Version
@@ -104,7 +105,7 @@ type world struct {
 	drives map[id.Drive]*nodetest.Drive
 	bodies map[string][]byte
 	rng    *rand.Rand
-	damage atomic.Int64 // shards that readers missed
+	damage atomic.Int64 // number of missing shards reported by readers
 	scheme erasure.Scheme
 }
 
@@ -131,7 +132,7 @@ func newWorld(t *testing.T, scheme erasure.Scheme, nodes, drives int) *world {
 	return w
 }
 
-// addNode adds a node with drives to the cluster.
+// addNode adds a node with the given number of drives.
 func (w *world) addNode(drives int) (names []id.Drive) {
 	n := id.Node{byte(len(w.layout.View().Nodes) + 1)}
 	w.layout.change(func(v *cluster.View) {
@@ -151,7 +152,7 @@ func (w *world) addNode(drives int) (names []id.Drive) {
 	return names
 }
 
-// fill puts n objects of about size bytes.
+// putObjects writes n objects of about size bytes each.
 func (w *world) fill(n, size int) {
 	w.t.Helper()
 	for range n {
@@ -168,7 +169,7 @@ func (w *world) fill(n, size int) {
 
 func (w *world) read(ctx context.Context, key string) error { return w.readLate(ctx, key, 0) }
 
-// readLate reads an object some time after it was looked up.
+// readAfterDelay looks up an object, waits, and then reads and verifies it.
 func (w *world) readLate(ctx context.Context, key string, wait time.Duration) error {
 	r, err := w.engine.Get(ctx, object.GetRequest{Bucket: "b", Key: key})
 	if err != nil {
@@ -195,7 +196,7 @@ func (w *world) readAll() {
 	}
 }
 
-// refs are all data there is.
+// refs returns the Ref of every data record.
 func (w *world) refs() (refs []fanout.Ref) {
 	w.t.Helper()
 	for g := uint32(1); g <= groupsOfTests; g++ {
@@ -209,7 +210,7 @@ func (w *world) refs() (refs []fanout.Ref) {
 	return refs
 }
 
-// bytesOn are the bytes of shards that records have on each drive.
+// bytesByDrive returns the total size of the referenced shards on each drive.
 func (w *world) bytesOn() map[id.Drive]int64 {
 	n := map[id.Drive]int64{}
 	for _, ref := range w.refs() {
@@ -220,7 +221,8 @@ func (w *world) bytesOn() map[id.Drive]int64 {
 	return n
 }
 
-// least is what must be moved from one distribution to another.
+// minMovedBytes returns the minimum number of bytes that must move to turn one distribution into
+// another.
 func least(before, after map[id.Drive]int64) (n int64) {
 	for d := range after {
 		n += max(0, after[d]-before[d])
@@ -228,8 +230,8 @@ func least(before, after map[id.Drive]int64) (n int64) {
 	return n
 }
 
-// census fails unless each shard that a record names is on its drive, and whole, and no data has two on one.
-// It returns the number of shards that no record names.
+// checkShards fails the test unless every referenced shard is intact on its drive, and no drive has
+// two shards of the same data. It returns the number of orphans.
 func (w *world) census() (orphans int) {
 	w.t.Helper()
 	want := 0
@@ -258,7 +260,7 @@ func (w *world) census() (orphans int) {
 	return have - want
 }
 
-// misplaced counts the shards that are not on a drive which placement chooses.
+// countMisplaced returns the number of shards on drives that placement does not select.
 func (w *world) misplaced() (n int) {
 	f := upkeep.NewFleet(w.layout.View())
 	stay := f.Candidates(func(d id.Drive) bool { return f.Fate(d) == upkeep.Stays })
@@ -278,7 +280,8 @@ func (w *world) config() Config {
 		Groups: restful{}, Members: restful{}.members}
 }
 
-// restful are groups that are led here, and have no reason to move: their one drive is none of the layout's.
+// staticGroups leads all groups. Their replicas never move, because they are on a drive outside the
+// layout.
 type restful struct{}
 
 func (restful) Leads(uint32) bool { return true }
@@ -298,7 +301,7 @@ func (restful) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
 	return errors.New("nothing is to move")
 }
 
-// start runs a Rebalancer until the returned function is called.
+// start runs a Rebalancer until stop is called.
 func (w *world) start(cfg Config) (b *Rebalancer, stop func()) {
 	w.t.Helper()
 	b, err := New(cfg)
@@ -315,7 +318,7 @@ func (w *world) start(cfg Config) (b *Rebalancer, stop func()) {
 	}
 }
 
-// until waits for something, for an hour of fake time at most.
+// waitFor polls cond until it returns true, for at most an hour of fake time.
 func (w *world) until(what string, is func() bool) {
 	w.t.Helper()
 	for range 3600 {
@@ -327,7 +330,8 @@ func (w *world) until(what string, is func() bool) {
 	w.t.Fatalf("an hour was not enough: %s", what)
 }
 
-// settled reports whether a survey of all groups found nothing to move, for the layout as it is.
+// isBalanced returns a condition that is true when an up-to-date survey of all groups has found
+// nothing to move.
 func settledNow(w *world, b *Rebalancer) func() bool {
 	return func() bool {
 		p := b.Progress()
@@ -338,5 +342,5 @@ func settledNow(w *world, b *Rebalancer) func() bool {
 // Full implements object.Placer.
 func (l *layout) Full() bool { return false }
 
-// Left implements object.Placer.
+// IsRetiredOrLost implements object.Placer.
 func (l *layout) Left(id.Drive) bool { return false }

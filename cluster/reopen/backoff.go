@@ -20,10 +20,10 @@ func nextBackoff(d time.Duration) time.Duration { return min(max(2*d, minBackoff
 // recovery records the last time that a drive was reopened after a transient error.
 type recovery struct {
 	at      time.Time
-	backoff time.Duration // the delay that preceded it
+	backoff time.Duration // delay before that reopen
 }
 
-// relapseBackoff returns how long to wait before reopening a drive that has just failed.
+// repeatedFailureBackoff returns how long to wait before reopening a drive that has just failed.
 func (o *Opener) relapseBackoff(d id.Drive) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()

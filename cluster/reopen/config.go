@@ -9,30 +9,34 @@ import (
 	"holdfast/node/drive"
 )
 
-// Drives are the open drives of this node, with the metadata replicas on them.
+// Drives manages the open drives of this node and the metadata replicas on them.
 type Drives interface {
-	// Find returns a drive, or nil if this node has not got it open.
+	// Find returns the drive with ID d, or nil if it is not open on this node.
 	Find(d id.Drive) *drive.Drive
-	// Release takes a drive and its replicas out of service. It returns replica.ErrClosed if the server is stopping.
+	// Release takes a drive and its replicas out of service. It returns replica.ErrClosed if the
+	// server is stopping.
 	Release(d id.Drive) error
-	// Reopen opens a drive that was released and closed, in the place of the old one, and starts replicas on it.
+	// Reopen opens a replacement for a drive that has been released and closed, and starts its
+	// replicas.
 	Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, error)
 }
 
-// Groups are the metadata groups; *replica.Host has them.
+// Groups provides access to the metadata groups. It is implemented by *replica.Host.
 type Groups interface {
-	// Spare returns why a group needs its replica on a drive; nil if it does not.
+	// CheckRemovable returns nil if the group can tolerate losing its replica on drive d, and
+	// otherwise an error that explains why not.
 	Spare(ctx context.Context, group uint32, d id.Drive) error
 }
 
-// Config is what an Opener works on. All fields are required.
+// Config holds the dependencies of an Opener. All fields are required.
 type Config struct {
 	Drives Drives
 	Groups Groups
-	// Fleet returns the state of all drives of the cluster, as far as this node knows, but for those that were given up.
+	// DriveStatuses returns this node's view of the status of all drives in the cluster, excluding
+	// lost drives.
 	Fleet func() []node.Status
-	// Serve puts an open drive into service, in place of the one with its ID.
+	// Serve puts an open drive into service, replacing the drive with the same ID.
 	Serve func(*drive.Drive)
-	// Logger takes what operators should know: each repair, its cause, and what it waits for.
+	// Logger receives a message for each repair, its cause and any reason for its delay.
 	Logger *slog.Logger
 }

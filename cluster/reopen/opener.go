@@ -14,43 +14,46 @@ import (
 	"holdfast/node/drive"
 )
 
-// Opener repairs the drives of this node. Its zero value collects suspicions until Start. Safe for concurrent use.
+// Opener repairs the drives of this node by reopening them. The zero value records suspect drives,
+// and processes them after Start is called. It is safe for concurrent use.
 type Opener struct {
 	cfg    Config
-	scheme atomic.Pointer[erasure.Scheme] // nil until the system group has told it
+	scheme atomic.Pointer[erasure.Scheme] // nil until loaded from the system group
 	healed atomic.Int64
 
 	life   context.Context // nil until Start
 	cancel context.CancelFunc
-	busy   chan struct{} // holds one while it is the turn of a drive
+	busy   chan struct{} // semaphore held while a drive is being reopened
 	work   sync.WaitGroup
 
 	mu        sync.Mutex
 	stopped   bool
-	suspected map[id.Drive]*task // are being handled, or wait for Start
+	suspected map[id.Drive]*task // tasks that are running or waiting for Start
 
 	recoveries map[id.Drive]recovery // guarded by mu
 }
 
-// task is the work on a suspected drive. One goroutine does it, and nobody else reopens that drive.
+// recoveryTask is the recovery of one suspect drive. It runs in a single goroutine, and no other
+// goroutine reopens that drive.
 type task struct {
 	drive id.Drive
 	since time.Time
 	done  chan struct{}
-	err   error // why the drive was not repaired; set before done is closed
+	err   error // reason the repair failed; set before done is closed
 
-	cause error                 // the damage that was found
-	group uint32                // the next to ask
-	retry time.Duration         // pause after the last failed reopening; 0: none has failed
-	again bool                  // it was suspected since the examination began; under Opener.mu
-	waits atomic.Pointer[error] // why a corrupt drive is not repaired yet
+	cause error                 // the corruption that was detected
+	group uint32                // next group to query
+	retry time.Duration         // delay after the last failed reopen; 0 if none has failed
+	again bool                  // the drive was reported again during this run; guarded by Opener.mu
+	waits atomic.Pointer[error] // reason the repair of a corrupt drive is delayed
 }
 
-// sparePatience is how long a scrub waits until the others can do without a corrupt drive, as when
-// another one was reopened just now and its replicas are still being rebuilt. The opener itself tries on, and says so as often.
+// maxRepairWait is how long a scrub waits for the repair of a corrupt drive. The repair can be
+// delayed, for example, while the replicas of another reopened drive are being rebuilt. The Opener
+// itself keeps retrying, and logs a warning at this interval.
 const sparePatience = 15 * time.Minute
 
-// Start begins to work, with the drives that were suspected before.
+// Start starts the Opener and processes the drives that have already been marked as suspect.
 func (o *Opener) Start(cfg Config) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -61,7 +64,7 @@ func (o *Opener) Start(cfg Config) {
 	}
 }
 
-// Stop ends what is under way and waits for it.
+// Stop cancels all repairs in progress and waits for them to return.
 func (o *Opener) Stop() {
 	o.mu.Lock()
 	o.stopped = true
@@ -72,13 +75,14 @@ func (o *Opener) Stop() {
 	o.work.Wait()
 }
 
-// SetScheme says what the drives hold: it decides how many of them writes need.
+// SetScheme sets the erasure coding scheme, which determines how many drives a write requires.
 func (o *Opener) SetScheme(s erasure.Scheme) { o.scheme.Store(&s) }
 
-// Healed returns how many drives were repaired since Start.
+// RepairCount returns the number of drives repaired since Start.
 func (o *Opener) Healed() int64 { return o.healed.Load() }
 
-// Waiting returns the corrupt drives that are not repaired yet, each with the reason.
+// PendingRepairs returns the corrupt drives that are waiting for repair, with the reason for each
+// delay.
 func (o *Opener) Waiting() map[id.Drive]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -91,10 +95,12 @@ func (o *Opener) Waiting() map[id.Drive]error {
 	return all
 }
 
-// Suspect has a drive examined, on which a replica found damage, or that went out. It does not block.
+// MarkSuspect schedules a check of a drive that has failed, or on which a replica detected
+// corruption. It does not block.
 func (o *Opener) Suspect(d id.Drive, _ error) { o.suspect(d, nil) }
 
-// suspect returns the task of a drive. found is damage that a verification has found, or nil.
+// ensureTask returns the recovery task for drive d, creating it if necessary. cause is the
+// corruption that a verification detected, or nil.
 func (o *Opener) suspect(d id.Drive, found error) *task {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -111,14 +117,14 @@ func (o *Opener) suspect(d id.Drive, found error) *task {
 	return t
 }
 
-// begin has a drive handled, between Start and Stop. The caller has the lock.
+// startTaskLocked runs t in a new goroutine if the Opener is running. The caller must hold o.mu.
 func (o *Opener) begin(t *task) {
 	if o.life != nil && !o.stopped {
 		o.work.Go(func() { o.handle(t) })
 	}
 }
 
-// handle does for a suspected drive what it needs.
+// runTask restores a suspect drive, and repeats if the drive was reported again in the meantime.
 func (o *Opener) handle(t *task) {
 	defer close(t.done)
 	for again := true; again; {
@@ -134,9 +140,10 @@ func (o *Opener) handle(t *task) {
 	}
 }
 
-// Examine verifies the metadata on a drive, and has it repaired if it is corrupt. It returns nil if the drive is sound in the end.
+// VerifyAndRepair verifies the metadata on a drive and repairs it if it is corrupt. It returns nil
+// if the metadata is intact afterwards.
 func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
-	found := verify(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for room
+	found := verify(ctx, o.cfg.Drives.Find(d)) // a scrub does not wait for a full drive
 	if !kind.Is(found, kind.Damaged) {
 		return found
 	}
@@ -151,7 +158,8 @@ func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
 	}
 }
 
-// verify reads the metadata on a drive. One without room is not read: it is opened again anyway.
+// verifyMetadata verifies the tables and the Raft log of a drive. It skips a drive that failed with
+// a recoverable error, because that drive will be reopened anyway.
 func verify(ctx context.Context, d *drive.Drive) error {
 	if d == nil || d.Recoverable() {
 		return nil

@@ -22,21 +22,21 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// patience is the longest that a test waits for one step.
+// stepTimeout is the maximum time that a test waits for one step.
 const patience = 2 * time.Minute
 
-// single is a node with one drive, and the only member of its cluster.
+// testNode is a single-node cluster with one drive.
 type single struct {
 	t       *testing.T
 	opener  Opener
-	served  chan *drive.Drive  // each that is put into service
-	refuse  func() error       // why the next Reopen fails, or nil
-	fs      vfs.FS             // of the drive
+	served  chan *drive.Drive  // receives each drive that is put into service
+	refuse  func() error       // returns the error for the next Reopen, or nil
+	fs      vfs.FS             // file system of the drive
 	others  []node.Status      // drives of other nodes
-	needed  error              // why groups need their replicas here
-	spare   func(uint32) error // the same, if set
-	asked   func()             // each time when that is asked
-	opened  func(*drive.Drive) // at the end of each Reopen
+	needed  error              // error returned by CheckRemovable
+	spare   func(uint32) error // overrides removalErr if set
+	asked   func()             // called on each call to CheckRemovable
+	opened  func(*drive.Drive) // called at the end of each Reopen
 	mu      sync.Mutex
 	current *drive.Drive
 }
@@ -124,7 +124,7 @@ func (s *single) next() *drive.Drive {
 
 func errFull() error { return kind.New(kind.Full, "a test says that there is no room") }
 
-// noSpace has a file system say that it is full.
+// noSpace is a fault that makes the file system report no free space.
 func noSpace(c vfs.Call) vfs.Fault {
 	if c.Op == vfs.OpSpace {
 		return vfs.Fault{Space: &vfs.Space{Total: 1 << 40}}
@@ -132,13 +132,13 @@ func noSpace(c vfs.Call) vfs.Fault {
 	return vfs.Fault{}
 }
 
-// TestScrubSkipsFullDrive: it neither waits for room nor opens the drive a second time.
+// The scrub must neither wait for free space nor open the drive a second time.
 func TestScrubSkipsFullDrive(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t)
 	s.start()
 	old := s.current
-	s.opener.busy <- struct{}{} // so the drive stays out
+	s.opener.busy <- struct{}{} // keeps the drive offline
 	old.Fail(errFull())
 	scrubbed := make(chan error, 1)
 	go func() { scrubbed <- s.opener.Examine(t.Context(), old.ID()) }()
@@ -156,7 +156,7 @@ func TestScrubSkipsFullDrive(t *testing.T) {
 	}
 }
 
-// TestFullDriveIsTriedAgain: others may take the room before the drive is open.
+// Other processes may use up the free space before the drive has opened.
 func TestFullDriveIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t)
@@ -167,7 +167,7 @@ func TestFullDriveIsTriedAgain(t *testing.T) {
 		}
 		return nil
 	}
-	s.current.Fail(errFull()) // before Start, which must not forget it
+	s.current.Fail(errFull()) // a failure before Start must still be handled
 	s.start()
 	for range 2 {
 		if d := s.next(); !d.OutOfRoom() {
@@ -182,7 +182,8 @@ func TestFullDriveIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestRoomIsThatOfTheDrive: with its file system and its reserve. A drive that is closed without room never opens again.
+// The free space check must use the drive's own file system and reserve. A drive that is closed
+// without free space never reopens.
 func TestRoomIsThatOfTheDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewFaulty(vfs.OS{}, nil)
@@ -198,7 +199,7 @@ func TestRoomIsThatOfTheDrive(t *testing.T) {
 	})
 }
 
-// corrupt changes bytes in the middle of the drive's raft log.
+// corruptRaftLog writes a Raft log and corrupts a byte in the middle of it.
 func (s *single) corrupt() {
 	s.t.Helper()
 	l, err := s.current.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
@@ -215,7 +216,7 @@ func (s *single) corrupt() {
 	s.flip()
 }
 
-// flip inverts a byte of the raft log: the second call undoes the first.
+// flipRaftLogByte inverts one byte of the Raft log. A second call restores it.
 func (s *single) flip() {
 	s.t.Helper()
 	files, err := filepath.Glob(filepath.Join(s.current.Status().Path, "raft", "*"))
@@ -236,7 +237,7 @@ func (s *single) flip() {
 	}
 }
 
-// TestDriveThatIsOutIsOpenedAgain: it serves nobody, so nobody can need it.
+// A failed drive serves no requests, so it is reopened without the consent of the groups.
 func TestDriveThatIsOutIsOpenedAgain(t *testing.T) {
 	s := newSingle(t)
 	s.start()
@@ -250,7 +251,7 @@ func TestDriveThatIsOutIsOpenedAgain(t *testing.T) {
 	}
 }
 
-// TestNeededDriveIsRepairedInTheEnd: also when the others need it for hours.
+// The drive must be repaired even if the groups need it for hours first.
 func TestNeededDriveIsRepairedInTheEnd(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -274,7 +275,7 @@ func TestNeededDriveIsRepairedInTheEnd(t *testing.T) {
 	})
 }
 
-// TestDriveThatWaitsHoldsUpNoOther: the opener is free while a corrupt drive serves on because the others need it.
+// A corrupt drive that has to stay in service must not hold the reopen slot.
 func TestDriveThatWaitsHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t)
@@ -296,7 +297,6 @@ func TestDriveThatWaitsHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// TestDriveOpensWhenThereIsRoom: one that had none at the start.
 func TestDriveOpensWhenThereIsRoom(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t)
@@ -320,7 +320,7 @@ func TestDriveOpensWhenThereIsRoom(t *testing.T) {
 	}
 }
 
-// TestDamageDuringRepairIsNotForgotten: a drive is suspected again before its repair has ended.
+// The drive is marked as suspect again before its repair has finished.
 func TestDamageDuringRepairIsNotForgotten(t *testing.T) {
 	s := newSingle(t)
 	opened, goOn := make(chan *drive.Drive, 2), make(chan struct{})

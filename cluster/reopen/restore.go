@@ -17,18 +17,22 @@ import (
 )
 
 const (
-	// sparePoll is how often a drive asks whether the others can do without it, on average. Two that refuse each other must not ask in step.
+	// readinessPollInterval is the average time between checks whether a drive can be closed.
+	// Jitter is added so that two drives that block each other do not poll in lockstep.
 	sparePoll = time.Second
-	// firstRetry and lastRetry bound the pause after a failed reopening, which doubles: the disk may be failing.
+	// minReopenBackoff and maxReopenBackoff limit the delay after a failed reopen. The delay
+	// doubles each time, because the disk may be failing.
 	firstRetry, lastRetry = 100 * time.Millisecond, 10 * time.Minute
-	// closePatience bounds the closing of a drive, whose database writes its memory out.
+	// closeTimeout is the timeout for closing a drive, which includes flushing its database.
 	closePatience = time.Minute
-	// turnLimit is how long a drive keeps the other drives of its node waiting: its disk may hang for ever. Two drives at the same time
-	// are safe, because each asks last whether the cluster can do without it.
+	// maxSlotHoldTime is how long one drive can block the reopening of the node's other drives,
+	// since its disk may hang forever. Reopening two drives concurrently is safe, because each
+	// checks just before closing that the cluster can tolerate it.
 	turnLimit = 2 * time.Minute
 )
 
-// restore brings a drive back that is corrupt or out of room. It gives up only where trying again cannot help.
+// restore returns a corrupt or full drive to service. It retries until it succeeds or encounters a
+// permanent error.
 func (o *Opener) restore(ctx context.Context, t *task) error {
 	old := o.cfg.Drives.Find(t.drive)
 	if t.cause == nil {
@@ -58,7 +62,8 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 			t.waits.Store(&err)
 		}
 		if corrupt && t.retry == 0 && time.Since(warned) > sparePatience {
-			if !warned.IsZero() && verify(ctx, old) == nil && old.Failed() == nil { // it was misread, or the file is gone
+			// The corruption was a transient read error, or the file has been deleted.
+			if !warned.IsZero() && verify(ctx, old) == nil && old.Failed() == nil {
 				return nil
 			}
 			warned = time.Now()
@@ -70,10 +75,11 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 	}
 }
 
-// try reopens a drive if it may. A pause says that it is to be tried again, and the error why. While a drive waits, others may be repaired.
+// tryReopen reopens a drive if that is currently safe. A nonzero retryAfter means that the caller
+// should retry, and err gives the reason. Other drives can be repaired in the meantime.
 func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time.Duration, err error) {
 	poll := sparePoll/2 + rand.N(sparePoll)
-	if old.Recoverable() { // this also keeps reopenings half a second apart
+	if old.Recoverable() { // this also keeps reopens at least half a second apart
 		if err := old.AwaitRoom(ctx); drive.Temporary(err) {
 			return poll, err
 		} else if err != nil {
@@ -88,18 +94,19 @@ func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time
 		return 0, err
 	}
 	defer end()
-	if t.retry == 0 { // else it is closed already
-		if err := verify(ctx, old); !kind.Is(err, kind.Damaged) && !old.Recoverable() { // one reading is not enough to give up replicas
+	if t.retry == 0 { // after a failed attempt the drive is already closed
+		// confirm the corruption before discarding replicas
+		if err := verify(ctx, old); !kind.Is(err, kind.Damaged) && !old.Recoverable() {
 			return 0, err
 		}
 	}
-	if why := o.needed(ctx, t, old); why != nil { // to verify it took a while
+	if why := o.needed(ctx, t, old); why != nil { // check again, because the verification can take a while
 		return poll, why
 	}
 	switch err = o.reopen(ctx, old, t.cause); {
 	case err == nil, ctx.Err() != nil, lasts(err):
 		return 0, err
-	case kind.Is(err, kind.Full) && old.OutOfRoom(): // the next try waits for room
+	case kind.Is(err, kind.Full) && old.OutOfRoom(): // the next attempt waits for free space
 		t.retry = firstRetry
 	default:
 		t.retry = min(max(2*t.retry, firstRetry), lastRetry)
@@ -108,7 +115,8 @@ func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time
 	return t.retry, err
 }
 
-// turn waits until no other drive of the node is being reopened.
+// acquireSlot blocks until no other drive on this node is being reopened. The slot is released by
+// calling release, or after maxSlotHoldTime.
 func (o *Opener) turn(ctx context.Context) (end func(), err error) {
 	select {
 	case o.busy <- struct{}{}:
@@ -120,13 +128,14 @@ func (o *Opener) turn(ctx context.Context) (end func(), err error) {
 	}
 }
 
-// lasts reports whether a drive failed to open for a reason that time does not cure.
+// isPermanent reports whether err is an open error that retrying cannot fix.
 func lasts(err error) bool {
 	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrForeign, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 
-// needed returns why the others cannot do without the drive now; nil if they can. One that is out serves nobody until it is opened again.
+// checkSafeToClose returns nil if the cluster can tolerate closing the drive now, and otherwise the
+// reason why not. A failed drive is always safe to close, because it serves no requests.
 func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	if old.Failed() != nil {
 		return nil
@@ -136,7 +145,8 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 		return errors.New("the cluster's scheme is not known yet")
 	}
 	others := slices.DeleteFunc(o.cfg.Fleet(), func(st node.Status) bool { return st.ID == t.drive })
-	missing, writable := max(len(others), scheme.Shards()-1, scheme.K), 0 // the fleet lacks drives that are not open
+	// DriveStatuses omits drives that are not open
+	missing, writable := max(len(others), scheme.Shards()-1, scheme.K), 0
 	for _, st := range others {
 		if !st.Out {
 			missing--
@@ -145,10 +155,12 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 			writable++
 		}
 	}
-	if want := scheme.WriteQuorum(); writable < want && missing > 0 { // if none is missing, waiting brings no more
+	// waiting only helps if an offline drive can return
+	if want := scheme.WriteQuorum(); writable < want && missing > 0 {
 		return fmt.Errorf("%d other drives take writes, %d are needed for scheme %s", writable, want, scheme)
 	}
-	// A group that lets a drive go lets no other go for some seconds. So the one that refused last is asked first.
+	// After a group allows one drive to close, it rejects other drives for a few seconds. To avoid
+	// needless reservations, start with the group that rejected the last request.
 	for range meta.DefaultGroups + 1 {
 		if err := o.cfg.Groups.Spare(ctx, t.group, t.drive); err != nil {
 			return err
@@ -158,8 +170,8 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	return nil
 }
 
-// reopen takes the drive out of service, closes it, opens it and puts it back. When that fails the drive stays out, and its
-// status says why.
+// reopen takes a drive out of service, closes it, opens it again and returns it to service. On
+// failure the drive stays offline, and its status reports the reason.
 func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) error {
 	d, path, begin, log := old.ID(), old.Status().Path, time.Now(), o.cfg.Logger
 	corrupt := kind.Is(cause, kind.Damaged)
@@ -182,7 +194,7 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	}
 	if err != nil {
 		old.Fail(fmt.Errorf("its metadata is corrupt, and it could not be opened again: %w", err))
-		o.cfg.Serve(old) // refuses everything, and tells why
+		o.cfg.Serve(old) // the failed drive rejects all requests with this error
 		return err
 	}
 	o.cfg.Serve(fresh)

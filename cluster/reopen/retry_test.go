@@ -17,7 +17,8 @@ import (
 	"holdfast/node/drive"
 )
 
-// newCorrupt is a node whose drive is corrupt and not yet suspected. Another node takes writes.
+// newCorruptNode returns a node whose drive is corrupt but not yet marked as suspect. Another node
+// has a writable drive.
 func newCorrupt(t *testing.T, fs vfs.FS) (*single, id.Drive) {
 	t.Helper()
 	s := newSingleOn(t, fs)
@@ -27,7 +28,8 @@ func newCorrupt(t *testing.T, fs vfs.FS) (*single, id.Drive) {
 	return s, s.current.ID()
 }
 
-// TestWaitingDriveSurvivesFullFileSystem: a corrupt drive waits for the others, goes out for want of room, and comes back with the room.
+// A corrupt drive runs out of space while it waits for repair. It must recover once space is
+// available.
 func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewFaulty(vfs.OS{}, nil)
@@ -46,7 +48,7 @@ func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
 	})
 }
 
-// TestFailedOpeningIsTriedAgain: whatever the error was, unless time does not cure it.
+// Every error except a permanent one must be retried.
 func TestFailedOpeningIsTriedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
@@ -80,7 +82,7 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestDriveWaitsOnlyForMissingDrives: where all others respond, writes would never do better without it.
+// If all other drives are online, waiting cannot increase the number of writable drives.
 func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 	well, full, out := node.Status{}, node.Status{ReadOnly: true}, node.Status{Out: true}
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +110,8 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 	})
 }
 
-// TestWaitingDriveReservesNoOtherGroup: a group that lets a drive go lets no other go for some seconds.
+// After a group allows one drive to close, it rejects other drives for a few seconds, so needless
+// queries must be avoided.
 func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, d := newCorrupt(t, vfs.OS{})
@@ -134,7 +137,8 @@ func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 	})
 }
 
-// TestWaitingDriveIsReported: by Waiting until it is repaired, and by scrubs, of which only the first waits.
+// PendingRepairs and scrubs report the drive until it is repaired. Only the first scrub waits for
+// the repair.
 func TestWaitingDriveIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, d := newCorrupt(t, vfs.OS{})
@@ -158,7 +162,7 @@ func TestWaitingDriveIsReported(t *testing.T) {
 	})
 }
 
-// TestDriveThatWasMisreadStopsWaiting: the others never can do without it.
+// The corruption disappears while the groups still need the drive.
 func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, d := newCorrupt(t, vfs.OS{})
@@ -174,8 +178,8 @@ func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
 	})
 }
 
-// TestDriveComesBackWheneverRoomGoes: others take the room again after any number of looks at it, also between the opener's and
-// that of the drive which closes. The drive stayed out for good then.
+// The file system fills up again after a varying number of free space checks, including between the
+// Opener's check and the one in Close. The drive must not stay offline permanently.
 func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 	slowtest.Integration(t)
 	for _, corrupt := range []bool{false, true} {
@@ -190,7 +194,7 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 				} else {
 					old.Fail(errFull())
 				}
-				time.Sleep(2 * time.Second) // what the drive knows of its room is old now
+				time.Sleep(2 * time.Second) // let the drive's cached free space expire
 				var seen atomic.Int32
 				fs.Decide(func(c vfs.Call) vfs.Fault {
 					if c.Op == vfs.OpSpace && seen.Add(1) > looks {
@@ -212,7 +216,8 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 	}
 }
 
-// TestDriveThatClosesSlowlyComesBack: it is given up for a while, not for good. One that is out has only seconds for each try.
+// A drive that is slow to close goes offline only temporarily. A failed drive gets only a few
+// seconds per attempt.
 func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
 	for _, out := range []error{nil, errors.New("its replicas have met the damage")} {
 		synctest.Test(t, func(t *testing.T) {
@@ -225,7 +230,7 @@ func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
 				}
 				return vfs.Fault{}
 			})
-			go func() { // Close waits for it
+			go func() { // Close waits for this write
 				spec := node.Spec{K: 1, BlockLen: 1 << 20, Length: 1 << 20}
 				spec.Data[0] = 1
 				if w, err := old.Create(t.Context(), spec); err == nil {

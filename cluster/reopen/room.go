@@ -9,8 +9,9 @@ import (
 	"holdfast/node/drive"
 )
 
-// OpenWhenRoom opens a drive that was full or failed with a transient error at the start, and puts
-// it into service. It waits for free space and retries transient errors. It does not block.
+// OpenInBackground opens a drive that was full or failed with a transient error at startup, and
+// puts it into service. It returns immediately, and waits for free space and retries transient
+// errors in the background.
 func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*drive.Drive, error)) {
 	o.work.Go(func() {
 		for backoff := time.Duration(0); ; {

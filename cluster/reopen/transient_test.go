@@ -12,7 +12,7 @@ func TestDriveIsReopenedOnlyAfterTransientError(t *testing.T) {
 	for cause, want := range map[error]bool{
 		fmt.Errorf("open: %w", syscall.EMFILE):         true,
 		fmt.Errorf("mmap: %w", syscall.ENOMEM):         true,
-		fmt.Errorf("open: %s", syscall.ENFILE.Error()): true, // Badger and Raft keep only the text
+		fmt.Errorf("open: %s", syscall.ENFILE.Error()): true, // Badger and Raft preserve only the error text
 		fmt.Errorf("write: %w", syscall.EIO):           false,
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The disk of another drive hangs while that one has the turn. This drive is still opened again.
+// Another drive hangs while it holds the reopen slot. This drive must still be reopened.
 func TestHungDriveLosesItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSingle(t)

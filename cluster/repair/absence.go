@@ -13,15 +13,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// absences is for how long this process has seen drives absent. Only time in which it looked counts:
-// a process that was paused, or a clock that was put forward, finds nobody absent for having slept
-// itself. It begins anew with each start.
+// downtimeTracker records how long this process has observed each drive to be offline. Only time
+// during which the process was polling counts, so a pause of the process or a clock jump does not
+// cause drives to be marked as lost. The durations are reset on restart.
 type absences struct {
 	for_ map[id.Drive]time.Duration
-	last time.Time // of the last look
+	last time.Time
 }
 
-// maxGap is how much one look may add, in intervals.
+// maxGapIntervals is the maximum downtime that one check can add, in multiples of pollInterval.
 const maxGap = 3
 
 func (r *Repairer) watchLoop(ctx context.Context) {
@@ -30,7 +30,8 @@ func (r *Repairer) watchLoop(ctx context.Context) {
 	}
 }
 
-// watch takes in who is absent, and gives up drives, and forgets fronts, that were for too long.
+// checkOfflineMembers updates the downtime of all drives. It marks drives as lost, and removes
+// front nodes, if they have been offline for too long.
 func (r *Repairer) watch(ctx context.Context) {
 	f := r.fleet()
 	r.observe(f)
@@ -51,8 +52,8 @@ func (r *Repairer) watch(ctx context.Context) {
 	}
 }
 
-// forgetFront takes a front off the list whose return nobody should wait for. If it was cut off, it is known again by its
-// gossip when it is back.
+// removeFrontNode removes an unreachable front node from the layout, so that other nodes stop
+// waiting for it. If the node was only partitioned, gossip registers it again when it reconnects.
 func (r *Repairer) forgetFront(ctx context.Context, n *cluster.NodeView) {
 	cmd := cluster.ForgetFront(n.ID[:])
 	cmd.NowMs = r.cfg.Now().UnixMilli()
@@ -70,7 +71,8 @@ func (r *Repairer) observe(f *upkeep.Fleet) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := &r.absent
-	passed := max(0, min(now.Sub(a.last), maxGap*interval)) // the first look adds it to nobody
+	// On the first check no drive is tracked yet, so the value is unused.
+	passed := max(0, min(now.Sub(a.last), maxGap*interval))
 	a.last = now
 	for i := range f.View.Drives {
 		d := f.View.Drives[i].ID
@@ -86,14 +88,14 @@ func (r *Repairer) observe(f *upkeep.Fleet) {
 	}
 }
 
-// awayFor is for how long a drive was seen absent, until now.
+// downtime returns how long drive d has been observed to be offline.
 func (r *Repairer) awayFor(d id.Drive) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.absent.for_[d]
 }
 
-// repairAfter is the cluster's setting, else that of the configuration.
+// repairAfter returns the cluster-wide setting if there is one, and Config.RepairAfter otherwise.
 func (r *Repairer) repairAfter() time.Duration {
 	if f := r.fleet(); f.View.Settings.GetRepairAfterMs() > 0 {
 		return time.Duration(f.View.Settings.GetRepairAfterMs()) * time.Millisecond
@@ -101,15 +103,17 @@ func (r *Repairer) repairAfter() time.Duration {
 	return r.cfg.RepairAfter
 }
 
-// giveUp writes down that a drive is gone, so that its shards are rebuilt elsewhere. Where there are too
-// few other drives for that it would only make the drive's shards stale: then it is waited for.
+// markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
+// are too few other drives, it only logs a warning, because marking the drive would merely make its
+// shards stale.
 func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
 	if !f.Rebuilds(d) {
 		r.say(d, "a drive is absent, and its shards cannot be rebuilt: add a drive, or bring it back", "path", f.Drive(d).Status.Path,
 			"for", r.awayFor(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
 		return
 	}
-	// One that was to be emptied stays out when it returns; the state that this says of it is expected.
+	// A draining drive must stay removed if it comes back. The update is conditional on the state
+	// read here.
 	state := f.Drive(d).State
 	err := upkeep.SetState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d, state == metapb.Drive_DRAINING, metapb.Drive_GONE, state)
 	switch {
@@ -122,11 +126,13 @@ func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
 	}
 }
 
-// warnStale says what becomes of a drive of this node that the cluster has given up: nothing goes to it,
-// and the sweep deletes what it held as soon as no record names it. Until then it may be all that some data is rebuilt from.
+// warnRemovedDrive logs instructions for a local drive that was removed from the cluster. Such a
+// drive receives no new shards, and the sweep deletes its shards once they are unreferenced. Until
+// then they may be the only source for a rebuild.
 func (r *Repairer) warnStale(f *upkeep.Fleet, d id.Drive) {
 	v := f.Drive(d)
-	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 { // one that was given up for its absence registers again
+	// A drive that was marked as lost only for being offline registers again.
+	if !v.Local || !v.Alive || !v.Removed || v.State == metapb.Drive_RETIRED && v.Status.Shards == 0 {
 		return
 	}
 	if v.State != metapb.Drive_RETIRED {
@@ -137,7 +143,7 @@ func (r *Repairer) warnStale(f *upkeep.Fleet, d id.Drive) {
 		"path", v.Status.Path)
 }
 
-// sayAgain is how long a warning about a drive is not repeated.
+// warningInterval is the minimum time between repetitions of a warning about a drive.
 const sayAgain = time.Hour
 
 type warning struct {

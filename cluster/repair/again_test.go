@@ -7,7 +7,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// meanwhile has something happen before repairs are acknowledged.
+// beforeAckHook calls a function once, before a repair is acknowledged.
 type meanwhile struct {
 	Metadata
 	do func()
@@ -21,7 +21,7 @@ func (m *meanwhile) Apply(ctx context.Context, group uint32, cmd *metapb.Command
 	return m.Metadata.Apply(ctx, group, cmd)
 }
 
-// TestDamageThatIsReportedWhileARepairIsAcknowledgedIsRepaired: another node has found it, in the same data.
+// Another node reports new damage to the same data while its repair is being acknowledged.
 func TestDamageThatIsReportedWhileARepairIsAcknowledgedIsRepaired(t *testing.T) {
 	w := newWorld(t, 6)
 	data := w.shards(w.drives[0])[0].Data

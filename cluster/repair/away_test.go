@@ -7,12 +7,12 @@ import (
 	"holdfast/object"
 )
 
-// TestDrivesThatComeUpSlowlyCostNothing: everything that repairs or cleans runs while one drive after the other
-// appears. What is not there yet is no evidence that it is gone.
+// All repair and cleanup tasks run while the drives come online one by one. A drive that has not
+// appeared yet must not be treated as lost.
 func TestDrivesThatComeUpSlowlyCostNothing(t *testing.T) {
-	w := newWorld(t, 7) // one more than there are shards: there is somewhere to go for what seems to be missing
+	w := newWorld(t, 7) // one spare drive, so that a needless rebuild would have a target
 	l := w.layout
-	for _, d := range w.drives { // a heal was under way when the power went
+	for _, d := range w.drives { // simulate a repair interrupted by a power failure
 		for _, s := range w.shards(d) {
 			must(t, w.repair.keeper().QueueRepair(t.Context(), s.Data.Group(), [][]byte{s.Data[:]}))
 		}
@@ -27,7 +27,7 @@ func TestDrivesThatComeUpSlowlyCostNothing(t *testing.T) {
 		w.repair.look(t.Context())
 		suspects = w.repair.sweep(t.Context(), suspects)
 		for g := uint32(1); g <= w.meta.Groups(); g++ {
-			_, _ = w.repair.reap(t.Context(), g) // it may say that it cannot
+			_, _ = w.repair.reap(t.Context(), g) // errors are expected while drives are offline
 		}
 		w.pass(w.repair, time.Minute)
 	}
@@ -45,7 +45,8 @@ func TestDrivesThatComeUpSlowlyCostNothing(t *testing.T) {
 	}
 }
 
-// TestWhatWasDeletedWhileADriveWasAwayGoesFromItToo: it neither comes back nor stays for ever.
+// Objects deleted while a drive is offline must not reappear, and their shards must eventually be
+// deleted from it.
 func TestWhatWasDeletedWhileADriveWasAwayGoesFromItToo(t *testing.T) {
 	w := newWorld(t, 6)
 	away := w.drives[2]

@@ -6,7 +6,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A garbage record whose placement cannot be read is taken off the list with the others. The orphan sweep finds its shards.
+// A garbage record with an unreadable placement is removed from the list like any other. The orphan
+// sweep deletes its shards.
 func TestBadGarbageRecordStopsNoPage(t *testing.T) {
 	w := newWorld(t, 6)
 	data := w.refs()[0].Data

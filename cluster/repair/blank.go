@@ -1,12 +1,15 @@
 package repair
 
-// blanks remembers which lists of groups were empty, and how much each group had applied by then: until it applies
-// more, its list is as empty as it was, and asking would only cost a round of heartbeats. Each loop has its own.
+// emptyListCache maps each group whose list was empty to its applied index at that time. The list
+// stays empty until the group applies another entry, so a query would only waste a round of
+// heartbeats. Each loop has its own cache.
 type blanks map[uint32]uint64
 
-// look calls list, which returns how many are on the list of a group, unless it is known to be empty.
+// scanUnlessEmpty calls list, which returns the length of the group's list, unless the list is
+// known to be empty.
 func (b blanks) look(groups Groups, group uint32, list func() (int64, error)) (int64, error) {
-	term, applied := groups.Led(group) // first, so that what comes in meanwhile is looked at the next time
+	// Read the index first, so that entries added during the scan trigger another scan.
+	term, applied := groups.Led(group)
 	if was, known := b[group]; known && term != 0 && was == applied {
 		return 0, nil
 	}

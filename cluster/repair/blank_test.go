@@ -41,7 +41,7 @@ func TestAnEmptyListIsNotAskedForUntilItsGroupHasAppliedMore(t *testing.T) {
 			step.then()
 		}
 	}
-	// What comes onto the list while it is looked at.
+	// Add an entry to the list during a scan.
 	delete(b, 2)
 	_, _ = b.look(g, 2, func() (int64, error) { g.applied++; return 0, nil })
 	if !look(2, 1, nil) {

@@ -22,7 +22,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// layout is a View that tests change.
+// fakeLayout provides a View that tests can modify.
 type layout struct {
 	mu   sync.Mutex
 	view cluster.View
@@ -50,12 +50,12 @@ func gone(d *cluster.DriveView)  { d.State = metapb.Drive_GONE }
 func dead(d *cluster.DriveView)  { d.Alive = false }
 func alive(d *cluster.DriveView) { d.Alive = true }
 
-// groups lead some groups here and have members.
+// fakeGroups implements Groups with configurable leadership and members.
 type groups struct {
 	mu      sync.Mutex
 	led     map[uint32]bool
-	applied uint64 // by all of them
-	quiet   bool   // nothing more is applied
+	applied uint64 // shared by all groups
+	quiet   bool   // stops the applied index from advancing
 	status  replica.Status
 	moves   []move
 }
@@ -101,7 +101,8 @@ func (l *layout) add(n cluster.NodeView, d cluster.DriveView) {
 	l.view.Nodes, l.view.Drives = append(l.view.Nodes, n), append(l.view.Drives, d)
 }
 
-// leadingAll leads all groups, whose members are on the second drive.
+// leadAllGroups returns a fakeGroups that leads every group, each with one member on the second
+// drive.
 func (w *world) leadingAll() *groups {
 	g := leading()
 	for n := range w.meta.Groups() + 1 {
@@ -130,7 +131,7 @@ func (w *world) state(d id.Drive) metapb.Drive_State {
 	return 0
 }
 
-// pass lets time go by as the watch sees it.
+// advanceMonitor advances the clock by d, running the offline check at every poll interval.
 func (w *world) pass(r *Repairer, d time.Duration) {
 	for ; d > 0; d -= interval {
 		w.clock.pass(interval)
@@ -138,14 +139,14 @@ func (w *world) pass(r *Repairer, d time.Duration) {
 	}
 }
 
-// TestAnAbsentDriveIsWaitedFor: its shard is not rebuilt, and neither is another one of the same data, which could not be compared. What waits
-// is not read again and again.
+// The shard on an offline drive is not rebuilt. Neither is another shard of the same data, because
+// the result could not be verified. The postponed data must not be read repeatedly.
 func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 	w := newWorld(t, 7)
 	l := w.layout
 	var victim int
 	var data node.Shard
-	for i, d := range w.drives { // of data that has a shard on drive 0 as well
+	for i, d := range w.drives { // find data that also has a shard on drive 0
 		for _, s := range w.shards(d) {
 			if i > 0 && slices.ContainsFunc(w.shards(w.drives[0]), func(o node.Shard) bool { return o.Data == s.Data }) {
 				victim, data = i, s
@@ -183,8 +184,8 @@ func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 	w.census()
 }
 
-// TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup: after the time of the settings, as seen by a process
-// that was awake; its shards go to others, and it is retired when nothing names it.
+// A drive is marked as lost after the configured time, not counting pauses of the process. Its
+// shards are then rebuilt on other drives until no record references it.
 func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
 	w := newWorld(t, 7)
 	l := w.layout
@@ -222,7 +223,8 @@ func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
 	}
 }
 
-// TestAFrontThatStaysAwayIsForgotten: nobody has to remove it by hand, and no change of a bucket waits for it for ever.
+// An unreachable front node is removed automatically, so that bucket changes do not wait for it
+// forever.
 func TestAFrontThatStaysAwayIsForgotten(t *testing.T) {
 	w := newWorld(t, 6)
 	l := w.layout
@@ -247,7 +249,7 @@ func TestAFrontThatStaysAwayIsForgotten(t *testing.T) {
 	}
 }
 
-// TestADriveThatCannotBeReplacedIsWaitedFor: to give it up would only make its shards stale.
+// Without a spare drive, marking a drive as lost would only make its shards stale.
 func TestADriveThatCannotBeReplacedIsWaitedFor(t *testing.T) {
 	w := newWorld(t, 6)
 	l := w.layout
@@ -264,7 +266,7 @@ func TestADriveThatCannotBeReplacedIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestADriveThatFlapsIsNotGivenUp: absences do not add up.
+// Separate periods of downtime must not accumulate.
 func TestADriveThatFlapsIsNotGivenUp(t *testing.T) {
 	w := newWorld(t, 7)
 	l := w.layout
@@ -285,7 +287,6 @@ func TestADriveThatFlapsIsNotGivenUp(t *testing.T) {
 	}
 }
 
-// TestNodesShareTheWork: each group's queue is worked by who leads it, and by nobody else.
 func TestNodesShareTheWork(t *testing.T) {
 	w := newWorld(t, 6)
 	for i := range 20 {
@@ -305,7 +306,7 @@ func TestNodesShareTheWork(t *testing.T) {
 		nodes[dropped%3].Damage(s, w.drives[2].Status().ID, nil)
 		dropped++
 	}
-	for _, r := range nodes { // reports go to the groups' queues, wherever they are led
+	for _, r := range nodes { // reports reach a group's queue regardless of its leader
 		for g := range w.meta.Groups() {
 			must(t, r.queueReports(t.Context(), g+1))
 		}
@@ -325,11 +326,11 @@ func TestNodesShareTheWork(t *testing.T) {
 	w.census()
 }
 
-// TestNodesShareTheScrub: each looks at its groups, wherever they are led and the shards are.
+// Each node scrubs its assigned groups, regardless of where their leaders and shards are.
 func TestNodesShareTheScrub(t *testing.T) {
 	w := newWorld(t, 6)
 	l := w.layout
-	for n := range l.view.Nodes { // each in its turn is the one that works; the last one is away
+	for n := range l.view.Nodes { // act as each node in turn; the last one is offline
 		for i := range l.view.Nodes {
 			l.view.Nodes[i].Local, l.view.Nodes[i].Alive = i == n, i < 5
 		}
@@ -358,8 +359,8 @@ func TestSweepWalksTheDrivesOfThisNodeAlone(t *testing.T) {
 	}
 }
 
-// TestADriveThatReturnsAfterItWasGivenUpIsCleared: of what records still name nothing is lost, what they
-// do not name goes after two questions.
+// Shards on a lost drive are kept while records reference them. Unreferenced shards are deleted
+// after two checks.
 func TestADriveThatReturnsAfterItWasGivenUpIsCleared(t *testing.T) {
 	w := newWorld(t, 7)
 	l := w.layout
@@ -384,8 +385,7 @@ func TestADriveThatReturnsAfterItWasGivenUpIsCleared(t *testing.T) {
 	w.readAll()
 }
 
-// TestASwapIsForTheWholeRecord: when any shard of the data was moved meanwhile, the repair is not
-// entered, and what it made is left to the sweep.
+// A swap must fail if any shard of the data has moved since the record was read.
 func TestASwapIsForTheWholeRecord(t *testing.T) {
 	w := newWorld(t, 8)
 	var rec *metapb.DataRecord
@@ -408,20 +408,19 @@ func TestASwapIsForTheWholeRecord(t *testing.T) {
 		return upkeep.Swap(t.Context(), w.meta, 1, old, []upkeep.Move{{Index: i, To: to}})
 	}
 	must(t, swap(0, free[0]))
-	must(t, swap(0, free[0])) // said again
+	must(t, swap(0, free[0])) // idempotent
 	if err := swap(1, free[0]); !kind.Is(err, kind.Conflict) {
 		t.Fatalf("two shards of one data ID went to one drive: %v", err)
 	}
 }
 
-// TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack.
 func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
-	const heard = "given up, and takes part" // its disk hangs, and heartbeats need none
+	const heard = "given up, and takes part" // its disk is hung, but heartbeats need no disk
 	for what, c := range map[string]struct {
 		change func(*cluster.DriveView)
-		lost   bool // the drive says that it lost the replica
+		lost   bool // the drive reports that it lost the replica
 		after  time.Duration
-		moves  string // "" no, "same" drive, "other"
+		moves  string // expected target: "" (no move), "same" or "other"
 	}{
 		"just absent":                {dead, false, 10 * time.Second, ""},
 		"absent for long":            {dead, false, 20 * time.Minute, "other"},
@@ -447,7 +446,7 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 		l.set(name, c.change)
 		since := map[member]time.Time{}
 		w.repair.lookAtReplicas(t.Context(), since)
-		g.led[0] = false // nobody gives drives up here
+		g.led[0] = false // prevent the drive from being marked as lost
 		w.pass(w.repair, c.after)
 		w.repair.lookAtReplicas(t.Context(), since)
 		var got string
@@ -465,8 +464,7 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 	}
 }
 
-// TestAReplicaIsRebuiltWhereTheLastLeaderBegan: a move that another leader has begun is gone on with, and not
-// begun anew on another drive.
+// A move started by a previous leader is resumed rather than restarted on another drive.
 func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
 	for _, n := range []int{5, 6} { // the two drives without a replica
 		for _, takes := range []bool{true, false} {
@@ -492,7 +490,6 @@ func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
 	}
 }
 
-// TestAReplicaGoesWhereItIsFurthestFromTheOthers.
 func TestAReplicaGoesWhereItIsFurthestFromTheOthers(t *testing.T) {
 	w := newWorld(t, 9)
 	l := w.layout
@@ -502,7 +499,7 @@ func TestAReplicaGoesWhereItIsFurthestFromTheOthers(t *testing.T) {
 	l.view.Nodes = l.view.Nodes[:3]
 	f := upkeep.NewFleet(l.View())
 	name := func(i int) id.Drive { return w.drives[i].Status().ID }
-	// Members on nodes 1, 1, 2, 3, 3; the one on node 2 is lost.
+	// The members are on nodes 1, 1, 2, 3 and 3. The member on node 2 is lost.
 	members := []id.Drive{name(0), name(1), name(3), name(6), name(7)}
 	for group := range uint32(17) {
 		to, ok := upkeep.ReplicaTarget(f.Candidates(func(d id.Drive) bool { return d != name(3) }), group, members, name(3))

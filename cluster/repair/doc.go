@@ -1,31 +1,37 @@
-// Package repair rebuilds what was lost, and deletes what is not needed any more.
+// Package repair rebuilds lost shards and metadata replicas, and deletes shards that are no longer
+// needed. It runs six loops:
 //
-//	reaper    deletes the shards of data on the groups' garbage lists: after Config.ReclaimAfter, in which a
-//	          request that has found the version begins to read it, and when no request reads it any more, or after a day
-//	worker    takes data IDs from the groups' repair queues, from lost drives and from the scrub,
-//	          looks at all k+m shards, rebuilds what is missing and swaps it in
-//	scrub     has the drives verify every shard of the groups' data, and compares the shards with each other
-//	sweep     deletes shards that no group knows: asked twice, a grace period apart
+//	reaper    deletes the shards of data on the garbage lists. It waits for Config.ReclaimAfter, so
+//	          that pending reads can start, and then for up to a day until all reads have finished
+//	worker    takes data IDs from the repair queues, from lost drives and from the scrub, checks
+//	          all k+m shards, rebuilds the missing ones and swaps them in
+//	scrub     verifies every shard on its drive, and compares the shards of each data ID
+//	sweep     deletes shards that two queries, a grace period apart, show to be unreferenced
 //	replicas  moves metadata replicas off lost drives
-//	watch     gives up drives that are absent for too long
+//	monitor   marks drives as lost when they have been offline for too long
 //
-// In a cluster, the node that leads a group works its queues. Each node scrubs its share of the groups, and sweeps its own
-// drives. The node that leads the system group gives drives up. So no two nodes do the same work.
+// No two nodes of a cluster do the same work. The leader of a group processes its queues. Each node
+// scrubs its share of the groups and sweeps its own drives. The leader of the system group marks
+// drives as lost.
 //
-// The worker gives the groups turns of a few seconds, so that a rebuild of days holds up nothing else. Data of a lost drive that no other
-// drive can take is counted, and is neither queued nor read until one can. The scrub and the sweep save their positions in the system
-// group, and go on there after a restart.
+// The worker processes each group for a few seconds at a time, so a rebuild that takes days does
+// not delay other work. If no drive can receive the shards of a lost drive, the affected data is
+// counted, but not queued or read, until a drive becomes available. The scrub and the sweep save
+// their positions in the system group and resume after a restart.
 //
-// All of them are queues in front of the one primitive "shard i of data ID d from drive a to drive
-// b". All are idempotent: two processes that do the same at once waste work and harm nothing,
-// because a swap is conditional on what its proposer saw and a rebuilt shard equals the lost one.
+// All loops build on one primitive: moving shard i of data ID d from drive a to drive b. They are
+// idempotent. Concurrent repairs of the same data waste work but are safe, because a swap is
+// conditional on the record that its proposer read, and a rebuilt shard is identical to the lost
+// one.
 //
-// With exactly k shards to read, a rebuilt shard cannot be verified, and a wrong source would make it wrong. So only repair does that, and waits for absent
-// drives, which may bring more shards, but no longer than Config.RepairAfter. Then redundancy counts more, even if a drive that returns later
-// is outvoted.
+// A shard that is rebuilt from exactly k others cannot be verified, and is corrupt if any source is
+// corrupt. Only this package performs such rebuilds. It first waits up to Config.RepairAfter for
+// offline drives that could supply another shard. After that, restoring redundancy takes priority,
+// even though a drive that returns later may be outvoted.
 //
-// Nothing is ever deleted for want of evidence: an unreachable group or drive stops the step.
+// Nothing is deleted on incomplete information. If a group or drive is unreachable, the step is
+// aborted.
 //
-// A drive that hangs holds up what it was asked, and nothing else: who waits for it gives up after a while, and
-// passes it over until it lets go (upkeep.Held).
+// A hung drive blocks only the operations issued to it. Callers time out, and skip the drive until
+// those operations return (see upkeep.Held).
 package repair

@@ -16,14 +16,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// restart replaces the Repairer, as a restart or another leader does.
+// restart replaces the Repairer to simulate a restart or a leader change.
 func (w *world) restart() {
 	var err error
 	w.repair, err = New(w.repair.cfg)
 	must(w.t, err)
 }
 
-// healDeeply has everything decided and rebuilt, and fails unless all objects are whole then.
+// deepScrubAndRepair runs deep scrubs and repairs, and fails the test unless all objects end up
+// intact.
 func (w *world) healDeeply() {
 	w.t.Helper()
 	for range 3 {
@@ -38,7 +39,8 @@ func (w *world) healDeeply() {
 	w.readAll()
 }
 
-// TestAWaitForADecisionIsNoWaitForADrive: data with a wrong shard and a missing one has been put off for long when a drive is away for a moment.
+// Data with one corrupt and one missing shard has long been postponed when a drive briefly goes
+// offline. The rebuild must still wait for that drive.
 func TestAWaitForADecisionIsNoWaitForADrive(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -66,7 +68,8 @@ func TestAWaitForADecisionIsNoWaitForADrive(t *testing.T) {
 	w.healDeeply()
 }
 
-// TestWhatIsLeftOfARottenShardIsCompared: shard 0 has a flipped bit in its first stripe, shard 5 is missing, and the third stripe has a wrong block.
+// Shard 0 has a flipped bit in its first stripe, shard 5 is missing, and the third stripe has a
+// silently corrupted block.
 func TestWhatIsLeftOfARottenShardIsCompared(t *testing.T) {
 	for _, wrong := range []int{1, 0} {
 		w := newWorld(t, 6)
@@ -104,13 +107,14 @@ func (w *world) rot(ref fanout.Ref, wrong int) {
 	}
 }
 
-// TestAScrubEndsAlthoughDataIsLost: no repetition would read more.
+// A scrub that finds lost data counts as complete, because repeating it would not read any more.
 func TestAScrubEndsAlthoughDataIsLost(t *testing.T) {
 	for _, deep := range []bool{false, true} {
 		w := newWorld(t, 6)
 		w.readObjects()
 		refs := w.refs()
-		must(t, upkeep.Swap(t.Context(), w.meta, 1, refs[0], []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}})) // given up
+		// abandon three shards
+		must(t, upkeep.Swap(t.Context(), w.meta, 1, refs[0], []upkeep.Move{{Index: 0}, {Index: 1}, {Index: 2}}))
 		for _, d := range w.drives[:3] {
 			for _, s := range w.shards(d) {
 				if s.Data == refs[1].Data {
@@ -126,7 +130,7 @@ func TestAScrubEndsAlthoughDataIsLost(t *testing.T) {
 	}
 }
 
-// TestDamagedObjectsAreCountedUntilADeepScrubFindsNone: neither an ordinary scrub nor a restart says anything about them.
+// Neither a regular scrub nor a restart may reset the count of corrupt objects.
 func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -163,7 +167,8 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 	})
 }
 
-// TestFindingsStandWhileTheNextScrubRuns, which may take days to come to them.
+// Findings must be reported while the next scrub runs, because it can take days to reach the
+// affected data.
 func TestFindingsStandWhileTheNextScrubRuns(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -182,7 +187,7 @@ func TestFindingsStandWhileTheNextScrubRuns(t *testing.T) {
 	}
 }
 
-// TestNoObjectIsCalledDamagedWhileRightShardsAreAway: two shards are wrong, and one of the four right ones cannot be read.
+// Two shards are corrupt, and one of the four intact shards is unreadable.
 func TestNoObjectIsCalledDamagedWhileRightShardsAreAway(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -195,7 +200,8 @@ func TestNoObjectIsCalledDamagedWhileRightShardsAreAway(t *testing.T) {
 	w.healDeeply()
 }
 
-// TestARepairThatWaitsForADecisionSaysSo, and goes on as soon as there is one.
+// A repair with unidentified corrupt shards is counted as disputed, and resumes as soon as they are
+// identified.
 func TestARepairThatWaitsForADecisionSaysSo(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -219,7 +225,7 @@ func TestARepairThatWaitsForADecisionSaysSo(t *testing.T) {
 	}
 }
 
-// leaderless refuses to queue repairs while it is set.
+// leaderlessMetadata rejects QueueRepair commands while enabled.
 type leaderless struct {
 	Metadata
 	is *bool
@@ -232,7 +238,7 @@ func (m leaderless) Apply(ctx context.Context, group uint32, c *metapb.Command) 
 	return m.Metadata.Apply(ctx, group, c)
 }
 
-// TestDamageIsRememberedUntilItIsQueued, whether the scrub found it or a reader.
+// The test covers reports from both the scrub and a reader.
 func TestDamageIsRememberedUntilItIsQueued(t *testing.T) {
 	for _, byScrub := range []bool{true, false} {
 		w, refuses := newWorld(t, 6), true

@@ -6,25 +6,25 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// fleet is the cluster's drives now.
+// driveSet returns the current state of the cluster's drives.
 func (r *Repairer) fleet() *upkeep.Fleet { return r.eye.Fleet() }
 
-// isLost reports whether a drive will not come back with its shards.
+// isLost reports whether drive d and its shards are permanently gone.
 func (r *Repairer) isLost(d id.Drive) bool { return r.fleet().Fate(d) == upkeep.Lost }
 
-// isRetired reports whether a drive is lost, and no record should name it any more.
+// isRetired reports whether drive d is retired, in which case no record should reference it.
 func (r *Repairer) isRetired(d id.Drive) bool {
 	v := r.fleet().Drive(d)
 	return v != nil && v.State == metapb.Drive_RETIRED
 }
 
-// reachable reports whether a drive can be asked.
+// reachable reports whether drive d can serve requests.
 func (r *Repairer) reachable(d id.Drive) bool {
 	drive, ok := r.cfg.Drives.Drive(d)
 	return ok && !drive.Status().Out
 }
 
-// takes reports whether a drive can be given a shard or a replica that was elsewhere.
+// acceptsShards reports whether drive d can receive a relocated shard or replica.
 func (r *Repairer) takes(d id.Drive) bool {
 	return r.reachable(d) && !r.held.By(d) && r.fleet().Takes(d)
 }

@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// refs are the references of all data records.
+// refs returns the Ref of every data record.
 func (w *world) refs() (refs []fanout.Ref) {
 	w.t.Helper()
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
@@ -29,13 +29,13 @@ func (w *world) refs() (refs []fanout.Ref) {
 	return refs
 }
 
-// named reports whether a record names a drive.
+// isReferenced reports whether any record references drive d.
 func (w *world) named(d id.Drive) bool {
 	w.t.Helper()
 	return slices.ContainsFunc(w.refs(), func(r fanout.Ref) bool { return slices.Contains(r.Drives, d) })
 }
 
-// giveUp has drives given up.
+// markLost marks the given drives as lost.
 func (w *world) giveUp(l *layout, drives ...id.Drive) {
 	w.t.Helper()
 	for _, d := range drives {
@@ -45,8 +45,8 @@ func (w *world) giveUp(l *layout, drives ...id.Drive) {
 	w.repair.cfg.Groups = leading(0, 1, 2, 3)
 }
 
-// TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew: four of a data ID's six drives are given up, and with 4+2
-// two may be missing. Of the four one is really gone, and another has lost a shard.
+// Four of the six drives of a data ID are marked as lost, although 4+2 tolerates only two. Of those
+// four, one is offline and another has lost its shard.
 func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
 	w := newWorld(t, 12)
 	l := w.layout
@@ -73,7 +73,7 @@ func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
 	w.readAll()
 }
 
-// TestARecordThatNamesALostDriveLateIsRepaired: a shard was on its way there when the drive was given up.
+// A shard was being written to the drive when it was marked as lost.
 func TestARecordThatNamesALostDriveLateIsRepaired(t *testing.T) {
 	w := newWorld(t, 8)
 	l := w.layout
@@ -92,7 +92,7 @@ func TestARecordThatNamesALostDriveLateIsRepaired(t *testing.T) {
 	w.readAll()
 }
 
-// TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore: what it holds may still be needed.
+// The data on a removed drive may be needed until the drive is retired.
 func TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore(t *testing.T) {
 	w := newWorld(t, 8)
 	l := w.layout
@@ -112,7 +112,7 @@ func TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore(t *testing.T) {
 	}
 }
 
-// TestDataThatWasGivenUpKeepsNoDrive: too few shards of it are named, and then one more drive is removed.
+// A data record references too few shards for a rebuild, and then another of its drives is lost.
 func TestDataThatWasGivenUpKeepsNoDrive(t *testing.T) {
 	w := newWorld(t, 12)
 	ref := w.refs()[0]

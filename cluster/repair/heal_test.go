@@ -18,7 +18,7 @@ import (
 	"holdfast/object"
 )
 
-// interrupted does something before the n-th shards are rebuilt, or between their rebuilding and what follows from it.
+// rebuildHooks calls before and after around each rebuild, passing the number of the call.
 type interrupted struct {
 	Shards
 	mu            sync.Mutex
@@ -40,7 +40,8 @@ func (s *interrupted) Rebuild(ctx context.Context, ref fanout.Ref, missing []int
 	return err
 }
 
-// putEdges writes bodies of 0 to 4 blocks, and a byte less and more: what is padded is where heals went wrong elsewhere.
+// putBoundarySizes writes objects of 0 to 4 blocks, plus or minus one byte. Padding is a common
+// source of rebuild bugs.
 func (w *world) putEdges() {
 	block := erasure.LongBlockLen(4)
 	for n := range 5 {
@@ -57,7 +58,7 @@ func (w *world) putEdges() {
 	}
 }
 
-// heal looks until nothing is left to do; time passes for what was put off.
+// repairUntilIdle runs the worker until it is idle, advancing the clock past any backoff.
 func (w *world) heal() {
 	w.t.Helper()
 	for range 20 {
@@ -70,7 +71,8 @@ func (w *world) heal() {
 	w.t.Fatalf("not healed after 20 looks: %+v", w.repair.Stats())
 }
 
-// readWithout reads everything while two drives are out, so that each shard on the others counts.
+// readWithout reads all objects with drives a and b offline, so that every remaining shard is
+// needed.
 func (w *world) readWithout(a, b int) {
 	w.t.Helper()
 	for _, i := range []int{a, b} {
@@ -80,7 +82,7 @@ func (w *world) readWithout(a, b int) {
 	w.readAll()
 }
 
-// written counts the shards that were begun on all drives.
+// countShardWrites returns the number of shard writes started on all drives.
 func (w *world) written() (n int) {
 	for _, d := range w.drives {
 		n += d.Calls(nodetest.Create)
@@ -88,12 +90,13 @@ func (w *world) written() (n int) {
 	return n
 }
 
-// TestASecondFaultDuringAHealIsHealedToo: a drive has lost all its shards; while they are rebuilt another fault
-// strikes. In the end every shard is there and right, and another heal writes nothing.
+// A second fault occurs while the shards of an emptied drive are being rebuilt. All shards must end
+// up intact, and a further repair must write nothing.
 func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
 	slowtest.Integration(t)
 	broken := errors.New("input/output error")
-	// What is unfinished must be on the queues; what was whole when it was looked at takes a scrub to be missed.
+	// Unfinished repairs must stay queued. Damage to data that was already checked is found only by
+	// another scrub.
 	unfinished := map[string]bool{"the new drive does not commit": true, "the new drive is out": true}
 	for name, strike := range map[string]func(w *world) (mend func()){
 		"another drive loses its shards": func(w *world) func() {
@@ -158,8 +161,8 @@ func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
 	}
 }
 
-// TestAHealBringsNothingBackThatIsDeleted: objects are deleted, and their shards reclaimed, while they are
-// rebuilt on another drive or on their own.
+// Objects are deleted and reclaimed while their shards are being rebuilt, either in place or on
+// another drive.
 func TestAHealBringsNothingBackThatIsDeleted(t *testing.T) {
 	for name, moved := range map[string]bool{"in place": false, "on another drive": true} {
 		t.Run(name, func(t *testing.T) {
@@ -194,7 +197,7 @@ func TestAHealBringsNothingBackThatIsDeleted(t *testing.T) {
 			if !deleted {
 				t.Fatal("nothing was rebuilt")
 			}
-			if moved { // at once, and not only when the sweep comes
+			if moved { // the new shards must be deleted without waiting for the sweep
 				w.census()
 			}
 			w.repair.scrub(t.Context(), false)
@@ -211,7 +214,7 @@ func TestAHealBringsNothingBackThatIsDeleted(t *testing.T) {
 				t.Errorf("listed: %+v, %v", page, err)
 			}
 			body := bytes.Repeat([]byte{1}, 20_000)
-			w.put("a", body) // and the name can be used again
+			w.put("a", body) // the key must be reusable
 			w.bodies = map[string][]byte{"a": body}
 			w.readAll()
 		})

@@ -11,8 +11,8 @@ import (
 	"holdfast/object"
 )
 
-// TestNoSweepTakesAWriteThatADriveHoldsUp: a drive hangs in the commit of an upload that took an hour and a half, and
-// the sweep comes by as often as it does. What is acknowledged can be read.
+// A drive hangs in the commit of a 90-minute upload while the sweep runs at its normal interval.
+// The acknowledged object must be readable.
 func TestNoSweepTakesAWriteThatADriveHoldsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -40,7 +40,7 @@ func TestNoSweepTakesAWriteThatADriveHoldsUp(t *testing.T) {
 	})
 }
 
-// trickle yields 20 kB a minute.
+// slowReader returns 20 kB per minute.
 type trickle struct{ io.Reader }
 
 func (s *trickle) Read(p []byte) (int, error) {

@@ -12,8 +12,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestLostShardsAreRebuiltWhileAnotherDriveHangs: of the same data, too, when that drive has hung for RepairAfter; and once a drive is known
-// to hang nothing waits for it again.
+// Data with a shard on a hung drive is rebuilt once the drive has hung for RepairAfter. Nothing
+// waits for a drive that is known to be hung.
 func TestLostShardsAreRebuiltWhileAnotherDriveHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -49,7 +49,7 @@ func TestLostShardsAreRebuiltWhileAnotherDriveHangs(t *testing.T) {
 	})
 }
 
-// TestADriveThatHangsOnWritingHoldsUpNoOther: shards of the same data are rebuilt on the drives that are well.
+// Other shards of the same data are still rebuilt on the healthy drives.
 func TestADriveThatHangsOnWritingHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -79,7 +79,7 @@ func TestADriveThatHangsOnWritingHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// TestTheSweepAndTheScrubPassOverADriveThatHangs: orphans on the others are deleted, damage there is found.
+// The sweep still deletes orphans, and the scrub still finds corruption, on the other drives.
 func TestTheSweepAndTheScrubPassOverADriveThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -106,7 +106,7 @@ func TestTheSweepAndTheScrubPassOverADriveThatHangs(t *testing.T) {
 	})
 }
 
-// orphan puts a shard on a drive that no record names.
+// writeOrphan writes an unreferenced shard to d.
 func (w *world) orphan(d *nodetest.Drive) {
 	w.t.Helper()
 	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))

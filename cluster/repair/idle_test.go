@@ -12,7 +12,7 @@ import (
 	"holdfast/node/sketch"
 )
 
-// Another node has put data on a queue. The leader is not idle while it works on that.
+// The leader must not report idle while it repairs data that another node has queued.
 func TestNotIdleWhileQueueIsWorked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 1)
@@ -30,7 +30,7 @@ func TestNotIdleWhileQueueIsWorked(t *testing.T) {
 	})
 }
 
-// gap lacks shard 0 of all data.
+// missingFirstShard reports shard 0 of all data as missing.
 type gap struct{ *crowd }
 
 func (g gap) Look(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
@@ -40,13 +40,13 @@ func (g gap) Look(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch)
 	return g.crowd.Look(ctx, ref, i, to)
 }
 
-// Scripts wait for a scrub, and then for full redundancy. So a node is not idle from the moment at which its scrub finds damage
-// until each leader has had to look at its queue.
+// Scripts wait for a scrub and then for full redundancy. A node must therefore not be idle from the
+// moment its scrub finds damage until every leader has had time to poll its queue.
 func TestNotIdleAfterScrubFoundDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 20)
 		w.repair.cfg.Shards, c.slow = gap{c}, time.Second
-		w.repair.cfg.Groups = leading(0) // others lead
+		w.repair.cfg.Groups = leading(0) // other nodes lead the object groups
 		w.looks(1)
 		var scrub sync.WaitGroup
 		scrub.Go(func() { w.repair.scrub(t.Context(), false) })

@@ -12,51 +12,57 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// queue is what the worker knows of the repair queue of a group led here; Repairer.mu guards it. A pass over the queue may take
-// days, so it is made in turns.
+// queueState is the worker's progress through the repair queue of a group that this node leads. A
+// pass over the queue can take days, so it is split into batches. It is guarded by Repairer.mu.
 type queue struct {
-	after  []byte    // the last data ID that the pass has looked at; nil between passes
-	passes int       // that have ended
-	kept   int64     // data IDs that the pass has left on the queue
-	length int64     // after the last turn; an estimate during a pass
-	busy   bool      // the last turn repaired much, and the next follows at once
-	next   time.Time // no turn begins before
+	after  []byte    // last data ID visited in this pass; nil between passes
+	passes int       // number of completed passes
+	kept   int64     // data IDs that this pass has left on the queue
+	length int64     // as of the last batch; an estimate during a pass
+	busy   bool      // the last batch was productive, so the next one starts immediately
+	next   time.Time // earliest start of the next batch
 
-	// postponed are data IDs that could not be repaired for now: a drive is missing that may come back, or that has to be bought. They
-	// are not looked at in each pass, for a look reads every shard; they are when the set of drives changes, and now and then.
+	// postponed holds the data IDs that cannot be repaired until a drive returns or is added.
+	// Checking them reads every shard, so they are not retried in each pass, but only with backoff
+	// or when the set of drives changes.
 	postponed map[string]delay
-	// The overflow is what postponed has no room for: of this pass, and of the one before.
+	// overflow and prevOverflow summarize the data IDs that did not fit into postponed during this
+	// pass and the previous one.
 	overflow, overflowBefore overflow
-	// givenUp and givenUpBefore count the given-up data IDs that this pass and the previous one retained.
+	// abandoned and prevAbandoned count the abandoned data IDs that this pass and the previous one
+	// left on the queue.
 	givenUp, givenUpBefore int64
 }
 
 type delay struct {
-	since time.Time // from when it waits for a comparison; zero: it does not
+	since time.Time // start of the wait for a shard to verify against; zero if not waiting
 	until time.Time
 	last  time.Duration
-	pass  int    // the last that met it
-	mark  uint64 // under which it was looked at
-	why   error  // errLost, errStuck, errAwaited, erasure.ErrContradiction or nil
+	pass  int    // last pass that visited the entry
+	mark  uint64 // queue mark at the last attempt
+	why   error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrContradiction or nil
 }
 
 type overflow struct {
-	since time.Time // of data that waits for a comparison; zero: there is none
+	since time.Time // start of the wait for a shard to verify against; zero if no data is waiting
 	lost  int64
-	bytes int64 // read in this turn
+	bytes int64 // bytes read in this batch
 }
 
 const (
 	firstDelay = 2 * time.Second
 	maxDelay   = 5 * time.Minute
-	// stuckDelay is for data that only lacks a drive. It ends with a new drive or a new report, but reports of 0.2.0 have no mark to tell them by.
+	// noTargetRecheckInterval is how often data that only lacks a target drive is checked again. A
+	// new drive or damage report normally ends the wait sooner, but reports from 0.2.0 carry no
+	// mark and cannot be recognized as new.
 	stuckDelay = 24 * time.Hour
-	// maxPostponed bounds what is remembered of all groups together.
+	// maxPostponed is the maximum number of postponed data IDs tracked across all groups.
 	maxPostponed = 100_000
 )
 
-// recall begins a look: when other drives take shards than before, nothing is put off any more. Data of groups that are
-// led elsewhere now is forgotten: their leader may repair it.
+// refreshQueues prepares the queues for a worker iteration. It resets all backoffs if the set of
+// writable drives has changed. It discards the state of groups that this node no longer leads,
+// because the new leader may repair their data.
 func (r *Repairer) recall() {
 	var now []id.Drive
 	for _, d := range r.cfg.Drives.All() {
@@ -82,7 +88,8 @@ func (r *Repairer) recall() {
 	}
 }
 
-// queueOf is the queue of a group. The caller has the lock.
+// queueLocked returns the queue state of a group, creating it if necessary. The caller must hold
+// r.mu.
 func (r *Repairer) queueOf(group uint32) *queue {
 	if r.queues[group] == nil {
 		r.queues[group] = &queue{postponed: map[string]delay{}}
@@ -91,7 +98,7 @@ func (r *Repairer) queueOf(group uint32) *queue {
 }
 
 func groupOf(d *metapb.DataRecord) uint32 {
-	data, _ := id.FromBytes[id.Data](d.DataId) // records have no other keys
+	data, _ := id.FromBytes[id.Data](d.DataId) // record keys are always valid data IDs
 	return data.Group()
 }
 
@@ -99,14 +106,14 @@ func (r *Repairer) full(q *queue) bool {
 	return len(q.postponed) >= maxPostponed/int(r.cfg.Metadata.Groups())
 }
 
-// due reports whether a data ID on the queue is to be looked at now.
+// isDue reports whether a queued data ID should be processed now.
 func (r *Repairer) due(d *metapb.DataRecord) bool {
 	stuck := r.stuck(d) > 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q := r.queueOf(groupOf(d))
 	p, known := q.postponed[string(d.DataId)]
-	if !known { // without a mark it was queued by its write, for the shards that its record lacks
+	if !known { // An entry without a mark was queued by a write that could not place all of its shards.
 		return !stuck || d.Mark != 0 || !r.full(q)
 	}
 	p.pass = q.passes
@@ -114,11 +121,13 @@ func (r *Repairer) due(d *metapb.DataRecord) bool {
 	if stuck && p.why == errStuck && p.mark == d.Mark && r.cfg.Now().Sub(p.until) < stuckDelay {
 		return false
 	}
-	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark // a mended shard is reported again, with a new mark
+	// After a read repair, the shard is reported again with a new mark.
+	return !r.cfg.Now().Before(p.until) || p.why == erasure.ErrContradiction && p.mark != d.Mark
 }
 
-// stuck is how many shards of a data ID have no drive, or a lost one, if its record shows that enough others are left and that
-// no drive can take one; else 0. Reading such data repairs nothing, unless another of its shards is bad.
+// countUnplaceable returns the number of shards that have no drive or are on a lost one, provided
+// that the data is still recoverable and no drive can receive any of them. Otherwise it returns 0.
+// Reading such data repairs nothing unless another shard is also bad.
 func (r *Repairer) stuck(d *metapb.DataRecord) int {
 	ref, err := upkeep.RefOf(d)
 	if err != nil {
@@ -131,7 +140,7 @@ func (r *Repairer) stuck(d *metapb.DataRecord) int {
 	return len(lacking)
 }
 
-// waiting is how many data IDs were put off for a reason.
+// countPostponed returns the number of data IDs postponed for the given reason.
 func (q *queue) waiting(why error) (n int64) {
 	for _, one := range q.postponed {
 		if one.why == why {
@@ -141,13 +150,13 @@ func (q *queue) waiting(why error) (n int64) {
 	return n
 }
 
-// putOff has a data ID wait, twice as long each time.
+// postpone delays the next repair attempt for a data ID, with exponential backoff.
 func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q, now := r.queueOf(groupOf(d)), r.cfg.Now()
 	p, known := q.postponed[string(d.DataId)]
-	if !known { // it may have been in the overflow
+	if !known { // the data ID may have been in the overflow
 		p.since = q.overflowBefore.since
 	}
 	if p.since = cmp.Or(p.since, now); why != errAwaited {
@@ -167,7 +176,8 @@ func (r *Repairer) putOff(d *metapb.DataRecord, why error) {
 	}
 }
 
-// delayed is for how long a data ID has waited for a comparison.
+// verificationWait returns how long a data ID has been waiting for a shard to verify its rebuild
+// against.
 func (r *Repairer) delayed(data id.Data) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,12 +198,12 @@ func (r *Repairer) forget(d *metapb.DataRecord) {
 	delete(r.queueOf(groupOf(d)).postponed, string(d.DataId))
 }
 
-// maxGivenUp is the number of given-up data IDs that the queue of a group retains, because every
-// pass reads them. The rest is removed from the queue, and the next scrub queues it again.
+// maxAbandoned is the maximum number of abandoned data IDs kept on a group's queue, since every
+// pass reads them. The rest are dequeued, and the next scrub queues them again.
 const maxGivenUp = 4 * pageSize
 
-// retainGivenUp reports whether given-up data stays on the queue. There it counts as lost, but not
-// as waiting for repair, until its object is deleted or overwritten.
+// retainAbandoned reports whether abandoned data should stay on the queue. Retained data counts as
+// lost, but not as waiting for repair, until its object is deleted or overwritten.
 func (r *Repairer) retainGivenUp(d *metapb.DataRecord) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,7 +216,8 @@ func (r *Repairer) retainGivenUp(d *metapb.DataRecord) bool {
 	return true
 }
 
-// endPass forgets postponed data that the pass has not met: it was deleted.
+// endPass resets the state for the next pass. Postponed data IDs that the pass did not visit have
+// been deleted, so it drops them.
 func (q *queue) endPass() {
 	maps.DeleteFunc(q.postponed, func(_ string, p delay) bool { return p.pass != q.passes })
 	q.after, q.kept, q.passes = nil, 0, q.passes+1

@@ -8,8 +8,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Another leader may repair data that was put off here. It must not count as lost here for ever, nor seem to have waited for a
-// comparison when it needs a repair again.
+// Another leader may repair data that this node postponed. This node must stop counting it as lost,
+// and must not carry its wait time over to a later repair.
 func TestPostponedDataIsForgottenWithTheLead(t *testing.T) {
 	w := newWorld(t, 6)
 	data := w.refs()[0].Data
@@ -29,11 +29,12 @@ func TestPostponedDataIsForgottenWithTheLead(t *testing.T) {
 	}
 }
 
-// Data that is lost, or that lacks a drive, waits for no comparison. However much of it there is, new damage has its own wait.
+// Lost and unplaceable data is not waiting for verification. Even when it overflows, new damage
+// must get the full verification wait.
 func TestOverflowLeavesNewDamageItsWait(t *testing.T) {
 	for why, want := range map[error]time.Duration{errLost: 0, errStuck: 0, nil: 0, errAwaited: time.Hour} {
 		w, c := newCrowd(t, 3)
-		c.groups, w.repair.cfg.Now = maxPostponed, w.clock.now // room for one per group
+		c.groups, w.repair.cfg.Now = maxPostponed, w.clock.now // capacity of one per group
 		w.repair.putOff(c.records[0], why)
 		w.repair.putOff(c.records[1], why)
 		w.repair.queues[1].endPass()

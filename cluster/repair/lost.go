@@ -19,27 +19,30 @@ type driveGroup struct {
 	group uint32
 }
 
-// scan is the last walk of a group's records for those that name a lost drive. It is remembered so that they are not walked at
-// each look: only the leader of a group walks them, twice a drive as a rule, and now and then until it is retired.
+// lostDriveScan is the state of the latest scan of a group for records that reference a lost drive.
+// It is kept so that the scan is not repeated in every iteration. Only the group's leader scans,
+// normally twice per drive and then periodically until the drive is retired.
 type scan struct {
-	began, ended time.Time  // ended is zero while it is under way
-	after        []byte     // how far it has come
-	takers       []id.Drive // that took shards when it began
+	began, ended time.Time  // finishedAt is zero while the scan is in progress
+	after        []byte     // last data ID scanned
+	takers       []id.Drive // drives that accepted shards at the start
 	queued       int64
-	stuck        int64              // data IDs that were not queued, because no drive can take their shard
-	stuckBefore  int64              // those of the walk before, until this one ends
-	sample       *metapb.DataRecord // one of them
+	stuck        int64              // data IDs not queued because no drive can receive their shard
+	stuckBefore  int64              // count from the previous scan, until this one finishes
+	sample       *metapb.DataRecord // one of the unplaceable records
 }
 
 const (
-	// scanAgain is when records are walked again at the earliest although there were none, or the queue is not empty. Only who
-	// did not know yet that the drive was lost may have added one since.
+	// rescanInterval is the minimum time before a scan is repeated if it found nothing or the queue
+	// is not yet empty. New references can only come from writers that had not yet learned that the
+	// drive is lost.
 	scanAgain = 10 * time.Minute
-	// scanPages is how many pages of a walk a group is asked for in one look.
+	// maxPagesPerIteration is the number of pages that a scan reads from a group in one worker
+	// iteration.
 	scanPages = 16
 )
 
-// lostDrives are those of which records may still have to be changed.
+// lostDrives returns the lost drives that records may still reference.
 func (r *Repairer) lostDrives() []id.Drive {
 	var all []id.Drive
 	f := r.fleet()
@@ -51,15 +54,16 @@ func (r *Repairer) lostDrives() []id.Drive {
 	return all
 }
 
-// queueLost goes on queueing the data of lost drives in the groups led here. stuck is how many data IDs wait for a drive
-// instead.
+// scanLostDrives continues to queue the data of lost drives in the groups that this node leads. It
+// returns the number of data IDs that were not queued because no drive can receive their shards.
 func (r *Repairer) queueLost(ctx context.Context) (stuck int64) {
 	lost := r.lostDrives()
-	// A drive may not be lost any more, and who leads a group again looks again.
+	// Drop the scans of drives that are no longer lost and of groups that this node no longer
+	// leads. A node that regains leadership starts a new scan.
 	maps.DeleteFunc(r.scans, func(k driveGroup, _ *scan) bool { return !slices.Contains(lost, k.drive) || !r.leads(k.group) })
 	idle := true
 	for _, g := range r.led() {
-		var most int64 // a data ID may name several
+		var most int64 // a maximum, because one data ID may reference several lost drives
 		for _, d := range lost {
 			s := r.scanOf(driveGroup{d, g})
 			if err := r.queueDrive(ctx, d, g, s); err != nil {
@@ -76,7 +80,8 @@ func (r *Repairer) queueLost(ctx context.Context) (stuck int64) {
 	return stuck
 }
 
-// scanOf is the last walk for a drive in a group, or a new one if it is time for that.
+// currentScan returns the latest scan for a drive and group, or starts a new one if a rescan is
+// due.
 func (r *Repairer) scanOf(key driveGroup) *scan {
 	r.mu.Lock()
 	q, takers := *r.queueOf(key.group), r.takers
@@ -87,8 +92,9 @@ func (r *Repairer) scanOf(key driveGroup) *scan {
 		s = &scan{}
 	case s.ended.IsZero():
 		return s
-	case s.stuck > 0 && (!slices.Equal(s.takers, takers) || r.stuck(s.sample) == 0): // they may have a drive now
-	case s.queued > 0 && q.length == 0: // they were repaired
+	// a target drive may be available now
+	case s.stuck > 0 && (!slices.Equal(s.takers, takers) || r.stuck(s.sample) == 0):
+	case s.queued > 0 && q.length == 0: // the queued data has been repaired
 	case q.busy || now.Sub(s.ended) < max(scanAgain, repeatRest*s.ended.Sub(s.began)):
 		return s
 	}
@@ -96,8 +102,9 @@ func (r *Repairer) scanOf(key driveGroup) *scan {
 	return r.scans[key]
 }
 
-// queueDrive goes on with a walk that puts the data of a group that has a shard on a drive on the repair queue. Stuck data stays
-// off the queue, where it would be read in vain and hide what can be repaired: its other shards are the scrub's and the readers' to report.
+// advanceScan continues a scan that adds the group's data with a shard on drive d to the repair
+// queue. Unplaceable data is not queued, because it would be read for nothing and would delay
+// repairable data. The scrub and readers still report damage to its other shards.
 func (r *Repairer) queueDrive(ctx context.Context, d id.Drive, group uint32, s *scan) error {
 	for n := 0; n < scanPages && s.ended.IsZero(); n++ {
 		a, err := r.cfg.Metadata.Ask(ctx, group, upkeep.ScanData(d)(s.after))

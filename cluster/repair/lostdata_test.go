@@ -18,7 +18,7 @@ func TestGivenUpDataStaysReported(t *testing.T) {
 		if s := w.repair.Stats(); s.Lost != 1 || s.Queued != 0 {
 			t.Fatalf("lost %d, queued %d; want 1 and 0", s.Lost, s.Queued)
 		}
-		clear(w.repair.queues) // as after a restart
+		clear(w.repair.queues) // simulate a restart
 		clear(w.repair.nothing)
 	}
 }

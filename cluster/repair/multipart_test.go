@@ -15,14 +15,14 @@ import (
 	"holdfast/object"
 )
 
-// contest is one upload that many want to end at the same time.
+// uploadRace is a multipart upload that several requests try to complete or abort concurrently.
 type contest struct {
 	w      *world
 	key    string
 	upload string
-	bodies [2][]byte // of the two parts, either of which makes an object
+	bodies [2][]byte // two parts; each completion uses one
 	parts  [2]object.CompletePart
-	errs   [2]error // of the completions
+	errs   [2]error // results of the two completions
 }
 
 func (w *world) contest(key string, r *rand.Rand) *contest {
@@ -44,12 +44,14 @@ func (c *contest) part(number int, body []byte) (object.PartInfo, error) {
 	return c.w.engine.PutPart(c.w.t.Context(), object.PartRequest{Bucket: "b", Key: c.key, UploadID: c.upload, Number: number, Body: bytes.NewReader(body), Size: int64(len(body))})
 }
 
-// run lets all loose, in any order, and enters what was acknowledged into the world's bodies.
+// run starts all operations concurrently in random order, and records the acknowledged object in
+// the test environment.
 func (c *contest) run(r *rand.Rand, others ...func()) {
 	t := c.w.t
 	t.Helper()
 	all := append([]func(){
-		func() { _ = c.w.engine.AbortUpload(t.Context(), "b", c.key, c.upload) }, // who comes too late is told so
+		// fails if a completion wins the race
+		func() { _ = c.w.engine.AbortUpload(t.Context(), "b", c.key, c.upload) },
 		func() {
 			if _, err := c.part(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
 				t.Errorf("another attempt of a part: %v", err)
@@ -77,8 +79,9 @@ func (c *contest) run(r *rand.Rand, others ...func()) {
 	}
 }
 
-// TestNoCleanerTakesPartsOfAnObject: completions, an abortion and another attempt of a part race with the reaper, the
-// sweep and the repair. What was acknowledged stays readable, and in the end no shard is there that nothing names.
+// Completions, an abort and a repeated part upload race with the reaper, the sweep and the repair
+// worker. Acknowledged objects must stay readable, and no unreferenced shards may remain at the
+// end.
 func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 	slowtest.Integration(t)
 	rounds := 300
@@ -92,7 +95,7 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 	for n := range rounds {
 		c := w.contest(fmt.Sprint("m", n%40), r)
 		c.run(r,
-			func() { // what it suspects now it asks about again in the next round, when this one's writes are over
+			func() { // Suspects are rechecked in the next round, after this round's writes have finished.
 				suspects = w.repair.sweep(t.Context(), suspects)
 			},
 			func() {
@@ -108,7 +111,7 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 		if n%10 == 9 {
 			w.readAll()
 		}
-		w.clock.pass(31 * time.Second) // nobody reads now
+		w.clock.pass(31 * time.Second) // no reads are in progress
 	}
 	if won == 0 || won == rounds {
 		t.Errorf("%d of %d uploads were completed: one end was not tried", won, rounds)
@@ -121,14 +124,14 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 		must(t, err)
 	}
 	w.tidy()
-	for _, d := range w.drives { // a part that was not used, and is counted as if it were, would stay
+	for _, d := range w.drives { // An unused part with a leaked reference would remain here.
 		if n := len(w.shards(d)); n != 0 {
 			t.Fatalf("%d shards are left when all objects are deleted", n)
 		}
 	}
 }
 
-// tidy lets all cleaners do what they may do by now.
+// reapAndSweep advances the clock past the grace period, and deletes all garbage and orphans.
 func (w *world) tidy() {
 	w.t.Helper()
 	w.clock.pass(2 * time.Minute)

@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// refillBlind has one shard of six stored wrong and another one lost, while a third is away: what is rebuilt then cannot be compared.
+// setupUnverifiableRebuild silently corrupts one of six shards, drops a second and takes a third
+// offline, so that a rebuild cannot be verified.
 func refillBlind(t *testing.T) (w *world, away *nodetest.Drive) {
 	w = newWorld(t, 6)
 	w.readObjects()
@@ -20,13 +21,13 @@ func refillBlind(t *testing.T) (w *world, away *nodetest.Drive) {
 	away = w.drives[5]
 	away.SetOut(true)
 	w.layout.set(away.Status().ID, dead)
-	w.repair.scrub(t.Context(), false) // finds what is missing
+	w.repair.scrub(t.Context(), false) // finds the missing shards
 	w.repair.look(t.Context())
 	return w, away
 }
 
-// TestAnUnverifiedShardOutvotesNoRightOne: of 4+2, four right shards are there until one is overwritten: enough for every object, as its MD5
-// says.
+// Four intact shards of 4+2 are enough to recover every object, using its MD5 to identify them.
+// None of the four may be overwritten.
 func TestAnUnverifiedShardOutvotesNoRightOne(t *testing.T) {
 	for _, deep := range []bool{false, true} {
 		w, away := refillBlind(t)
@@ -45,7 +46,8 @@ func TestAnUnverifiedShardOutvotesNoRightOne(t *testing.T) {
 	}
 }
 
-// TestRedundancyIsRestoredAfterRepairAfter, even if nothing can be compared: the absent drive may never return, and nothing can replace it.
+// After RepairAfter, shards are rebuilt even without verification. The offline drive may never
+// return, and there is no spare to replace it.
 func TestRedundancyIsRestoredAfterRepairAfter(t *testing.T) {
 	w, _ := refillBlind(t)
 	w.pass(w.repair, w.repair.cfg.RepairAfter/2)
@@ -60,7 +62,8 @@ func TestRedundancyIsRestoredAfterRepairAfter(t *testing.T) {
 	}
 }
 
-// TestLostDrivesThatAnswerAreCompared: two of six drives were given up, and can still be read. Without them, four shards are left, one of them wrong.
+// Two of six drives are marked as lost but are still readable. Without them only four shards
+// remain, one of which is corrupt.
 func TestLostDrivesThatAnswerAreCompared(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -83,7 +86,8 @@ func TestLostDrivesThatAnswerAreCompared(t *testing.T) {
 	w.readAll()
 }
 
-// TestMD5RefutesAMajority: five shards agree on wrong data, because one of them was rebuilt from a wrong one while a sixth was away.
+// Five shards agree on corrupt data, because one was rebuilt from a corrupt source while the sixth
+// was offline.
 func TestMD5RefutesAMajority(t *testing.T) {
 	w, away := refillBlind(t)
 	w.pass(w.repair, 2*w.repair.cfg.RepairAfter)
@@ -99,7 +103,8 @@ func TestMD5RefutesAMajority(t *testing.T) {
 	w.readAll()
 }
 
-// TestALateDriveIsNotOutvoted: it was away for so long that others were rebuilt without it, from a wrong shard. It has the fourth right one.
+// A drive is offline for so long that shards are rebuilt without it, from a corrupt source. It then
+// returns with the fourth intact shard.
 func TestALateDriveIsNotOutvoted(t *testing.T) {
 	w, away := refillBlind(t)
 	w.pass(w.repair, 2*w.repair.cfg.RepairAfter)
@@ -123,7 +128,8 @@ func TestALateDriveIsNotOutvoted(t *testing.T) {
 	w.census()
 }
 
-// TestADriveThatComesAndGoesDoesNotHoldRepairsUp: each time it is seen, its absence begins again.
+// The downtime of a flapping drive is reset each time it reappears, so the wait needs a separate
+// limit.
 func TestADriveThatComesAndGoesDoesNotHoldRepairsUp(t *testing.T) {
 	w, away := refillBlind(t)
 	for range 8 {

@@ -5,18 +5,20 @@ import (
 	"time"
 )
 
-// scrubRate is how many bytes per second a scrub may read from drives anywhere in the cluster, so that each drive is read at the limit
-// while every node scrubs: this one has its drives' share of the work.
+// scrubRate returns the number of bytes per second that this node's scrub may read across the
+// cluster. It is proportional to the number of local drives, so each drive is read at the
+// configured limit when all nodes scrub.
 func (r *Repairer) scrubRate() float64 {
 	return float64(r.cfg.scrubBytesPerSecond) * float64(max(1, len(r.cfg.Local())))
 }
 
-// rest waits as long as a scrub may take for bytes that it has read.
+// throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate.
 func (r *Repairer) rest(ctx context.Context, bytes float64) {
 	wait(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
 }
 
-// pace is an io.Writer that takes what a deep scrub reads of objects, no faster than the drives may be read.
+// throttledSink is an io.Writer that discards the object data read by a deep scrub. It calls itself
+// with the size of each write to enforce the rate limit.
 type pace func(bytes float64)
 
 // Write implements io.Writer.

@@ -16,17 +16,18 @@ import (
 
 var errBad = errors.New("repair: the shard is missing or damaged")
 
-// findings are what a look at the shards of a data ID shows.
+// checkResult is the result of checking all shards of a data ID.
 type findings struct {
-	bad    []int // surely missing, damaged or stored wrong, or on a lost drive; in order
-	wrong  []int // those of them that only the other shards accuse
-	silent []int // whose drives could not say
-	alone  int   // how many shards were read and not compared: their nodes have a version that makes no sketches
-	blind  bool  // too few shards could be read to compare them, where there is parity
+	bad    []int // sorted indexes of the shards that are missing, corrupt or on a lost drive
+	wrong  []int // the subset of bad that was detected only by comparing shards
+	silent []int // shards whose drives did not respond
+	alone  int   // number of shards read on nodes too old to compute sketches
+	blind  bool  // the data has parity, but too few shards were readable to compare
 }
 
-// check has each drive read its shard of a data ID, and compares the shards. An error says that they contradict each other while it is
-// undecided which are wrong. Each drive is asked by itself, so that one that hangs hides nothing of the others.
+// checkAllShards verifies each shard of a data ID on its drive, and compares the shards. It returns
+// an error if they are inconsistent and the corrupt ones cannot be identified. Each drive is
+// queried separately, so a hung drive does not affect the results from the others.
 func (r *Repairer) check(ctx context.Context, ref fanout.Ref) (f findings, err error) {
 	verdicts := make([]error, len(ref.Drives))
 	sketches := fanout.Sketches(ref, true)
@@ -42,7 +43,7 @@ func (r *Repairer) check(ctx context.Context, ref fanout.Ref) (f findings, err e
 	summed := 0
 	for i, err := range verdicts {
 		if err != nil {
-			sketches[i] = nil // a drive that hangs may still write to it
+			sketches[i] = nil // a hung drive may still write to the sketch
 		}
 		switch {
 		case errors.Is(err, errBad):
@@ -62,12 +63,13 @@ func (r *Repairer) check(ctx context.Context, ref fanout.Ref) (f findings, err e
 	return f, err
 }
 
-// atOnce are the bad shards that are rebuilt now. If too few of the others can be read and compared, those on lost drives that still
-// answer are needed for that, and follow when more are in their places.
+// selectShardsToRebuild returns the bad shards to rebuild in this attempt. If too few other shards
+// can be read and compared, shards on lost drives that still respond are needed as sources. They
+// are rebuilt in a later attempt.
 func (r *Repairer) atOnce(ctx context.Context, ref fanout.Ref, bad []int, unsure int) []int {
 	needed := len(bad) + unsure - ref.Layout.M
 	if needed+1 < len(bad) {
-		needed++ // one more, to compare
+		needed++ // one extra source for verification
 	}
 	return slices.DeleteFunc(slices.Clone(bad), func(i int) bool {
 		if needed <= 0 || !r.reachable(ref.Drives[i]) || r.checkShard(ctx, ref, i, sketch.New(1)) != nil {
@@ -78,23 +80,26 @@ func (r *Repairer) atOnce(ctx context.Context, ref fanout.Ref, bad []int, unsure
 	})
 }
 
-// awaited reports whether a rebuild of so many shards has to wait for drives that may soon be back. Without them nothing can be compared: a
-// wrong shard would make what is rebuilt wrong, too, and together they would outvote the right ones on those drives.
+// shouldWaitForVerification reports whether a rebuild should wait for drives that may return soon.
+// Without them the sources cannot be compared. A corrupt source would then produce corrupt shards,
+// which together could outvote the intact shards on the returning drives.
 func (r *Repairer) awaited(ref fanout.Ref, missing int, silent []int) bool {
 	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-missing-len(silent) > ref.Layout.K {
 		return false
 	}
 	limit := min(r.repairAfter(), longestWait)
-	if r.delayed(ref.Data) >= limit { // also if a drive comes and goes
+	if r.delayed(ref.Data) >= limit { // also limits the wait for a flapping drive
 		return false
 	}
 	return slices.ContainsFunc(silent, func(i int) bool { return r.fleet().Alive(ref.Drives[i]) || r.awayFor(ref.Drives[i]) < limit })
 }
 
-// longestWait is for how long redundancy may stay reduced for want of a comparison, however late drives are given up.
+// maxVerificationWait is the longest time that a rebuild waits for a shard to verify against,
+// regardless of RepairAfter.
 const longestWait = 15 * time.Minute
 
-// checkShard asks a drive for its shard; with a sketch, the drive reads all of it.
+// checkShard checks shard i on its drive. If to is not nil, the drive reads the whole shard and
+// computes its sketch.
 func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	err := r.held.Call(ctx, name, upkeep.Patience(ref.Layout.ShardLen()), func(ctx context.Context) error {
@@ -106,8 +111,9 @@ func (r *Repairer) checkShard(ctx context.Context, ref fanout.Ref, i int, to *sk
 	return err
 }
 
-// rebuild writes all that is missing at once. When a target hangs, nobody knows which: then it tries each by itself,
-// so that the next look passes over the one that does and no other.
+// rebuild writes all missing shards in one operation. A timeout does not identify the hung target,
+// so rebuild then retries each target separately. This lets the next attempt skip only the hung
+// drive.
 func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	if len(missing) == 1 {
 		return r.rebuildOn(ctx, ref, missing, to, to...)
@@ -123,7 +129,8 @@ func (r *Repairer) rebuild(ctx context.Context, ref fanout.Ref, missing []int, t
 	return err
 }
 
-// rebuildOn reads from drives that answer, and blames some if it is held up.
+// rebuildWithTimeout rebuilds shards from the drives that are not hung. If the operation blocks,
+// the drives in suspects are marked as hung.
 func (r *Repairer) rebuildOn(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive, blamed ...id.Drive) error {
 	ctx, cancel := context.WithTimeout(ctx, upkeep.Patience(ref.Layout.ShardLen()))
 	defer cancel()

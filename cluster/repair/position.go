@@ -7,15 +7,17 @@ import (
 	"holdfast/meta/documents"
 )
 
-// The scrub and the sweep take days, so they write down how far they are, and go on there after a restart. The system group has
-// these positions as JSON in the collection `repair`. Each has one writer. Without one, or with one that cannot be read, the walk starts over.
+// The scrub and the sweep take days, so they save their positions and resume after a restart. The
+// positions are JSON documents in the system group's `repair` collection. Each has a single writer.
+// If a position is missing or unreadable, the scan starts over.
 //
-//	scrub-NODE   due_ms: when the next scrub begins. While one runs, share: its groups; group and after: the last data ID
-//	             that is done; deep; and what it has met so far: failed, unread, undecided, objects. standing: what earlier ones left
-//	sweep-DRIVE  data and index: the last shard that was asked about
+//	scrub-NODE   due_ms: start of the next scrub. standing: unresolved findings of earlier scrubs.
+//	             During a scrub, share: its groups; group and after: the last completed data ID;
+//	             deep; and its results so far: failed, unread, undecided, objects
+//	sweep-DRIVE  data and index: the last shard that was checked
 const collection = "repair"
 
-// load reads a position; the zero value if there is none.
+// loadPosition returns the saved position with the given name, or the zero value if there is none.
 func load[T any](ctx context.Context, m Metadata, name string) (at T, err error) {
 	all, _, err := documents.List(ctx, m, collection, 0)
 	for _, d := range all {
@@ -27,7 +29,8 @@ func load[T any](ctx context.Context, m Metadata, name string) (at T, err error)
 	return at, err
 }
 
-// save writes a position down. If that fails, a restart repeats some work.
+// savePosition persists a position. Errors are only logged, since at worst some work is repeated
+// after a restart.
 func (r *Repairer) save(ctx context.Context, name string, at any) {
 	if err := documents.Put(ctx, r.cfg.Metadata, collection, name, at); err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Debug("cannot save the position of a scrub or sweep", "name", name, "error", err)

@@ -10,7 +10,7 @@ import (
 	"holdfast/object"
 )
 
-// reader calls at once, behind the first bytes that it is sent.
+// firstWriteHook is a buffer that calls onFirstWrite once, after its first write.
 type reader struct {
 	bytes.Buffer
 	at func()
@@ -25,7 +25,7 @@ func (r *reader) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// twoParts makes an object of two parts, and returns its bytes.
+// putTwoPartObject uploads an object with two parts and returns its contents.
 func (w *world) twoParts(key string) []byte {
 	w.t.Helper()
 	up, err := w.engine.CreateUpload(w.t.Context(), object.CreateUploadRequest{Bucket: "b", Key: key})
@@ -44,7 +44,7 @@ func (w *world) twoParts(key string) []byte {
 	return all
 }
 
-// readWhile reads an object, and does something when the first bytes are there.
+// readWithHook reads an object, and calls hook after the first bytes have arrived.
 func (w *world) readWhile(key string, at func()) ([]byte, error) {
 	w.t.Helper()
 	reading, err := w.engine.Get(w.t.Context(), object.GetRequest{Bucket: "b", Key: key})
@@ -55,8 +55,8 @@ func (w *world) readWhile(key string, at func()) ([]byte, error) {
 	return to.Bytes(), err
 }
 
-// TestAReadUnderWayEndsWellAlthoughItsObjectIsDeleted: or replaced, however long it takes. The reaper and the sweep come by
-// many times meanwhile.
+// A read of any duration must succeed if its object is deleted or replaced, even though the reaper
+// and the sweep run repeatedly in the meantime.
 func TestAReadUnderWayEndsWellAlthoughItsObjectIsDeleted(t *testing.T) {
 	for name, end := range map[string]func(w *world){
 		"deleted": func(w *world) {
@@ -81,7 +81,7 @@ func TestAReadUnderWayEndsWellAlthoughItsObjectIsDeleted(t *testing.T) {
 	}
 }
 
-// TestDeletedDataWaitsForNodesThatDoNotSayWhatTheyRead, and for no client longer than a day.
+// Deleted data is kept while a node fails to report its active reads, but for no longer than a day.
 func TestDeletedDataWaitsForNodesThatDoNotSayWhatTheyRead(t *testing.T) {
 	w := newWorld(t, 6)
 	w.repair.cfg.Reading = func(context.Context, []id.Data) ([]id.Data, error) { return nil, errors.New("no answer") }

@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// reapShare is the part of ReclaimAfter between two looks at the garbage lists: a look costs each group a round of
-// heartbeats, and what is on a list waits for so long anyway.
+// reapsPerGracePeriod is the number of times the garbage lists are polled per ReclaimAfter. Each
+// poll costs every group a round of heartbeats, and garbage has to wait for ReclaimAfter anyway.
 const reapShare = 6
 
 func (r *Repairer) reapLoop(ctx context.Context) {
@@ -33,20 +33,22 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 	}
 }
 
-// nudgeInterval is how often a group is told to go on dropping references although there is nothing
-// to acknowledge: a backlog that one large command left must not wait for traffic.
+// backlogFlushInterval is how often an empty acknowledgment is sent to a group to make it continue
+// dropping references. Otherwise the backlog left by one large command would not drain without
+// traffic.
 const nudgeInterval = 10 * time.Minute
 
 func (r *Repairer) nudgeDue(group uint32) bool {
 	return r.cfg.Now().Sub(r.nudged[group]) >= nudgeInterval
 }
 
-// maxRead is how long readers hold deleted data at most: a client that takes a byte now and then does not keep it for ever.
+// maxReadDuration is the longest time that readers can delay the deletion of data, so that a very
+// slow client cannot retain it forever.
 const maxRead = 24 * time.Hour
 
-// reap deletes the shards of a group's garbage that is old enough and takes it off the list. It
-// returns how many data IDs are left. A drive that is not reachable, fails or hangs does not hold it up: when it
-// is well again the sweep finds what it still has, for no record names it.
+// reapGroup deletes the shards of a group's expired garbage and removes it from the list. It
+// returns the number of data IDs that remain. Unreachable, failing and hung drives are skipped. The
+// sweep deletes their unreferenced shards after they recover.
 func (r *Repairer) reap(ctx context.Context, group uint32) (left int64, err error) {
 	limit := r.cfg.Now().Add(-r.cfg.ReclaimAfter).UnixMilli()
 	reaped := 0
@@ -70,8 +72,8 @@ func (r *Repairer) reap(ctx context.Context, group uint32) (left int64, err erro
 	return left, err
 }
 
-// deletePage deletes the shards of all data of a page that became garbage before limit and that nobody reads, each drive's
-// in one call, and returns the data IDs.
+// deleteGarbagePage deletes the shards of the data in page that became garbage before cutoffMs and
+// is not being read. It makes one call per drive and returns the deleted data IDs.
 func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, limit int64) (ids [][]byte, err error) {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, d := range r.unread(ctx, page, limit) {
@@ -93,11 +95,12 @@ func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, li
 	return ids, ctx.Err()
 }
 
-// unread are the records of a page that became garbage before limit and that no request reads. Where a node does not say,
-// all of them may be read.
+// selectReclaimable returns the records in page that became garbage before cutoffMs and are not
+// being read. If a node fails to report its active reads, all recent data is assumed to be in use.
 //
-// SinceMs is by the clock of the front that deleted, and a slow one takes from the grace. That ends no read under way, for
-// those are asked for; the grace is left for who has found a version and begins to read it in the next moment.
+// SinceMs comes from the clock of the node that handled the deletion, so a slow clock shortens the
+// grace period. This does not affect reads in progress, which are queried explicitly. The grace
+// period only protects requests that have looked up a version and are about to read it.
 func (r *Repairer) unread(ctx context.Context, page []*metapb.DataRecord, limit int64) (garbage []*metapb.DataRecord) {
 	oldest := r.cfg.Now().Add(-maxRead).UnixMilli()
 	var recent []id.Data

@@ -11,7 +11,7 @@ import (
 	"holdfast/object"
 )
 
-// TestGarbageIsReclaimedWhileADriveFailsOrHangs: what stays on that one is found by the orphan sweep.
+// The orphan sweep later deletes the shards left on the faulty drive.
 func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 	for how, ail := range map[string]func(d *nodetest.Drive) (heal func()){
 		"fails": func(d *nodetest.Drive) func() {

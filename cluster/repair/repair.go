@@ -20,7 +20,7 @@ import (
 	"holdfast/node/sketch"
 )
 
-// Metadata is what repair needs of the metadata groups.
+// Metadata is the interface to the metadata groups.
 type Metadata = upkeep.Metadata
 
 // Shards checks and rebuilds erasure-coded data.
@@ -28,57 +28,62 @@ type Shards interface {
 	Look(ctx context.Context, ref fanout.Ref, i int, to *sketch.Sketch) error
 	Compare(ref fanout.Ref, sketches []*sketch.Sketch) (wrong []int, err error)
 	Rebuild(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error
-	// Changed is called when shards were rebuilt that had wrong bytes: readers may remember those.
+	// InvalidateCaches must be called after corrupt shards have been rebuilt, because readers may
+	// have cached their old contents.
 	Changed(data id.Data)
 }
 
-// Drives are the drives that this process reaches.
+// Drives provides access to the drives that this process can reach.
 type Drives interface {
 	Drive(d id.Drive) (node.Drive, bool)
 	All() []node.Drive
 }
 
-// Placer orders the healthy drives for a data ID.
+// Placer ranks the healthy drives for a data ID.
 type Placer interface {
 	Place(data id.Data, n int) (chosen, spares []id.Drive)
 }
 
-// Config is what a Repairer is made of.
+// Config holds the dependencies and settings of a Repairer.
 type Config struct {
 	Metadata Metadata
 	Shards   Shards
 	Drives   Drives
 	Placer   Placer
-	// Local are the drives of this node: those that the sweep walks. nil: all.
+	// LocalDrives returns the drives of this node, which the sweep scans. If nil, all drives are
+	// local.
 	Local func() []node.Drive
-	// Layout says which drives there are, and which are lost.
+	// Layout provides the cluster's drives and their states.
 	Layout upkeep.Layout
-	// Groups has the metadata replicas, and says which groups are led here: only their queues are
-	// worked.
+	// Groups manages the metadata replicas. Only the queues of the groups that this node leads are
+	// processed.
 	Groups Groups
-	// RepairAfter is how long a drive that is just absent is waited for before its metadata
-	// replicas go to others and it is given up. The cluster's settings go before. Default 15 min.
+	// RepairAfter is how long a drive may be offline before it is marked as lost and its metadata
+	// replicas are moved. The cluster-wide setting takes precedence. The default is 15 minutes.
 	RepairAfter time.Duration
-	// ReclaimAfter is how long the shards of a deleted version stay at least, for readers that have
-	// already found it. Default 1 min.
+	// ReclaimAfter is the minimum time that the shards of a deleted version are kept for readers
+	// that have already looked it up. The default is 1 minute.
 	ReclaimAfter time.Duration
-	// Reading returns those of the data IDs that requests read now, on whatever node; an error if one cannot say. They stay
-	// until nobody does. nil: nothing is read for longer than ReclaimAfter.
+	// ActiveReads returns the subset of data that is being read on any node, or an error if a node
+	// does not respond. Such data is not deleted until the reads finish. If ActiveReads is nil,
+	// reads are assumed to finish within ReclaimAfter.
 	Reading func(ctx context.Context, data []id.Data) ([]id.Data, error)
-	// parallel is how many data IDs are repaired at the same time. Default 4: each keeps all its
-	// drives busy.
+	// concurrency is the number of data IDs repaired concurrently. The default is only 4, because
+	// each repair keeps all of its drives busy.
 	parallel int
-	// ScrubInterval is the time between scrubs of everything. Default 7 days; negative: never.
+	// ScrubInterval is the time between full scrubs. The default is 7 days. A negative value
+	// disables periodic scrubs.
 	ScrubInterval time.Duration
-	// scrubBytesPerSecond bounds the scrub's reading of each drive while all nodes scrub. Default 32 MiB/s.
+	// scrubBytesPerSecond limits the read rate per drive when all nodes scrub. The default is 32
+	// MiB/s.
 	scrubBytesPerSecond int64
-	// ReadObjects reads all objects of a group that need no key of a client, and verifies their checksums; for deep scrubs. It writes what it
-	// reads to sink, which sets the pace. May be nil.
+	// ReadObjects is used by deep scrubs to read and verify all objects of a group that do not
+	// require a customer key. It writes the data to sink, which limits the rate. It may be nil.
 	ReadObjects func(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (Objects, error)
-	// Doubt gets data whose shards contradict each other while it is undecided which are wrong: who reads it with its key can say.
-	// May be nil.
+	// MarkSuspect is called for data with inconsistent shards when the corrupt ones cannot be
+	// identified. A later read with the object's key can identify them. It may be nil.
 	Doubt func(data id.Data)
-	// ScrubDrive verifies what a drive keeps besides shards. May be nil.
+	// ScrubDrive verifies the metadata stored on a drive. It may be nil.
 	ScrubDrive func(ctx context.Context, d id.Drive) error
 	Now        func() time.Time
 	Logger     *slog.Logger
@@ -107,83 +112,91 @@ func (c *Config) validate() error {
 }
 
 const (
-	// interval is the time between looks at garbage lists and repair queues; a damage report or Kick looks at once.
+	// pollInterval is the time between polls of the garbage lists and repair queues. A damage
+	// report or Kick triggers a poll immediately.
 	interval = 2 * time.Second
-	// sweepInterval is the pause between rounds of the orphan sweep, and so the least time between its two questions.
+	// sweepInterval is the pause between rounds of the orphan sweep, and therefore the minimum time
+	// between the two checks of a shard.
 	sweepInterval = 15 * time.Minute
-	// sweepShardsPerSecond bounds the shards that the sweep asks about, per drive: the groups' leaders look each of them up.
+	// sweepShardsPerSecond limits the rate at which the sweep checks the shards of a drive, because
+	// each shard costs a group leader one lookup.
 	sweepShardsPerSecond = 2000
 )
 
-// Stats counts what was done since the start.
+// Stats holds the repair counters accumulated since the process started.
 type Stats struct {
-	Queued    int64   // data IDs on the repair queues, or waiting for a drive, at the last look; estimated for long queues
-	Lost      int64   // data IDs with too few shards left; given-up data is included here, but not in Queued
-	Disputed  int64   // those of them whose shards contradict each other
-	Garbage   int64   // data IDs on the garbage lists at the last look
-	Rebuilt   int64   // shards
-	Failed    int64   // repairs that could not be done and wait for the next look
+	Queued    int64   // data IDs queued or waiting for a drive at the last poll; estimated for long queues
+	Lost      int64   // data IDs with too few shards left; includes abandoned data, which Queued does not
+	Disputed  int64   // queued data IDs whose shards are inconsistent
+	Garbage   int64   // data IDs on the garbage lists at the last poll
+	Rebuilt   int64   // shards rebuilt
+	Failed    int64   // failed repair attempts, which are retried later
 	Reclaimed int64   // data IDs whose shards were deleted
 	Orphans   int64   // shards deleted by the sweep
-	Verified  int64   // shards that a scrub has read
-	Unread    int64   // shards that the last scrub could not read or compare, because their drives did not answer
-	Damaged   int64   // shards found damaged or missing by the scrub
-	Wrong     int64   // shards that were stored with wrong bytes: they contradict the others
-	Undecided int64   // data IDs whose shards contradict each other, after the last scrub while it is undecided which are wrong
-	Objects   Objects // that the last scrub has read, if it was a deep one; Damaged stands until the next deep one
-	Scrubs    int64   // complete scrubs
+	Verified  int64   // shards read by scrubs
+	Unread    int64   // shards that the last scrub could not read or compare because drives did not respond
+	Damaged   int64   // shards that scrubs found to be corrupt or missing
+	Wrong     int64   // shards found to be inconsistent with the other shards of their data
+	Undecided int64   // inconsistent data IDs whose corrupt shards the last scrub could not identify
+	Objects   Objects // results of the last scrub if it was deep; Damaged persists until the next deep scrub
+	Scrubs    int64   // completed scrubs
 	LastScrub time.Time
-	Resumed   bool // that scrub began before the start
-	// Incomplete: the last scrub ended without having read everything.
+	Resumed   bool // the last scrub started before this process did
+	// Incomplete is true if the last scrub could not read everything.
 	Incomplete bool
 }
 
-// Objects counts what a deep scrub has read.
+// ObjectCounts counts the objects examined by a deep scrub.
 type Objects struct {
-	Read    int64 `json:"read"`    // and found right, some of them after shards were rebuilt
-	Damaged int64 `json:"damaged"` // whose bytes are not those of their checksum
-	Closed  int64 `json:"closed"`  // that only a client's key opens
-	Unread  int64 `json:"unread"`  // that could not be read now
+	Read    int64 `json:"read"`    // verified, possibly after rebuilding shards
+	Damaged int64 `json:"damaged"` // data does not match the checksum
+	Closed  int64 `json:"closed"`  // skipped because they require a customer key
+	Unread  int64 `json:"unread"`  // temporarily unreadable
 }
 
-// Repairer runs the loops of the package doc.
+// Repairer runs the background loops described in the package comment.
 type Repairer struct {
 	cfg  Config
 	eye  upkeep.Eye
 	kick chan struct{}
 	scrb chan struct{}
-	// nudged is when each group was last told to go on with its backlog; the reaper's own.
+	// lastBacklogFlush records when each group was last prompted to process its backlog. Only the
+	// reaper accesses it.
 	nudged map[uint32]time.Time
-	// warned is when each warning was last given; the watch's own.
+	// warned records when each warning was last logged. Only the monitor loop accesses it.
 	warned map[warning]time.Time
-	scans  map[driveGroup]*scan // the worker's own
-	// nothing is which repair queues are empty; the worker's own.
+	scans  map[driveGroup]*scan // accessed only by the worker
+	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
 	nothing blanks
 	held    upkeep.Held
 
 	mu       sync.Mutex
 	stats    Stats
-	reported map[id.Data]struct{}  // damage that is not yet on a queue
-	recent   map[id.Data]time.Time // those of the last minute
-	// unverified has, by data ID, the shards that could not be read when others were rebuilt that nothing was compared with.
+	reported map[id.Data]struct{}  // damage reports not yet added to a queue
+	recent   map[id.Data]time.Time // damage reports from the last minute
+	// unverified holds, per data ID, the shards that were unreadable during a rebuild that could
+	// not be verified.
 	unverified map[id.Data][]int
 	queues     map[uint32]*queue
-	takers     []id.Drive // the drives that took shards at the last look
+	takers     []id.Drive // drives that accepted shards in the last iteration
 	absent     absences
 	scrubs     scrubbing
 	standing   standing
-	idleFrom   time.Time // Idle is false until then: the leaders may not know yet what was queued from here
-	idle       bool      // the last look found no lost drive that records name
-	looked     []uint32  // the groups that the last look was at
+	// Idle returns false until this time, so that leaders can see the repairs queued by this node.
+	idleFrom time.Time
+	idle     bool     // the last iteration found no references to lost drives
+	looked   []uint32 // groups checked in the last iteration
 }
 
-// maxReports bounds the readers' reports held in memory; the scrub finds what is dropped.
+// maxReports is the maximum number of damage reports held in memory. Further reports are dropped,
+// and the scrub finds that damage later.
 const maxReports = 10_000
 
-// reportAgain is how long another report of the same data adds nothing: its repair is under way.
+// reportDedupWindow is how long repeated reports for the same data are ignored, because its repair
+// is already in progress.
 const reportAgain = time.Minute
 
-// New makes a Repairer; Run starts it.
+// New creates a Repairer. Call Run to start it.
 func New(cfg Config) (*Repairer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -197,7 +210,8 @@ func New(cfg Config) (*Repairer, error) {
 	return r, nil
 }
 
-// Run works until ctx ends, and no drive holds anything any more that was asked of it.
+// Run runs the background loops until ctx is done and all outstanding drive operations have
+// returned.
 func (r *Repairer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.watchLoop, r.replicaLoop} {
@@ -207,15 +221,16 @@ func (r *Repairer) Run(ctx context.Context) {
 	r.held.Wait()
 }
 
-// Damage reports a shard that a reader found bad. It never blocks.
+// ReportDamage records that a reader found a corrupt or missing shard. It never blocks.
 func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
-	if g := s.Data.Group(); g == 0 || g > r.cfg.Metadata.Groups() { // no queue would take it
+	if g := s.Data.Group(); g == 0 || g > r.cfg.Metadata.Groups() { // no such group, so there is no queue for it
 		return
 	}
 	now := r.cfg.Now()
 	r.mu.Lock()
 	at, known := r.recent[s.Data]
-	known = known && now.Sub(at) < reportAgain && !errors.Is(err, fanout.ErrMended) // its repair may have waited for that
+	// A postponed repair may be waiting for this read repair.
+	known = known && now.Sub(at) < reportAgain && !errors.Is(err, fanout.ErrMended)
 	if !known && len(r.reported) < maxReports {
 		if len(r.recent) >= maxReports {
 			clear(r.recent)
@@ -229,10 +244,10 @@ func (r *Repairer) Damage(s node.Shard, d id.Drive, err error) {
 	}
 }
 
-// Kick makes the worker look now.
+// Kick wakes the worker immediately.
 func (r *Repairer) Kick() { beat.Poke(r.kick) }
 
-// Stats returns the counters.
+// Stats returns a snapshot of the counters.
 func (r *Repairer) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -245,7 +260,8 @@ func (r *Repairer) Stats() Stats {
 	return s
 }
 
-// Idle reports whether a complete look at the groups led here found nothing to repair, and no lost drive waits.
+// Idle reports whether the worker has checked all groups that this node leads and found neither
+// pending repairs nor references to lost drives.
 func (r *Repairer) Idle() bool {
 	led := r.led()
 	r.mu.Lock()
@@ -263,7 +279,7 @@ func (r *Repairer) count(f func(s *Stats)) {
 	f(&r.stats)
 }
 
-// wait returns false when ctx ended. It returns at once when early is poked.
+// sleepOrWake blocks until d elapses or wake is signaled. It returns false if ctx is done first.
 func wait(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
 	select {
 	case <-ctx.Done():
@@ -275,7 +291,7 @@ func wait(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
 	}
 }
 
-// led are the object groups whose queues are worked here.
+// ledGroups returns the object groups that this node leads.
 func (r *Repairer) led() []uint32 { return upkeep.Led(r.cfg.Groups, 1, r.cfg.Metadata.Groups()) }
 
 func (r *Repairer) leads(group uint32) bool { return r.cfg.Groups.Leads(group) }

@@ -26,7 +26,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// clock is a time that tests set.
+// fakeClock is a clock that tests advance manually.
 type clock struct {
 	mu sync.Mutex
 	t  time.Time
@@ -56,7 +56,8 @@ type world struct {
 	layout *layout
 }
 
-// newWorld has objects on some drives; the first has shards, for where these go is drawn by lot.
+// newTestEnv returns an environment with a few objects on the given number of drives. Placement is
+// random, so it retries until the first drive has a shard.
 func newWorld(t *testing.T, drives int) *world {
 	t.Helper()
 	for range 20 {
@@ -98,7 +99,8 @@ func drawWorld(t *testing.T, drives int) *world {
 	return w
 }
 
-// sharded is how many of the bodies of newWorld have shards.
+// shardedObjects is the number of objects created by newTestEnv that are large enough to have
+// shards.
 const sharded = 3
 
 func must(t *testing.T, err error) {
@@ -108,7 +110,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// addDrive adds a drive on a node of its own.
+// addDrive adds a new node with one drive.
 func (w *world) addDrive() {
 	n := byte(len(w.drives) + 1)
 	d := nodetest.NewDrive(id.Drive{n})
@@ -119,7 +121,7 @@ func (w *world) addDrive() {
 	w.putDrive(id.Drive{n}, metapb.Drive_ACTIVE)
 }
 
-// lose gives a drive up that cannot be reached any more.
+// loseDrive makes d unreachable and marks it as lost.
 func (w *world) lose(d *nodetest.Drive) {
 	name := d.Status().ID
 	w.routes.Remove(name)
@@ -149,7 +151,8 @@ func (w *world) readAll() {
 	}
 }
 
-// census fails unless every shard of every data record is on its drive and no other shard is.
+// checkShardsMatchRecords fails the test unless the drives hold exactly the shards that the data
+// records reference.
 func (w *world) census() {
 	w.t.Helper()
 	want := 0
@@ -203,7 +206,8 @@ func TestScrubFindsAndHealsFlippedAndMissingShards(t *testing.T) {
 	}
 }
 
-// TestScrubHealsShardsThatWereStoredWrong: their own checksums are right, so only the other shards tell.
+// The shards have valid checksums, so only a comparison with the other shards detects the
+// corruption.
 func TestScrubHealsShardsThatWereStoredWrong(t *testing.T) {
 	w := newWorld(t, 6)
 	for n, s := range w.shards(w.drives[0]) {
@@ -216,13 +220,13 @@ func TestScrubHealsShardsThatWereStoredWrong(t *testing.T) {
 	w.readAll()
 	w.drives[1].SetOut(true)
 	w.drives[2].SetOut(true)
-	w.readAll() // with what was rebuilt
+	w.readAll() // requires the rebuilt shards
 	if st := w.repair.Stats(); st.Rebuilt != sharded || st.Wrong == 0 {
 		t.Errorf("%d shards were rebuilt, want %d, and %d were found wrong", st.Rebuilt, sharded, st.Wrong)
 	}
 }
 
-// TestANodeThatIsStartedOnceAnIntervalIsScrubbed, and not never.
+// A node that restarts once per scrub interval must still be scrubbed.
 func TestANodeThatIsStartedOnceAnIntervalIsScrubbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -235,8 +239,8 @@ func TestANodeThatIsStartedOnceAnIntervalIsScrubbed(t *testing.T) {
 	})
 }
 
-// TestAScrubThatMissedSomethingIsRepeatedSoon, however long it waited for a drive that was being healed. After a second one in vain there is a
-// rest: a drive may be away for days.
+// An incomplete scrub is retried soon, even if it spent a long time waiting for a drive. After a
+// second incomplete scrub the delay increases, because a drive can be offline for days.
 func TestAScrubThatMissedSomethingIsRepeatedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
@@ -272,7 +276,7 @@ func TestReaderReportsDamageAndItIsHealed(t *testing.T) {
 	}
 	w.readAll()
 	w.repair.look(t.Context())
-	w.repair.scrub(t.Context(), false) // parity that no reader looked at
+	w.repair.scrub(t.Context(), false) // finds corrupt parity, which readers skip
 	w.repair.look(t.Context())
 	w.census()
 }
@@ -338,7 +342,8 @@ func TestDeletedDataIsReclaimedAfterTheGraceAndNotBefore(t *testing.T) {
 
 func TestOrphanIsDeletedOnlyWhenAskedTwice(t *testing.T) {
 	w := newWorld(t, 6)
-	// A shard of a known group that no record names, as a crash between shards and commit leaves it.
+	// Write an unreferenced shard in a valid group, as left by a crash between the shard writes and
+	// the commit.
 	data, err := id.NewData(meta.SystemGroup+1, bytes.NewReader(make([]byte, id.Size)))
 	must(t, err)
 	wr, err := w.drives[3].Create(t.Context(), node.Spec{Shard: node.Shard{Data: data, Index: 1}, K: 4, M: 2, BlockLen: 100, Length: 10})
@@ -355,7 +360,7 @@ func TestOrphanIsDeletedOnlyWhenAskedTwice(t *testing.T) {
 		t.Fatal("a shard was deleted although its group did not answer")
 	}
 	w.meta.Silence(nil)
-	w.repair.cfg.Metadata = slow{w.meta, w.clock} // the process was paused after the answer
+	w.repair.cfg.Metadata = slow{w.meta, w.clock} // simulate a pause after the response
 	w.repair.sweep(t.Context(), suspects)
 	if len(w.shards(w.drives[3])) != sharded+1 {
 		t.Fatal("a shard was deleted by an answer of long ago")
@@ -366,7 +371,7 @@ func TestOrphanIsDeletedOnlyWhenAskedTwice(t *testing.T) {
 	w.readAll()
 }
 
-// TestAWriteThatWaitsInHangingLogsKeepsItsShards: it was proposed long ago and is committed after both questions of the sweep.
+// A write that was proposed long ago commits only after both checks of the sweep.
 func TestAWriteThatWaitsInHangingLogsKeepsItsShards(t *testing.T) {
 	w := newWorld(t, 6)
 	w.repair.cfg.Metadata = &stuck{Metadata: w.meta}
@@ -380,14 +385,14 @@ func TestAWriteThatWaitsInHangingLogsKeepsItsShards(t *testing.T) {
 	w.readAll()
 }
 
-// stuck groups commit what they have when the next command comes.
+// delayedCommitMetadata hides all records until the next command is applied.
 type stuck struct {
 	upkeep.Metadata
 	goesOn bool
 }
 
 func (s *stuck) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	if cmd.NowMs == 0 { // garbage of its time would be deleted at once, from under those who read it
+	if cmd.NowMs == 0 { // Garbage with a zero timestamp would be deleted immediately, even while it is being read.
 		return nil, errors.New("a command without a time")
 	}
 	s.goesOn = true
@@ -404,7 +409,7 @@ func (s *stuck) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb
 	return a, err
 }
 
-// slow answers take a minute.
+// slowMetadata advances the clock by a minute on each query.
 type slow struct {
 	upkeep.Metadata
 	clock *clock

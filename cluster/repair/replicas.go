@@ -15,39 +15,43 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Groups are the metadata groups as those who run them see them.
+// Groups provides access to the metadata groups hosted on this node.
 type Groups interface {
 	upkeep.Groups
-	// Led is the term in which a group is led here, and the index of the last log entry whose effects it has; zeros if it is not.
+	// LeaderState returns the current term and the applied index of a group that this node leads.
+	// It returns zeros if this node is not the leader.
 	Led(group uint32) (term, applied uint64)
 }
 
-// reopenPatience is how long the replicas of a drive that is out wait for it: its node opens it again if its tables or its log were damaged.
-// Were they moved meanwhile, the drive would come back to groups that have changed their members for nothing.
+// reopenGracePeriod is how long replicas stay on a drive that was taken offline by an error. Its
+// node reopens the drive if its tables or log were corrupt, and moving the replicas in the meantime
+// would cause needless membership changes.
 const reopenPatience = time.Minute
 
-// missingReplica is a member that takes no part, or whose drive was given up: a drive whose disk hangs answers still.
+// missingReplica is a group member that is inactive or whose drive is lost. The latter can still
+// appear active, because a replica on a hung disk responds to heartbeats.
 type missingReplica struct {
 	replica.MemberStatus
 	group uint32
 	why   string
 }
 
-// member names one for good: raft IDs are never used again.
+// memberKey identifies a group member permanently, since Raft IDs are never reused.
 type member struct {
 	group  uint32
 	raftID uint64
 }
 
 func (r *Repairer) replicaLoop(ctx context.Context) {
-	since := map[member]time.Time{} // when it was first found missing
+	since := map[member]time.Time{} // when each member was first found missing
 	for wait(ctx, interval, nil) {
 		r.lookAtReplicas(ctx, since)
 	}
 }
 
-// lookAtReplicas gives missing replicas of the groups led here a drive. One at a time: a group's
-// members change one at a time anyway, and each new replica is a snapshot on its way.
+// repairReplicas replaces the missing replicas of the groups that this node leads. It replaces them
+// one at a time, because membership changes are sequential anyway and each new replica requires a
+// snapshot transfer.
 func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Time) {
 	missing := r.missingReplicas(ctx)
 	before, now := maps.Clone(since), r.cfg.Now()
@@ -65,8 +69,8 @@ func (r *Repairer) lookAtReplicas(ctx context.Context, since map[member]time.Tim
 	}
 }
 
-// markAbandonedDrives marks the drives that an operator abandoned in a forced quorum recovery as
-// lost, so that their shards and their replicas of other groups are rebuilt without a delay.
+// markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
+// recovery. Their shards, and their replicas of other groups, are then rebuilt without delay.
 func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingReplica) {
 	f, seen := r.fleet(), map[id.Drive]bool{}
 	for _, m := range missing {
@@ -102,7 +106,8 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 	return missing
 }
 
-// stays reports whether a drive that is just not there may still come back with its replica.
+// shouldWaitForReplica reports whether the missing replica on drive d may still return, so that it
+// should not be replaced yet.
 func (r *Repairer) stays(d id.Drive, since time.Time, lost bool) bool {
 	waited := r.cfg.Now().Sub(since)
 	f := r.fleet()
@@ -111,8 +116,8 @@ func (r *Repairer) stays(d id.Drive, since time.Time, lost bool) bool {
 	case f.Fate(d) == upkeep.Lost, lost:
 		return false
 	case v != nil && v.Local, v != nil && v.Status.Out && nodeAlive(f, v.Node):
-		return waited < reopenPatience // an error took it out
-	case f.Alive(d): // busy, or its messages do not come through: rebuilding would not help
+		return waited < reopenPatience // taken offline by an error
+	case f.Alive(d): // The drive is overloaded or its messages are dropped, so a rebuild would not help.
 		return waited < r.repairAfter()
 	}
 	return r.awayFor(d) < r.repairAfter()
@@ -122,19 +127,20 @@ func nodeAlive(f *upkeep.Fleet, n id.Node) bool {
 	return slices.ContainsFunc(f.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
-// moveReplica gives a missing replica a drive: its own where that is well, else one that has none of
-// the group.
+// moveReplica rebuilds a missing replica on its current drive if that drive is healthy, and
+// otherwise on a drive that has no replica of the group.
 func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 	groups, to := r.cfg.Groups.Status(ctx).Groups, m.Drive
 	i := slices.IndexFunc(groups, func(g replica.GroupStatus) bool { return g.Group == m.group })
 	if i < 0 || len(groups[i].Members) == 0 {
-		return nil // it is led elsewhere by now
+		return nil // this node is no longer the leader
 	}
-	there := slices.DeleteFunc(upkeep.Voters(&groups[i]), func(d id.Drive) bool { return d != to }) // two, by a mistake of 0.2.0: only one can live
+	// A bug in 0.2.0 could put two voters on one drive, where only one can run.
+	there := slices.DeleteFunc(upkeep.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
 	if f := r.fleet(); len(there) > 1 || !r.reachable(to) || f.Fate(to) != upkeep.Stays || !f.Alive(to) {
 		var ok bool
 		if to, ok = r.replicaTarget(&groups[i], to); !ok {
-			return nil // every healthy drive has one; a new drive will take it
+			return nil // every healthy drive already has a replica; wait for a new drive
 		}
 	}
 	begin := r.cfg.Now()
@@ -145,8 +151,9 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 	return nil
 }
 
-// replicaTarget is the drive for a replica that is not a member yet: where another leader has begun to
-// make one, or where placement would have one, so that it need not move again.
+// replicaTarget returns the drive for a new replica. It prefers the drive on which a previous
+// leader started one. Otherwise it follows placement, so that the replica does not have to move
+// again.
 func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
 	f := r.fleet()
 	takes := func(d id.Drive) bool { return f.Takes(d) && r.reachable(d) }

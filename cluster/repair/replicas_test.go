@@ -10,7 +10,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// lateReplicas are groups whose replicas take minutes to arrive. A leader removes a learner that no move has cared about for half a minute.
+// slowReplicaGroups simulates replica moves that take minutes. A move starts over if it is left
+// unattended for 30 seconds, because the leader removes the learner.
 type lateReplicas struct {
 	*groups
 	begun, left map[uint32]time.Time
@@ -30,7 +31,7 @@ func (s *lateReplicas) MoveReplica(ctx context.Context, group uint32, _, _ id.Dr
 	}
 }
 
-// TestLargeReplicasArrive: those of several groups, one after the other.
+// Slow moves in several groups must all complete, one after the other.
 func TestLargeReplicasArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 7)
@@ -50,7 +51,7 @@ func TestLargeReplicasArrive(t *testing.T) {
 	})
 }
 
-// movedReplicas notes where replicas are to move.
+// moveRecorder records the targets of replica moves.
 type movedReplicas struct {
 	*groups
 	to []id.Drive
@@ -61,7 +62,8 @@ func (s *movedReplicas) MoveReplica(_ context.Context, _ uint32, _, to id.Drive)
 	return nil
 }
 
-// TestAGroupGetsOneReplicaADrive: also while a lost replica is rebuilt in its place, and where two are on one drive already.
+// A group must have at most one replica per drive. The test covers a replica that is being rebuilt
+// in place, and a drive that already has two replicas.
 func TestAGroupGetsOneReplicaADrive(t *testing.T) {
 	w := newWorld(t, 7)
 	drive := func(n int) id.Drive { return w.drives[n].Status().ID }

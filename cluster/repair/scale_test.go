@@ -25,18 +25,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// crowd makes group 1 seem to have many data records, all on the first six drives, and the other groups none.
+// largeGroup simulates many data records in group 1, all placed on the first six drives. The other
+// groups are empty.
 type crowd struct {
 	Metadata
 	Shards
 	groups uint32
-	slow   time.Duration // a look at a shard takes so long
-	asked  atomic.Int64  // queries of group 1
+	slow   time.Duration // duration of a shard check
+	asked  atomic.Int64  // number of queries to group 1
 
 	mu      sync.Mutex
 	records []*metapb.DataRecord
 	queue   []*metapb.DataRecord
-	reads   map[id.Data]int // of shard 5
+	reads   map[id.Data]int // reads of shard 5
 }
 
 func newCrowd(t *testing.T, n int) (*world, *crowd) {
@@ -137,14 +138,14 @@ func (c *crowd) read() (n int) {
 	return n
 }
 
-// slowRate has a scrub read four data IDs in ten minutes.
+// slowRate returns a scrub rate of four data IDs per ten minutes.
 func (c *crowd) slowRate(t *testing.T) int64 {
 	ref, err := upkeep.RefOf(c.records[0])
 	must(t, err)
 	return ref.Layout.ShardLen() * 4 / 600
 }
 
-// still is a layout that does not change, and so is taken in only once.
+// staticLayout always returns the same View, so that its drive set is built only once.
 type still struct{ view *cluster.View }
 
 func (s still) View() *cluster.View { return s.view }
@@ -157,7 +158,7 @@ func (w *world) looks(n int) {
 	}
 }
 
-// runFor runs a loop of a repairer that has just started.
+// runFor creates a new Repairer and runs one of its loops for the duration d.
 func (w *world) runFor(d time.Duration, loop func(*Repairer, context.Context)) {
 	var err error
 	w.repair, err = New(w.repair.cfg)
@@ -168,7 +169,8 @@ func (w *world) runFor(d time.Duration, loop func(*Repairer, context.Context)) {
 	w.repair.held.Wait()
 }
 
-// Without a spare drive, the data of a lost one is counted, at a rate, and neither queued nor read.
+// Without a spare drive, the data of a lost drive is counted at a limited rate, and is neither
+// queued nor read.
 func TestLostDriveWithoutSpareReadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 5000)
@@ -183,7 +185,8 @@ func TestLostDriveWithoutSpareReadsNothing(t *testing.T) {
 	})
 }
 
-// Data that waits for a drive is read once per report, and its damaged shard is rebuilt.
+// Data that is waiting for a drive is read once per damage report, and its corrupt shard is
+// rebuilt.
 func TestStuckDataIsReadPerReport(t *testing.T) {
 	w := newWorld(t, 6)
 	w.lose(w.drives[0])
@@ -205,7 +208,8 @@ func TestStuckDataIsReadPerReport(t *testing.T) {
 	}
 }
 
-// No walk looks for the shards of a retired drive. So the scrub queues them, also while no drive can take them.
+// Nothing else scans for the shards of a retired drive, so the scrub must queue them even if no
+// drive can receive them.
 func TestScrubQueuesShardsOfRetiredDrive(t *testing.T) {
 	for state, want := range map[metapb.Drive_State]int{metapb.Drive_GONE: 0, metapb.Drive_RETIRED: 10} {
 		w, c := newCrowd(t, 10)
@@ -217,15 +221,17 @@ func TestScrubQueuesShardsOfRetiredDrive(t *testing.T) {
 	}
 }
 
-// Beyond what is remembered, lost data is counted, and writes that lack a shard are not read. Deleted data stops counting.
+// When the postponed set overflows, lost data is still counted and degraded writes are not read.
+// Deleted data is no longer counted.
 func TestOverflowOfPostponedData(t *testing.T) {
 	for lost, want := range map[int]int64{1: 0, 3: 1500} {
 		synctest.Test(t, func(t *testing.T) {
 			w, c := newCrowd(t, 1500)
-			c.groups, c.queue = maxPostponed/20, c.records // room for 20 per group
+			c.groups, c.queue = maxPostponed/20, c.records // capacity of 20 per group
 			for _, d := range w.drives[:lost] {
 				w.lose(d)
-				w.layout.set(d.Status().ID, func(d *cluster.DriveView) { d.State = metapb.Drive_RETIRED }) // no walk for it
+				// retired drives are not scanned for
+				w.layout.set(d.Status().ID, func(d *cluster.DriveView) { d.State = metapb.Drive_RETIRED })
 			}
 			w.looks(5)
 			if st := w.repair.Stats(); st.Lost != want || c.read() > 30 {
@@ -239,7 +245,8 @@ func TestOverflowOfPostponedData(t *testing.T) {
 	}
 }
 
-// A look ends although the queue is long, says how long it is, and the next goes on. What came in behind is not overlooked.
+// An iteration returns before a long queue is finished and estimates its length. Later iterations
+// continue, and also pick up entries added before the current position.
 func TestLongQueueIsWorkedInTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 100)
@@ -256,7 +263,8 @@ func TestLongQueueIsWorkedInTurns(t *testing.T) {
 	})
 }
 
-// A node that never runs for as long as a scrub takes, or as the wait for the first one, completes scrubs.
+// A node must complete scrubs even if its uptime is always shorter than a scrub, or than the delay
+// before the first scrub.
 func TestScrubGoesOnAfterRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 200)
@@ -273,7 +281,8 @@ func TestScrubGoesOnAfterRestarts(t *testing.T) {
 	})
 }
 
-// A scrub that is requested after a restart may look for shards that were lost at that restart.
+// A scrub requested after a restart must start from the beginning, because shards may have been
+// lost in the restart.
 func TestRequestedScrubReplacesResumedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 100)
@@ -290,13 +299,14 @@ func TestRequestedScrubReplacesResumedOne(t *testing.T) {
 	})
 }
 
-// The groups are dealt again when a node joins. A scrub that goes on after that must not end without the rest of its own.
+// Groups are reassigned when a node joins. A resumed scrub must still finish the groups that it
+// started with.
 func TestResumedScrubKeepsItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 100)
 		w.repair.cfg.scrubBytesPerSecond = c.slowRate(t)
 		w.runFor(2*time.Hour, func(r *Repairer, ctx context.Context) { r.Scrub(false); r.scrubLoop(ctx) })
-		w.layout.view.Nodes[1].Local = false // group 1 goes to it
+		w.layout.view.Nodes[1].Local = false // reassigns group 1 to that node
 		w.runFor(24*time.Hour, (*Repairer).scrubLoop)
 		if n := w.repair.Stats().Scrubs; len(c.reads) != 100 || n != 1 {
 			t.Errorf("%d of 100 were read in %d scrubs", len(c.reads), n)
@@ -304,11 +314,12 @@ func TestResumedScrubKeepsItsShare(t *testing.T) {
 	})
 }
 
-// crowdDrive has the shards of a crowd. It has orphans where the crowd has no record any more.
+// largeGroupDrive holds the shards of a largeGroup. Shards whose records have been removed are
+// orphans.
 type crowdDrive struct {
 	node.Drive
 	shards  []node.Shard
-	listed  map[node.Shard]time.Time // first
+	listed  map[node.Shard]time.Time // time of the first listing
 	deleted map[node.Shard]time.Time
 }
 
@@ -334,7 +345,7 @@ func (d *crowdDrive) Delete(_ context.Context, shards []node.Shard) error {
 	return nil
 }
 
-// sluggish takes half an hour to say who owns a full page of shards.
+// slowLookupMetadata takes 30 minutes to look up the records for a full page of shards.
 type sluggish struct{ Metadata }
 
 func (s sluggish) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
@@ -344,7 +355,7 @@ func (s sluggish) Ask(ctx context.Context, group uint32, q *metapb.Query) (*meta
 	return s.Metadata.Ask(ctx, group, q)
 }
 
-// A pass over the drive takes five hours, and the node runs for three at a time.
+// A full sweep of the drive takes five hours, but the node restarts every three hours.
 func TestSweepNeedsNoWholePass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 10*pageSize+5)
@@ -370,12 +381,13 @@ func TestSweepNeedsNoWholePass(t *testing.T) {
 	})
 }
 
-// scrub is a scrub from the beginning.
+// scrub runs a scrub from the beginning.
 func (r *Repairer) scrub(ctx context.Context, deep bool) bool {
 	return r.scrubFrom(ctx, &scrubPosition{Deep: deep})
 }
 
-// A report that has gone from memory to its queue still counts, while the look that took it is under way.
+// The Repairer must not be idle while it repairs data whose report has moved from memory to the
+// queue.
 func TestNotIdleWhileReportIsRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newCrowd(t, 1)

@@ -22,27 +22,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Scrubbing is how far the scrub of this node is.
+// ScrubProgress describes the progress of this node's scrub.
 type Scrubbing struct {
 	Running bool
 	Deep    bool
 	Began   time.Time
-	Done    float64 // share of what this node looks at: 0 to 1
+	Done    float64 // completed fraction of this node's share, from 0 to 1
 }
 
-// scrubbing is what the scrub shares with those who start it and ask about it; Repairer.mu guards it.
+// scrubState is shared between the scrub loop and the callers that start or query a scrub. It is
+// guarded by Repairer.mu.
 type scrubbing struct {
 	Scrubbing
-	wanted, wantedDeep bool   // the next one is to begin at once
-	stopResumed        func() // ends the one that runs, if it began before the start of this process
+	wanted, wantedDeep bool   // the next scrub should start immediately
+	stopResumed        func() // cancels the running scrub; nil unless it was resumed after a restart
 }
 
-// Scrub starts a scrub, unless one is running that does as much. A deep one also reads every object that needs no key of a client.
+// Scrub starts a scrub unless one that is at least as thorough is already running. A deep scrub
+// also reads every object that does not require a customer key.
 func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.scrubs
-	if s.stopResumed != nil { // what was lost at the restart may lie behind it
+	if s.stopResumed != nil { // A resumed scrub may already be past the shards that were lost in the restart.
 		s.stopResumed()
 	} else if s.Running && (s.Deep || !deep) {
 		return
@@ -51,7 +53,8 @@ func (r *Repairer) Scrub(deep bool) {
 	beat.Poke(r.scrb)
 }
 
-// Scrubbing tells how far the scrub is. One that was asked for counts as running.
+// ScrubProgress returns the progress of the current scrub. A scrub that has been requested counts
+// as running.
 func (r *Repairer) Scrubbing() Scrubbing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,23 +66,28 @@ func (r *Repairer) Scrubbing() Scrubbing {
 }
 
 const (
-	// repeatAfter is how long after its end a scrub is repeated that could not read everything, as while a drive was opened again.
+	// scrubRetryDelay is the delay before an incomplete scrub is repeated. A scrub can be
+	// incomplete, for example, because a drive was being reopened.
 	repeatAfter = 10 * time.Second
-	// repeatRest is how many times as long as it took there is a rest after the second one in a row: a drive may be away for days.
+	// retryBackoffFactor is the delay after two consecutive incomplete scrubs, as a multiple of the
+	// scrub's duration. The delay is long because a drive can be offline for days.
 	repeatRest = 9
-	// resumeAfter is how long after a start a scrub goes on, or one begins that is overdue: the other nodes may be starting, too.
+	// scrubStartupDelay is the time after startup before an interrupted or overdue scrub runs,
+	// since other nodes may still be starting.
 	resumeAfter = 5 * time.Minute
-	// saveEvery is how much of a scrub a restart repeats.
+	// checkpointInterval is how often a scrub saves its position, which limits the work repeated
+	// after a restart.
 	saveEvery = time.Minute
 )
 
-// scrubPosition is how far the scrub of a node is, and what the part behind it has left open.
+// scrubPosition holds the progress of a node's scrub and its results so far.
 type scrubPosition struct {
-	DueMs     int64    `json:"due_ms,omitempty"` // between scrubs: when the next begins, in Unix milliseconds
-	Deep      bool     `json:"deep,omitempty"`
-	Share     []uint32 `json:"share,omitempty"` // the groups that it began with: they may be dealt otherwise after a restart
-	Group     uint32   `json:"group,omitempty"` // those below it are done; 0: none was begun
-	After     []byte   `json:"after,omitempty"` // the last data ID that is done in Group
+	DueMs int64 `json:"due_ms,omitempty"` // start of the next scrub in Unix milliseconds; set between scrubs
+	Deep  bool  `json:"deep,omitempty"`
+	// groups assigned at the start; the assignment may differ after a restart
+	Share     []uint32 `json:"share,omitempty"`
+	Group     uint32   `json:"group,omitempty"` // current group; lower ones are done, and 0 means not started
+	After     []byte   `json:"after,omitempty"` // last completed data ID in Group
 	Failed    bool     `json:"failed,omitempty"`
 	Unread    int64    `json:"unread,omitempty"`
 	Undecided int64    `json:"undecided,omitempty"`
@@ -89,7 +97,8 @@ type scrubPosition struct {
 	savedAt time.Time
 }
 
-// standing is what scrubs have found, until a later one has read everything without finding it. Of damaged objects only a deep one can tell.
+// unresolvedFindings counts the problems found by earlier scrubs. They are reported until a
+// complete scrub no longer finds them. Only a deep scrub can clear the count of corrupt objects.
 type standing struct {
 	Undecided int64 `json:"undecided,omitempty"`
 	Damaged   int64 `json:"damaged,omitempty"`
@@ -103,30 +112,34 @@ func (r *Repairer) scrubName() string {
 	return "scrub-"
 }
 
-// saveScrub writes down a position. All that is bad before it must be on the repair queues.
+// checkpointScrub saves the scrub position. All damage found before pos must already be on the
+// repair queues.
 func (r *Repairer) saveScrub(ctx context.Context, at *scrubPosition) {
 	st := r.Stats()
 	at.Standing, at.savedAt = standing{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
 	r.count(func(s *Stats) { at.Unread, at.Undecided, at.Objects = s.Unread, s.Undecided, s.Objects })
-	if ctx.Err() == nil { // else shards may have been passed over
+	if ctx.Err() == nil { // a canceled scrub may have skipped shards
 		r.save(ctx, r.scrubName(), at)
 	}
 }
 
-// firstScrub is where the first scrub after a start begins, and after how long.
+// scheduleFirstScrub returns the position and the delay of the first scrub after startup.
 func (r *Repairer) firstScrub(ctx context.Context, every time.Duration) (at scrubPosition, next time.Duration) {
-	// The first one of a node comes earlier, and nodes that start together do not all scrub at once.
+	// Run a node's first scrub early, with jitter so that nodes started together do not scrub at
+	// the same time.
 	next = every/2 + rand.N(every/4+1)
 	at, err := load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
-	for err != nil && wait(ctx, interval, nil) { // a scrub that is asked for waits, too: it would overwrite what earlier ones have found
+	// Requested scrubs also wait for the load, or they would overwrite earlier findings.
+	for err != nil && wait(ctx, interval, nil) {
 		at, err = load[scrubPosition](ctx, r.cfg.Metadata, r.scrubName())
 	}
-	r.count(func(*Stats) { r.standing = at.Standing }) // a restart heals nothing
+	r.count(func(*Stats) { r.standing = at.Standing }) // findings persist across restarts
 	if r.cfg.ScrubInterval < 0 {
 		return scrubPosition{}, next
 	}
 	due := time.UnixMilli(at.DueMs).Sub(r.cfg.Now())
-	if at.Group != 0 || at.DueMs != 0 && due <= every { // else the interval was longer, or the clock wrong
+	// Otherwise the interval was shortened or the clock was wrong.
+	if at.Group != 0 || at.DueMs != 0 && due <= every {
 		return at, max(due, min(resumeAfter, next))
 	}
 	r.saveScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli()})
@@ -136,14 +149,14 @@ func (r *Repairer) firstScrub(ctx context.Context, every time.Duration) (at scru
 func (r *Repairer) scrubLoop(ctx context.Context) {
 	every := r.cfg.ScrubInterval
 	if every < 0 {
-		every = 100 * 365 * 24 * time.Hour // only when asked
+		every = 100 * 365 * 24 * time.Hour // scrub only on request
 	}
 	at, next := r.firstScrub(ctx, every)
 	for inVain := false; wait(ctx, next, r.scrb); {
 		run, stop := context.WithCancel(ctx)
 		r.mu.Lock()
 		select {
-		case <-r.scrb: // this scrub is the answer to that, too
+		case <-r.scrb: // this scrub also satisfies a pending request
 		default:
 		}
 		s := &r.scrubs
@@ -172,8 +185,8 @@ func (r *Repairer) scrubLoop(ctx context.Context) {
 	}
 }
 
-// scrubFrom has every shard of this node's share of the groups read and verified, and compares the shards of each data ID with each other. It reports
-// whether everything was read. It begins at a position, and moves that.
+// scrubFrom verifies and compares all shards in the groups assigned to this node, starting at pos
+// and advancing it. It reports whether everything could be read.
 func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 	begin, before, resumed := r.cfg.Now(), r.Stats(), at.Group != 0
 	r.count(func(s *Stats) {
@@ -181,7 +194,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 	})
 	if !resumed {
 		at.DueMs = begin.UnixMilli()
-		r.saveScrub(ctx, at) // a restart must not go on with an older one instead
+		r.saveScrub(ctx, at) // Overwrite the old position, so that a restart does not resume an earlier scrub.
 		at.DueMs, at.Failed = 0, !r.scrubMetadata(ctx)
 		at.Share = r.share()
 	} else {
@@ -227,9 +240,10 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 	return true
 }
 
-// share is the groups that this node scrubs. The nodes divide them by their number, and not by who leads them: a leader may change in the middle,
-// and then nobody would look at the group, or two. Nor by who responds, of which each node has its own view: the share of one that is away is
-// looked at when it is back, and by the others once it has been away for --repair-after.
+// assignedGroups returns the groups that this node scrubs. Groups are assigned to nodes by group
+// number. Assigning them by leadership could skip or duplicate a group when its leader changes, and
+// assigning them by liveness would depend on each node's own view. The groups of an offline node
+// are scrubbed when it returns, or by the other nodes after --repair-after.
 func (r *Repairer) share() []uint32 {
 	view := r.fleet().View
 	storing := map[id.Node]bool{}
@@ -250,7 +264,7 @@ func (r *Repairer) share() []uint32 {
 	return groups
 }
 
-// scrubMetadata verifies what the drives of this node keep besides shards.
+// scrubMetadata verifies the metadata on this node's drives and reports whether it succeeded.
 func (r *Repairer) scrubMetadata(ctx context.Context) (whole bool) {
 	whole = true
 	for _, drive := range r.cfg.Local() {
@@ -267,7 +281,7 @@ func (r *Repairer) scrubMetadata(ctx context.Context) (whole bool) {
 	return whole
 }
 
-// scrubGroup looks at the data of a group from a position on. What is bad goes on its repair queue.
+// scrubGroup scrubs the data of one group, starting at pos, and queues any damaged data for repair.
 func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report func(part float64)) error {
 	group, share := at.Group, 1.0
 	if at.Deep && r.cfg.ReadObjects != nil {
@@ -311,7 +325,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 	sink := pace(func(bytes float64) { r.rest(ctx, bytes) })
 	objects, err := r.cfg.ReadObjects(ctx, group, sink, func(part float64) { report(share + (1-share)*part) })
 	away := func(d cluster.DriveView) bool { return !r.isLost(d.ID) && !r.reachable(d.ID) }
-	if slices.ContainsFunc(r.fleet().View.Drives, away) { // the right shards may be there
+	if slices.ContainsFunc(r.fleet().View.Drives, away) { // the intact shards may be on the offline drive
 		objects.Unread, objects.Damaged = objects.Unread+objects.Damaged, 0
 	}
 	r.count(func(s *Stats) {
@@ -320,7 +334,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 		s.Objects.Closed += objects.Closed
 		s.Objects.Unread += objects.Unread
 	})
-	for _, d := range undecided { // their objects may have told
+	for _, d := range undecided { // Reading the objects may have identified and repaired the corrupt shards.
 		if d = r.lookAgain(ctx, d); d != nil {
 			if ref, refErr := upkeep.RefOf(d); refErr != nil {
 				continue
@@ -333,10 +347,12 @@ func (r *Repairer) scrubGroup(ctx context.Context, at *scrubPosition, report fun
 	return err
 }
 
-// maxUndecided bounds the data IDs of a group that are looked at once more at the end of a deep scrub.
+// maxUndecided is the maximum number of inconsistent data IDs per group that are checked again at
+// the end of a deep scrub.
 const maxUndecided = 10_000
 
-// placeOf is how far a walk in order has come that is at a data ID: behind the group's number, they are random.
+// keyspaceFraction estimates the progress of an ordered scan that has reached the given data ID,
+// from 0 to 1. It relies on the bytes after the group number being random.
 func placeOf(data []byte) float64 {
 	if len(data) != id.Size {
 		return 0
@@ -344,11 +360,12 @@ func placeOf(data []byte) float64 {
 	return float64(binary.BigEndian.Uint64(data[4:12])) / math.MaxUint64
 }
 
-// lookAgain is a data record as it is now: shards are moved and deleted while they are scrubbed. Nil if it is gone.
+// reloadRecord returns the current version of a data record, or nil if the data has been deleted.
+// Shards can be moved or deleted during a scrub.
 func (r *Repairer) lookAgain(ctx context.Context, d *metapb.DataRecord) *metapb.DataRecord {
 	a, err := r.cfg.Metadata.Ask(ctx, groupOf(d), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{d.DataId}}}})
 	switch {
-	case err != nil: // then by what is known
+	case err != nil: // fall back to the known record
 		return d
 	case len(a.Data) != 1 || a.Data[0].GetPlacement() == nil:
 		return nil
@@ -356,8 +373,9 @@ func (r *Repairer) lookAgain(ctx context.Context, d *metapb.DataRecord) *metapb.
 	return a.Data[0]
 }
 
-// scrubData reads and compares the shards of a data ID. Not whole: something is to be rebuilt. Not decided: shards contradict each
-// other while it is undecided which are wrong.
+// scrubData reads and compares the shards of a data ID. It returns intact as false if a shard needs
+// to be rebuilt, and conclusive as false if the shards are inconsistent and the corrupt ones cannot
+// be identified.
 func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, decided bool) {
 	var (
 		ref   fanout.Ref
@@ -380,7 +398,7 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 			break
 		}
 	}
-	if d == nil { // deleted meanwhile
+	if d == nil { // deleted in the meantime
 		return true, true
 	}
 	r.count(func(s *Stats) {
@@ -388,7 +406,9 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 		s.Damaged += int64(len(found.bad))
 		s.Wrong += int64(len(found.wrong))
 		if s.Unread += int64(len(found.silent) + found.alone); len(found.silent)+found.alone == 0 && found.blind && len(found.bad) <= ref.Layout.M {
-			s.Unread += int64(len(ref.Drives)) // they are compared once the bad ones are rebuilt; those of lost data never are
+			// They can be compared once the bad shards are rebuilt. Lost data is excluded because
+			// it never can be.
+			s.Unread += int64(len(ref.Drives))
 		}
 		if err != nil {
 			s.Undecided++
@@ -398,11 +418,12 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 		r.undecided(ref.Data, err)
 	}
 	r.rest(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.parallel))
-	// Stuck data is found again when there is a drive, but nothing else looks for the shards of a retired one.
+	// Unplaceable data need not be queued, because it is found again when a drive is added. The
+	// exception is data on a retired drive, which nothing else scans for.
 	return len(found.bad) == 0 || len(found.bad) == r.stuck(d) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 
-// undecided tells readers and operators of data whose shards contradict each other.
+// reportInconsistent marks data with inconsistent shards as suspect for readers, and logs an error.
 func (r *Repairer) undecided(data id.Data, err error) {
 	r.cfg.Doubt(data)
 	r.cfg.Logger.Error("shards were stored with wrong bytes, and the others are too few to tell which; \"holdfast admin scrub start --deep\", or reading the object with its key, decides",

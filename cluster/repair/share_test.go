@@ -2,12 +2,12 @@ package repair
 
 import "testing"
 
-// TestEveryGroupIsScrubbedBySomebody, also when a scrub is started while a node has just come back, and not all others know it yet.
+// Every group must be scrubbed even if the nodes disagree on whether one of them is online.
 func TestEveryGroupIsScrubbedBySomebody(t *testing.T) {
 	w := newWorld(t, 6)
 	nodes := w.layout.view.Nodes[:3]
 	w.layout.view.Nodes = nodes
-	for _, late := range []int{0, 1} { // who does not know that node 2 is back
+	for _, late := range []int{0, 1} { // the node that still sees node 2 as offline
 		seen := map[uint32]bool{}
 		for here := range nodes {
 			for i := range nodes {

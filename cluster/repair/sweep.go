@@ -13,18 +13,19 @@ import (
 	"holdfast/node"
 )
 
-// maxSuspects bounds the shards remembered between the two questions; the walk waits for the next round.
-// maxStale is the bound while there is a drive here that the cluster has given up: all that
-// it holds is, or soon will be, of no use.
+// maxSuspects is the maximum number of suspected orphans held between their two checks. When it is
+// reached, the scan pauses until the next round. maxSuspectsOnLostDrive is the higher limit for a
+// local drive that was marked as lost, because all of its shards are or will soon be orphans.
 const (
 	maxSuspects = 100_000
 	maxStale    = 1_000_000
 )
 
-// sweepRound is for how long a round walks the drives, which share it: its suspects wait for their second question until it ends.
+// sweepRoundDuration is the maximum scan time per round, shared by all local drives. Suspected
+// orphans are not checked again until the round is over.
 const sweepRound = time.Hour
 
-// sweepPosition is the last shard that the walk of a drive has asked about; zero between walks.
+// sweepPosition identifies the last shard checked on a drive. It is zero between scans.
 type sweepPosition struct {
 	Data  [id.Size]byte `json:"data"`
 	Index uint8         `json:"index"`
@@ -37,7 +38,7 @@ type suspect struct {
 
 func (r *Repairer) sweepLoop(ctx context.Context) {
 	var suspects map[suspect]struct{}
-	// Nodes that start together do not all sweep at once.
+	// Add jitter so that nodes started together do not sweep at the same time.
 	pause := rand.N(sweepInterval)
 	for wait(ctx, pause, nil) {
 		suspects = r.sweep(ctx, suspects)
@@ -45,10 +46,13 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 	}
 }
 
-// sweep is one round: it asks again about the suspects of the round before, and goes on asking the groups about every shard on the
-// drives of this node. One that its group does not know both times is an orphan: a write that failed between shards and commit, or a
-// leftover of a drive that was away. The time between the questions is far longer than any write needs from
-// its last shard to its commit. It returns the suspects for the next round.
+// sweep runs one round of the orphan sweep and returns the suspects for the next round. It first
+// rechecks the suspects from the previous round, and then continues to scan the local drives for
+// unreferenced shards.
+//
+// A shard that is unreferenced in both checks is an orphan, left by a write that failed before its
+// commit or by a drive that was offline. The time between the checks is far longer than any write
+// takes from its last shard to its commit.
 func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[suspect]struct{} {
 	found, again := map[suspect]struct{}{}, map[driveGroup][]node.Shard{}
 	for s := range before {
@@ -61,7 +65,8 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 			if err == nil {
 				err = errors.Join(r.deleteOrphans(ctx, key.drive, key.group, page), sweepPause(ctx, len(page)))
 			}
-			if err != nil && len(found) < maxSuspects/2 { // a drive that always fails leaves room for the others
+			// Use at most half the capacity, so that a failing drive cannot crowd out the others.
+			if err != nil && len(found) < maxSuspects/2 {
 				for _, s := range page {
 					found[suspect{key.drive, s}] = struct{}{}
 				}
@@ -81,7 +86,7 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 	return found
 }
 
-// sweepPause follows a question about so many shards.
+// throttleSweep enforces sweepShardsPerSecond after a query for the given number of shards.
 func sweepPause(ctx context.Context, shards int) error {
 	if shards == pageSize {
 		wait(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
@@ -89,7 +94,8 @@ func sweepPause(ctx context.Context, shards int) error {
 	return ctx.Err()
 }
 
-// walk goes on through the shards of a drive in ascending order, and adds to the suspects, until their room or its time is used up.
+// sweepDrive continues to scan the shards of a drive in ascending order, and adds unreferenced
+// shards to found. It stops when found is full or the time budget is used up.
 func (r *Repairer) walk(ctx context.Context, d id.Drive, limit time.Duration, found map[suspect]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
 	if !ok || drive.Status().Out {
@@ -117,7 +123,7 @@ func (r *Repairer) walk(ctx context.Context, d id.Drive, limit time.Duration, fo
 			return err
 		})
 		if err != nil {
-			return err // and page is not looked at: the drive may still write there
+			return err // do not read page: the abandoned call may still write to it
 		}
 		if err := errors.Join(r.question(ctx, d, page, found), sweepPause(ctx, len(page))); err != nil {
 			return err
@@ -131,11 +137,12 @@ func (r *Repairer) walk(ctx context.Context, d id.Drive, limit time.Duration, fo
 	return nil
 }
 
-// question asks the groups about shards of a drive for the first time.
+// collectSuspects performs the first check on a page of shards from drive d, and adds the
+// unreferenced ones to found.
 func (r *Repairer) question(ctx context.Context, d id.Drive, page []node.Spec, found map[suspect]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
-		if g := s.Data.Group(); g != 0 && g <= r.cfg.Metadata.Groups() { // others are not ours to judge
+		if g := s.Data.Group(); g != 0 && g <= r.cfg.Metadata.Groups() { // never touch shards of unknown groups
 			byGroup[g] = append(byGroup[g], s.Shard)
 		}
 	}
@@ -151,7 +158,8 @@ func (r *Repairer) question(ctx context.Context, d id.Drive, page []node.Spec, f
 	return nil
 }
 
-// deleteOrphans asks a group about suspects for the second time, and deletes those that it still does not know.
+// deleteOrphans performs the second check on suspected orphans, and deletes those that are still
+// unreferenced.
 func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, suspects []node.Shard) error {
 	orphans, err := r.unnamed(ctx, d, group, suspects)
 	if err == nil {
@@ -160,8 +168,9 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	if err != nil || len(orphans) == 0 {
 		return err
 	}
-	// A write that nobody waits for any more may still lie in the logs of disks that hang, and be committed when they go on. Whatever
-	// does not count once this command is committed never will.
+	// A write that timed out may still be in the Raft logs of hung disks, and commit when they
+	// recover. Use an empty command as a barrier: an earlier write that has not committed before it
+	// never will.
 	if err := r.ackGarbage(ctx, group, nil); err != nil {
 		return err
 	}
@@ -177,7 +186,7 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 	return nil
 }
 
-// unnamed are those of a drive's shards that no record of their group names there.
+// unreferencedShards returns the shards that no record in the group references on drive d.
 func (r *Repairer) unnamed(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (all []node.Shard, err error) {
 	records, err := upkeep.RecordsOf(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
@@ -191,7 +200,8 @@ func (r *Repairer) unnamed(ctx context.Context, d id.Drive, group uint32, shards
 	return all, nil
 }
 
-// present are those of some shards that a drive still has: the leftovers of a move, or of a failed write, are deleted by who made them.
+// existingShards returns the shards that still exist on drive d. Moves and failed writes usually
+// delete their own leftovers.
 func (r *Repairer) present(ctx context.Context, d id.Drive, shards []node.Shard) (all []node.Shard, err error) {
 	for _, s := range shards {
 		_, err := r.keeper().Stat(ctx, d, s)

@@ -6,8 +6,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// noteUnverified remembers which shards could not be read while others of their data ID were rebuilt from exactly k. If one of these was wrong,
-// the rebuilt ones are, too.
+// recordUnverifiedRebuild records which shards were unreadable while other shards of the data were
+// rebuilt from exactly k sources. If any source was corrupt, the rebuilt shards are corrupt too.
 func (r *Repairer) noteUnverified(data id.Data, silent []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -17,8 +17,9 @@ func (r *Repairer) noteUnverified(data id.Data, silent []int) {
 	r.unverified[data] = silent
 }
 
-// outvoted reports whether the shards that the others call wrong are those that were away at such a rebuild. Then a vote decides nothing: a
-// checksum has to, in a deep scrub or when a client reads with its key.
+// outvotedByUnverified reports whether any of the inconsistent shards was unreadable during an
+// unverified rebuild. In that case a majority vote is unreliable. Only the object's checksum can
+// decide, in a deep scrub or when a client reads the object with its key.
 func (r *Repairer) outvoted(data id.Data, wrong []int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/sketch"
 )
 
-// TestADeepScrubThatCouldNotReadObjectsIsIncomplete, as one that could not read shards is: else nobody repeats it.
+// Like unread shards, unread objects must make a scrub incomplete so that it is repeated.
 func TestADeepScrubThatCouldNotReadObjectsIsIncomplete(t *testing.T) {
 	w := newWorld(t, 6)
 	w.repair.cfg.ReadObjects = func(context.Context, uint32, io.Writer, func(float64)) (Objects, error) {
@@ -21,14 +21,14 @@ func TestADeepScrubThatCouldNotReadObjectsIsIncomplete(t *testing.T) {
 	}
 }
 
-// older is a drive on a node of a version that makes no sketches.
+// sketchlessDrive simulates a drive on a node too old to compute sketches.
 type older struct{ *nodetest.Drive }
 
 func (d older) Verify(ctx context.Context, s node.Shard, _ *sketch.Sketch) error {
 	return d.Drive.Verify(ctx, s, nil)
 }
 
-// TestAShardThatWasNotComparedIsNotCalledRead: one node of six has the last version still, and a wrong shard.
+// One of six nodes runs the previous release and has a silently corrupted shard.
 func TestAShardThatWasNotComparedIsNotCalledRead(t *testing.T) {
 	w := newWorld(t, 6)
 	w.forge(5)

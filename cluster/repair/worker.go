@@ -20,7 +20,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// pageSize is how many data IDs go into one command.
+// pageSize is the maximum number of data IDs per command.
 const pageSize = upkeep.PageSize
 
 func (r *Repairer) workLoop(ctx context.Context) {
@@ -32,7 +32,8 @@ func (r *Repairer) workLoop(ctx context.Context) {
 	}
 }
 
-// look serves reports and lost drives, and gives the queue of each group led here a turn.
+// runIteration queues reported damage and the data of lost drives, and then processes one batch
+// from the repair queue of each group that this node leads.
 func (r *Repairer) look(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
@@ -41,7 +42,7 @@ func (r *Repairer) look(ctx context.Context) {
 	}
 	r.recall()
 	total := r.queueLost(ctx)
-	var looked []uint32 // of the others nobody knows what they have
+	var looked []uint32 // the queue length of all other groups is unknown
 	for _, g := range r.led() {
 		n, err := r.nothing.look(r.cfg.Groups, g, func() (int64, error) { return r.work(ctx, g) })
 		if err != nil {
@@ -56,8 +57,9 @@ func (r *Repairer) look(ctx context.Context) {
 	r.looked, r.stats.Queued = looked, total
 }
 
-// queueReports moves the damage that readers and the scrub found in a group to its repair queue, which survives a crash and
-// which the group's leader works on. A report stays in memory until the queue has it.
+// queueReports moves the damage reported by readers and the scrub to the group's repair queue,
+// which is durable and is processed by the group's leader. A report stays in memory until it has
+// been queued.
 func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	var ids [][]byte
 	r.mu.Lock()
@@ -75,7 +77,7 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 	for _, d := range ids {
 		delete(r.reported, id.Data(d))
 	}
-	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // by then the group's leader has looked at its queue
+	r.looked, r.idleFrom = nil, r.cfg.Now().Add(2*interval) // The group's leader will have polled its queue by then.
 	return nil
 }
 
@@ -85,13 +87,16 @@ var (
 )
 
 const (
-	// turnTime is for how long a turn begins repairs: reports, lost drives and the other groups wait for it.
+	// batchDuration is how long a batch keeps starting repairs. It limits the delay for damage
+	// reports, lost drives and other groups.
 	turnTime = 5 * time.Second
-	// maxInVain ends a turn that has met so many data IDs without repairing them. It is the rate of a pass over a queue that waits for a drive.
+	// maxSkippedPerBatch is the number of unrepaired data IDs after which a batch stops. It limits
+	// the scan rate of a queue that is waiting for a drive.
 	maxInVain = 4 * pageSize
 )
 
-// work goes on repairing what is on a group's queue, for one turn, and returns how much is left.
+// processQueue runs one batch of repairs from a group's queue and returns the remaining queue
+// length.
 func (r *Repairer) work(ctx context.Context, group uint32) (int64, error) {
 	r.mu.Lock()
 	q, rebuilt := r.queueOf(group), r.stats.Rebuilt
@@ -110,16 +115,16 @@ func (r *Repairer) work(ctx context.Context, group uint32) (int64, error) {
 	if q.busy = useful >= pageSize || useful > 0 && r.cfg.Now().Sub(began) >= turnTime; q.busy {
 		r.Kick()
 	}
-	if useful == 0 { // the overflow is read in each pass, so no faster than by a scrub
+	if useful == 0 { // Overflow data is read in every pass, so limit it to the scrub rate.
 		q.next = r.cfg.Now().Add(min(maxDelay, time.Duration(float64(q.overflow.bytes)/rate)*time.Second))
 	}
 	q.overflow.bytes = 0
 	if err == nil {
 		if q.length = q.kept; was.after != nil {
-			q.length = max(1, q.kept) // more may have come in behind the pass
+			q.length = max(1, q.kept) // Entries may have been added before the current position during the pass.
 		}
 		q.endPass()
-	} else if start, end := placeOf(was.after), placeOf(after); end > start { // the rest is about as dense
+	} else if start, end := placeOf(was.after), placeOf(after); end > start { // Assume that the rest of the key space is equally dense.
 		q.length = q.kept + 1 + int64(min(float64(met)*(1-end)/(end-start), maxEstimate))
 	}
 	if err == errTurnOver {
@@ -128,13 +133,15 @@ func (r *Repairer) work(ctx context.Context, group uint32) (int64, error) {
 	return q.length, err
 }
 
-// maxEstimate bounds the estimated length of a queue, which a few data IDs that are close together would make absurd.
+// maxQueueEstimate caps the estimated queue length, which a few closely spaced data IDs could
+// otherwise inflate.
 const maxEstimate = 1e9
 
-// turn repairs data IDs of a queue after one. It returns the last that it met, how many it met, and how many it took off the queue.
+// runBatch repairs the queued data IDs that follow after. It returns the last data ID visited, the
+// number visited and the number dequeued.
 func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last []byte, met, acked int64, err error) {
 	var mu sync.Mutex
-	var done []*metapb.DataRecord // bounded by what turnTime allows
+	var done []*metapb.DataRecord // size is limited by batchDuration
 	var tasks sync.WaitGroup
 	slots := make(chan struct{}, r.cfg.parallel)
 	var inVain atomic.Int64
@@ -162,7 +169,8 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 			inVain.Add(1)
 			return nil
 		}
-		r.count(func(s *Stats) { s.Queued = max(1, s.Queued) }) // the last look may have found nothing
+		// the previous iteration may have found an empty queue
+		r.count(func(s *Stats) { s.Queued = max(1, s.Queued) })
 		slots <- struct{}{}
 		tasks.Go(func() {
 			defer func() { <-slots }()
@@ -187,7 +195,7 @@ func (r *Repairer) turn(ctx context.Context, group uint32, after []byte) (last [
 	return last, met, acked, err
 }
 
-// from is a walk that begins after a data ID.
+// scanStartingAfter wraps scan so that it starts after the given data ID.
 func from(start []byte, walk upkeep.Scan) upkeep.Scan {
 	return func(after []byte) *metapb.Query {
 		if after == nil {
@@ -197,7 +205,8 @@ func from(start []byte, walk upkeep.Scan) upkeep.Scan {
 	}
 }
 
-// ackRepair takes data off a queue, with the marks under which it was found there: what is reported meanwhile must stay.
+// ackRepair removes repaired data from a group's queue. It includes the marks that were read from
+// the queue, so that data reported again in the meantime stays queued.
 func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.DataRecord) error {
 	ack := &metapb.AckRepair{}
 	for _, d := range done {
@@ -207,7 +216,8 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, done []*metapb.D
 	return err
 }
 
-// workOn repairs a data ID, or puts it off. It reports whether the data is whole.
+// repairOrPostpone repairs a data ID, and postpones it if the repair cannot be completed. It
+// reports whether the data is now intact.
 func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 	whole, err := r.repair(ctx, d)
 	switch {
@@ -221,7 +231,8 @@ func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 		r.undecided(id.Data(d.DataId), err)
 		r.putOff(d, erasure.ErrContradiction)
 		return false
-	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound): // changed or deleted meanwhile
+	// Conflict and NotFound mean that the data was changed or deleted concurrently.
+	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
 		r.count(func(s *Stats) { s.Failed++ })
 		r.cfg.Logger.Warn("a repair failed; retrying later", "data", fmt.Sprintf("%x", d.DataId), "error", err)
 	}
@@ -233,16 +244,18 @@ func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 	return true
 }
 
-// errLost: too few shards are left, and no drive is awaited that has more.
+// errDataLost indicates that too few shards remain, and that no offline drive can supply more.
 var errLost = errors.New("repair: the data is lost")
 
-// errStuck: no drive can take the shards that the record lacks, and all others are right.
+// errNoTargetDrive indicates that no drive can receive the missing shards. All other shards are
+// intact.
 var errStuck = errors.New("repair: the data waits for a drive")
 
-// errAwaited: a rebuild could not be compared, and waits for a drive that has another shard.
+// errAwaitingVerification indicates that a rebuild could not be verified, and is waiting for a
+// drive that has another shard.
 var errAwaited = errors.New("repair: the data waits for a comparison")
 
-// lacking are the shards that have no drive, or a lost one.
+// shardsWithoutDrive returns the indexes of the shards that have no drive or are on a lost drive.
 func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
 	for i, d := range ref.Drives {
 		if d.IsZero() || r.isLost(d) {
@@ -252,7 +265,8 @@ func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
 	return shards
 }
 
-// readable is how many shards are not known to be bad, or are on a drive that was given up and still has them.
+// countReadable returns the number of shards that are not known to be bad. If there are fewer than
+// k, it also counts shards that can still be read from lost drives.
 func (r *Repairer) readable(ctx context.Context, ref fanout.Ref, bad []int) int {
 	n := len(ref.Drives) - len(bad)
 	for _, i := range bad {
@@ -263,12 +277,14 @@ func (r *Repairer) readable(ctx context.Context, ref fanout.Ref, bad []int) int 
 	return n
 }
 
-// givenUp reports whether an operator gave up so many shards that nothing can be rebuilt from the others.
+// isAbandoned reports whether an operator has declared so many shards lost that the data cannot be
+// rebuilt.
 func givenUp(ref fanout.Ref) bool {
 	return len(slices.DeleteFunc(slices.Clone(ref.Drives), id.Drive.IsZero)) < ref.Layout.K
 }
 
-// forgetLost takes lost drives out of the record of such data, so that they can be retired.
+// unlinkLostDrives removes lost drives from the record of abandoned data, so that they can be
+// retired.
 func (r *Repairer) forgetLost(ctx context.Context, ref fanout.Ref) error {
 	var moves []upkeep.Move
 	for i, d := range ref.Drives {
@@ -282,11 +298,11 @@ func (r *Repairer) forgetLost(ctx context.Context, ref fanout.Ref) error {
 	return upkeep.Swap(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), ref, moves)
 }
 
-// repair looks at all shards of a data ID and rebuilds what is bad. whole is false when a shard
-// has no drive to go to yet, or is on a drive that does not answer and may come back.
+// repairData checks all shards of a data ID and rebuilds the bad ones. It returns intact as false
+// if a shard has no target drive yet, or is on an unresponsive drive that may return.
 func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool, err error) {
 	if d.Placement == nil || d.Placement.Layout == nil {
-		return true, nil // deleted since
+		return true, nil // deleted since it was queued
 	}
 	ref, err := upkeep.RefOf(d)
 	if err != nil {
@@ -295,7 +311,7 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 	if givenUp(ref) {
 		return true, r.forgetLost(ctx, ref)
 	}
-	if r.readable(ctx, ref, r.lacking(ref)) < ref.Layout.K { // reading the others would not change that
+	if r.readable(ctx, ref, r.lacking(ref)) < ref.Layout.K { // no need to read the remaining shards
 		return false, errLost
 	}
 	found, err := r.check(ctx, ref)
@@ -319,7 +335,7 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 		return false, errAwaited
 	}
 	if len(found.wrong) > 0 {
-		defer r.cfg.Shards.Changed(ref.Data) // also after an error: some of them may have been written
+		defer r.cfg.Shards.Changed(ref.Data) // even on error, because some shards may have been written
 	}
 	if err := r.rebuild(ctx, ref, missing, to); err != nil {
 		return false, err
@@ -337,8 +353,9 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 	return len(missing) == len(found.bad) && len(found.silent) == 0, nil
 }
 
-// destinations chooses a drive for each bad shard: its own where that is well, else one that holds
-// no shard of the data ID yet; its own again if there is none and that one is only to be emptied.
+// chooseTargets selects a drive for each bad shard. It prefers the shard's current drive if that
+// accepts shards, and then a drive that holds no shard of the data. As a last resort it uses the
+// current drive even if it is draining.
 func (r *Repairer) destinations(ref fanout.Ref, bad []int) (missing []int, to []id.Drive) {
 	if len(bad) == 0 {
 		return nil, nil
@@ -364,7 +381,7 @@ func (r *Repairer) destinations(ref fanout.Ref, bad []int) (missing []int, to []
 	return missing, to
 }
 
-// swap puts rebuilt shards into the data record, unless it names their drives already.
+// swapInRebuilt updates the data record for the shards that were rebuilt on a different drive.
 func (r *Repairer) swap(ctx context.Context, ref fanout.Ref, missing []int, to []id.Drive) error {
 	var moves []upkeep.Move
 	for n, i := range missing {

@@ -17,7 +17,8 @@ import (
 	"holdfast/seal"
 )
 
-// forge puts other bytes, with right checksums, in the place of all shards of some drives.
+// corruptSilently overwrites all shards on the given drives with different data and matching
+// checksums.
 func (w *world) forge(drives ...int) {
 	w.t.Helper()
 	for _, n := range drives {
@@ -37,7 +38,7 @@ func (w *world) readObjects() {
 	}
 }
 
-// TestDeepScrubDecidesByChecksums: two wrong shards of six leave as many right ones as are needed, and nobody to outvote the wrong ones.
+// With two of six shards corrupt, exactly k are intact, so a vote cannot identify the corrupt ones.
 func TestDeepScrubDecidesByChecksums(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -54,10 +55,11 @@ func TestDeepScrubDecidesByChecksums(t *testing.T) {
 	w.readAll()
 	w.drives[0].SetOut(true)
 	w.drives[5].SetOut(true)
-	w.readAll() // needs what was rebuilt
+	w.readAll() // requires the rebuilt shards
 }
 
-// TestWrongBytesAreNoCompleteAnswer: the client's next attempt gets the right ones.
+// A read of corrupt data must fail before the last byte, and the client's retry must return the
+// correct data.
 func TestWrongBytesAreNoCompleteAnswer(t *testing.T) {
 	w := newWorld(t, 6)
 	w.forge(1, 4)
@@ -81,7 +83,7 @@ func TestWrongBytesAreNoCompleteAnswer(t *testing.T) {
 	}
 }
 
-// TestDeepScrubTellsWhatIsLost: three wrong shards of six.
+// Three of six shards are corrupt.
 func TestDeepScrubTellsWhatIsLost(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -92,7 +94,8 @@ func TestDeepScrubTellsWhatIsLost(t *testing.T) {
 	}
 }
 
-// TestReaderWithItsKeyFindsTheRightShards, and has the wrong ones rebuilt. No byte leaves that is not authentic.
+// A read with the customer key identifies the corrupt shards and triggers their rebuild. It never
+// returns unauthenticated data.
 func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -104,7 +107,7 @@ func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
 	rand.NewChaCha8([32]byte{5}).Read(body)
 	_, err = w.engine.Put(t.Context(), object.PutRequest{Bucket: "b", Key: "sealed", Body: bytes.NewReader(body), Size: int64(len(body)), Customer: key})
 	must(t, err)
-	w.forge(1, 4) // perhaps with parity alone, which no reader looks at unless the shards are in doubt
+	w.forge(1, 4) // These may be parity shards, which readers check only if the data is marked as suspect.
 	w.repair.scrub(t.Context(), false)
 	read := func(first, last int64) {
 		t.Helper()
@@ -136,7 +139,7 @@ func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
 	}
 }
 
-// TestUndecidedDataIsNotForgotten: three shards of six are wrong, and two drives go away while the objects are read.
+// Three of six shards are corrupt, and two drives go offline while the objects are being read.
 func TestUndecidedDataIsNotForgotten(t *testing.T) {
 	w := newWorld(t, 6)
 	w.readObjects()
@@ -153,7 +156,7 @@ func TestUndecidedDataIsNotForgotten(t *testing.T) {
 	}
 }
 
-// TestScrubThatRunsIsNotStartedAgain: asking for one while one runs that does as much adds none.
+// Requesting a scrub has no effect while an equivalent one is running.
 func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
 	w := newWorld(t, 6)
 	begun, goOn := make(chan struct{}, 100), make(chan struct{})
@@ -176,7 +179,7 @@ func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
 	<-ended
 }
 
-// TestDeepScrubKeepsTheLimit: it reads the shards once, and then the objects, both no faster than the drives may be read.
+// A deep scrub reads the shards and then the objects. Both phases must respect the rate limit.
 func TestDeepScrubKeepsTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)

@@ -1,12 +1,14 @@
-// Package upkeep holds what repair and rebalance share: walking data records, changing them so that
-// no other change is lost, and what is to become of a drive.
+// Package shardmove contains the code shared by repair and rebalance. It scans data records,
+// updates them without losing concurrent changes, and classifies drives as staying, leaving or
+// lost.
 //
-// A move of shards has three steps: copy or rebuild, swap the drives in the data record, and, later,
-// delete what was left behind. The record is the truth at any moment in between: a copy that no
-// record names is an orphan, which the sweep takes if whoever made it cannot.
+// Moving a shard takes three steps: copy or rebuild it, swap the drives in the data record, and
+// later delete the old copy. The data record is authoritative throughout. A copy that no record
+// references is an orphan, which the sweep deletes if its creator cannot.
 //
-//  1. A swap holds for the whole record or not at all: it is refused when any shard of the data was
-//     moved since the record was read, so that two who move at once never put two shards on a drive.
-//  2. Nothing is deleted without the word of the group that owns the data.
-//  3. A drive is lost when the layout says so, not because it does not answer.
+//  1. A swap is conditional on the whole record. It is rejected if any shard of the data has moved
+//     since the record was read, so concurrent moves never put two shards on one drive.
+//  2. A shard is deleted only after the group that owns the data has confirmed that it is
+//     unreferenced.
+//  3. A drive is lost only if the layout marks it as lost. An unresponsive drive is not lost.
 package upkeep

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestSetStateFollowsTheTable: SetState carries out what a row of cluster.DriveChanges leads to, and refuses all else.
+// SetDriveState must apply the transitions listed in cluster.DriveChanges and reject all others.
 func TestSetStateFollowsTheTable(t *testing.T) {
 	refused := 0
 	for _, from := range states() {
@@ -37,7 +37,7 @@ func TestSetStateFollowsTheTable(t *testing.T) {
 			}
 		}
 	}
-	if refused != 2 { // what is lost or retired cannot be drained
+	if refused != 2 { // lost and retired drives cannot be drained
 		t.Errorf("%d changes are refused", refused)
 	}
 }

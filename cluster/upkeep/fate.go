@@ -11,26 +11,28 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Layout knows the cluster; *cluster.Directory does.
+// Layout provides the current view of the cluster. It is implemented by *cluster.Directory.
 type Layout interface {
 	View() *cluster.View
 }
 
-// Fate is what is to become of a drive.
+// Disposition classifies a drive by whether it stays in the cluster.
 type Fate uint8
 
 const (
-	// Unknown drives are not in the layout, or that is not known yet: no evidence of anything.
+	// Unknown means that the drive is not in the layout, or that the layout is not yet known.
+	// Callers must draw no conclusion from it.
 	Unknown Fate = iota
-	// Stays: active, on a node that is.
+	// Staying means that the drive and its node are both active.
 	Stays
-	// Leaves: it, or its node, is to be emptied.
+	// Leaving means that the drive or its node is being drained.
 	Leaves
-	// Lost: given up or removed. What it held is to be rebuilt elsewhere.
+	// Lost means that the drive was marked as lost or removed. Its data must be rebuilt on other
+	// drives.
 	Lost
 )
 
-// Fleet is a View looked at drive by drive. It is not changed.
+// DriveSet is an immutable index of the drives in a View.
 type Fleet struct {
 	View   *cluster.View
 	drives map[id.Drive]known
@@ -42,10 +44,10 @@ type known struct {
 	state cluster.DriveState
 }
 
-// NewFleet takes in a View.
+// NewDriveSet returns the DriveSet for v.
 func NewFleet(v *cluster.View) *Fleet {
 	leaving := map[id.Node]bool{}
-	for i := range v.Nodes { // of a node that was given up, too: its drives will be, one by one
+	for i := range v.Nodes { // This includes lost nodes, whose drives are marked as lost one at a time.
 		leaving[v.Nodes[i].ID] = v.Nodes[i].State != metapb.Node_ACTIVE
 	}
 	f := &Fleet{View: v, drives: make(map[id.Drive]known, len(v.Drives))}
@@ -63,24 +65,25 @@ func NewFleet(v *cluster.View) *Fleet {
 	return f
 }
 
-// Fate says what is to become of a drive.
+// Disposition returns the disposition of drive d.
 func (f *Fleet) Fate(d id.Drive) Fate { return f.drives[d].fate }
 
-// Drive is what the View has of a drive, or nil.
+// Drive returns the View's entry for d, or nil if there is none.
 func (f *Fleet) Drive(d id.Drive) *cluster.DriveView { return f.drives[d].drive }
 
-// Alive reports whether a drive answers.
+// Alive reports whether d is reachable and in service.
 func (f *Fleet) Alive(d id.Drive) bool {
 	v := f.drives[d].drive
 	return v != nil && v.Alive && !v.Status.Out
 }
 
-// Takes reports whether a drive stays, is well and has room: new shards and replicas can go to it.
+// AcceptsShards reports whether d can receive new shards and replicas. The drive must be staying,
+// healthy and not full.
 func (f *Fleet) Takes(d id.Drive) bool {
 	return f.drives[d].state == cluster.DriveActive
 }
 
-// Rebuilds reports whether enough other drives take shards for those of a drive to be rebuilt there.
+// CanRebuild reports whether enough other drives accept shards to rebuild the contents of d.
 func (f *Fleet) Rebuilds(d id.Drive) bool {
 	others := 0
 	for other := range f.drives {
@@ -91,7 +94,8 @@ func (f *Fleet) Rebuilds(d id.Drive) bool {
 	return others >= f.View.Scheme.Shards()
 }
 
-// Candidates are the drives of which fit holds, for placement.
+// Candidates returns all placement candidates. A candidate is marked healthy if eligible returns
+// true for it.
 func (f *Fleet) Candidates(fit func(id.Drive) bool) []placement.Candidate {
 	all := f.View.Candidates()
 	for i := range all {
@@ -100,13 +104,13 @@ func (f *Fleet) Candidates(fit func(id.Drive) bool) []placement.Candidate {
 	return all
 }
 
-// Eye keeps the Fleet of the newest View. Safe for concurrent use.
+// DriveSetCache caches the DriveSet of the latest View. It is safe for concurrent use.
 type Eye struct {
 	Layout Layout
 	latest atomic.Pointer[Fleet]
 }
 
-// Fleet is that of the newest View.
+// Current returns the DriveSet of the latest View.
 func (e *Eye) Fleet() *Fleet {
 	v := e.Layout.View()
 	if f := e.latest.Load(); f != nil && f.View == v {
@@ -117,8 +121,9 @@ func (e *Eye) Fleet() *Fleet {
 	return f
 }
 
-// SetState changes the state of a drive if it is one of from; else it is a Conflict. removed says that an
-// operator wants it out: it does not come back by itself.
+// SetDriveState changes the state of drive d. It returns kind.Conflict unless the current state is
+// listed in from. If removed is true, an operator requested the removal, and the drive does not
+// rejoin automatically.
 func SetState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed bool, to metapb.Drive_State, from ...metapb.Drive_State) error {
 	for _, old := range from {
 		if err := cluster.CheckDriveChange(old, to); err != nil {
@@ -131,16 +136,18 @@ func SetState(ctx context.Context, m Metadata, nowMs int64, d id.Drive, removed 
 	return err
 }
 
-// TakeOut notes that a drive which an operator wanted out is: retired when it is empty, gone when it was given up. It is a
-// Conflict if the layout has changed since that was decided: he may have changed his mind, or another drive may
-// have been given up. It returns the new version of the layout.
+// CompleteRemoval records that an operator's removal of a drive is complete, and returns the new
+// layout version. The new state is retired if the drive is empty, or gone if it is lost.
+//
+// It returns kind.Conflict if the layout has changed since the given version, because the operator
+// may have canceled the removal or another drive may have been lost.
 func TakeOut(ctx context.Context, m Metadata, nowMs int64, d id.Drive, to metapb.Drive_State, version uint64) (uint64, error) {
 	done, err := m.Apply(ctx, meta.SystemGroup, &metapb.Command{NowMs: nowMs, Op: &metapb.Command_PutDrive{PutDrive: &metapb.PutDrive{
 		Drive: &metapb.Drive{Id: d[:], State: to, Removed: true}, StateOnly: true, IfVersion: version}}})
 	return done.GetLayoutVersion(), err
 }
 
-// Removed reports whether an operator wants a drive out.
+// Removed reports whether an operator has requested the removal of d.
 func (f *Fleet) Removed(d id.Drive) bool {
 	v := f.drives[d].drive
 	return v != nil && v.Removed

@@ -15,40 +15,44 @@ import (
 )
 
 const (
-	// lenience is how long work whose context has ended may take to notice it.
+	// cancelGracePeriod is how long an operation may take to return after its context is done.
 	lenience = time.Second
-	// deleteTimeout bounds a deletion of a page of shards on one drive.
+	// deleteTimeout is the timeout for deleting one page of shards from one drive.
 	deleteTimeout = 10 * time.Second
-	// What moves bytes may take patienceBase and a second for each patienceRate of them.
+	// The timeout for a transfer is baseIOTimeout plus one second per minTransferRate bytes.
 	patienceBase = time.Minute
 	patienceRate = 256 << 10
 )
 
-// Patience is how long reading or writing so many bytes on a drive may take.
+// TransferTimeout returns the timeout for reading or writing the given number of bytes on a drive.
 func Patience(bytes int64) time.Duration {
 	return patienceBase + time.Duration(bytes/patienceRate)*time.Second
 }
 
-// Held runs work that calls drives, and gives it up when one holds it: a call into a local disk that hangs is
-// deaf to its context. A drive that holds such work is to be passed over until it lets go, so there is never more of
-// it than was under way at once. The zero value is ready; safe for concurrent use.
+// HungCalls runs drive operations, and abandons them if they block after their context is done. A
+// system call on a hung disk cannot be canceled. Callers must skip a drive until its abandoned
+// operations have returned. This limits the leaked goroutines to those in flight when the disk
+// hung.
+//
+// The zero value is ready to use. HungCalls is safe for concurrent use.
 type Held struct {
 	mu    sync.Mutex
 	by    map[id.Drive]int
 	tasks sync.WaitGroup
 }
 
-// By reports whether a drive holds work that was given up.
+// IsHung reports whether an abandoned operation is still blocked on d.
 func (h *Held) By(d id.Drive) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.by[d] > 0
 }
 
-// Do returns when work has ended, or soon after ctx has. In the second case work goes on by itself, nobody may
-// touch what it writes, and the drives that on names then hold it.
+// Do runs work and waits until it returns, or until shortly after ctx is done. In the latter case
+// work keeps running in the background, and the caller must not access any memory that it writes.
+// The drives returned by blockedOn count as hung until work returns.
 func (h *Held) Do(ctx context.Context, on func() []id.Drive, work func(context.Context) error) error {
-	var err error // work's own until it has ended
+	var err error // owned by the goroutine until done is closed
 	ended := make(chan struct{})
 	h.tasks.Go(func() {
 		defer close(ended)
@@ -86,7 +90,8 @@ func (h *Held) count(drives []id.Drive, n int) {
 	}
 }
 
-// Call is Do for work with one drive, which may take so long; refused while the drive holds other work.
+// Call is like Do for an operation on a single drive, with a timeout. It fails immediately if the
+// drive is hung.
 func (h *Held) Call(ctx context.Context, d id.Drive, limit time.Duration, work func(context.Context) error) error {
 	if h.By(d) {
 		return kind.New(kind.Unavailable, "upkeep: drive %s holds what it was asked before", d)
@@ -96,10 +101,11 @@ func (h *Held) Call(ctx context.Context, d id.Drive, limit time.Duration, work f
 	return h.Do(ctx, On(d), work)
 }
 
-// Wait returns when no drive holds anything any more.
+// Wait blocks until all operations have returned, including abandoned ones.
 func (h *Held) Wait() { h.tasks.Wait() }
 
-// Without is ref for a reader that is not to wait for drives that hold work.
+// ExcludeHung returns a copy of ref with the hung drives cleared, so that a reader does not wait
+// for them.
 func (h *Held) Without(ref fanout.Ref) fanout.Ref {
 	ref.Drives = slices.Clone(ref.Drives)
 	for i, d := range ref.Drives {
@@ -110,11 +116,11 @@ func (h *Held) Without(ref fanout.Ref) fanout.Ref {
 	return ref
 }
 
-// On names drives that are known before.
+// FixedDrives returns a blockedOn function for Do that always returns the given drives.
 func On(drives ...id.Drive) func() []id.Drive { return func() []id.Drive { return drives } }
 
-// DeleteShards deletes shards of many drives, on all at once. Drives that no way leads to are passed over; the error
-// names those that failed, or hold work: what stays there is left to the orphan sweep.
+// DeleteShards deletes shards from several drives concurrently, skipping unreachable drives. The
+// error lists the drives that failed or are hung. The orphan sweep deletes any shards that remain.
 func (h *Held) DeleteShards(ctx context.Context, ways Ways, shards map[id.Drive][]node.Shard) error {
 	var (
 		wg   sync.WaitGroup

@@ -15,16 +15,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Ways leads to drives.
+// DriveResolver looks up drives by ID.
 type Ways interface {
 	Drive(d id.Drive) (node.Drive, bool)
 }
 
-// Keeper keeps records and drives in agreement while shards are swapped in and deleted.
+// Coordinator keeps data records and drives consistent while shards are swapped in and deleted.
 //
-// A shard is deleted because its record names another drive. A move may have brought it back in the moment between that answer and
-// the deletion, and name it right after: then it is missing, and nobody knows. So both look once more. Delete asks the group again,
-// and SwapIn asks the drive, after the swap. One of the two comes last, and has the shard rebuilt.
+// A shard is deleted when its record references another drive. Between that query and the deletion,
+// a concurrent move can copy the shard back and then update the record, leaving the shard missing
+// unnoticed. To detect this race, Delete queries the group again after deleting, and SwapIn checks
+// the drive after the swap. Whichever finishes last queues the shard for repair.
 type Keeper struct {
 	Metadata Metadata
 	Drives   Ways
@@ -34,14 +35,15 @@ type Keeper struct {
 }
 
 const (
-	// lookPatience bounds both looks.
+	// recheckTimeout is the timeout for the checks that follow a deletion or a swap.
 	lookPatience = 10 * time.Second
-	// staleAnswer is how old a group's word may be when a shard is deleted by it: the process may have been
-	// paused since, and the record may name the shard by now.
+	// maxResponseAge is the maximum age of a group response on which a deletion may be based. The
+	// process may have been paused since the query, and the record may reference the shard by now.
 	staleAnswer = 10 * time.Second
 )
 
-// QueueRepair has data of a group looked at, and rebuilt where shards are missing.
+// QueueRepair adds data IDs to the repair queue of a group, so that their shards are checked and
+// rebuilt if missing.
 func (k Keeper) QueueRepair(ctx context.Context, group uint32, ids [][]byte) error {
 	for page := range slices.Chunk(ids, PageSize) {
 		cmd := &metapb.Command{NowMs: k.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: page, Numbered: true}}}
@@ -52,7 +54,7 @@ func (k Keeper) QueueRepair(ctx context.Context, group uint32, ids [][]byte) err
 	return nil
 }
 
-// Stat asks a drive for a shard, and does not wait for one that hangs.
+// Stat returns the spec of a shard on drive d. It does not block on a hung drive.
 func (k Keeper) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, error) {
 	drive, ok := k.Drives.Drive(d)
 	if !ok {
@@ -64,12 +66,13 @@ func (k Keeper) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, 
 		return err
 	})
 	if err != nil {
-		return node.Spec{}, err // the drive may still write to have
+		return node.Spec{}, err // the abandoned call may still write to have
 	}
 	return have, nil
 }
 
-// Delete deletes shards that the records of a group did not name on their drives, when it was asked at a given time.
+// Delete deletes shards that were unreferenced on their drives when the group was queried at
+// queriedAt.
 func (k Keeper) Delete(ctx context.Context, group uint32, asked time.Time, shards map[id.Drive][]node.Shard) error {
 	if k.Now().Sub(asked) > staleAnswer {
 		return kind.New(kind.Timeout, "upkeep: the answer of group %d is too old to delete by", group)
@@ -81,9 +84,10 @@ func (k Keeper) Delete(ctx context.Context, group uint32, asked time.Time, shard
 	return err
 }
 
-// recheck queues those shards of a group for repair that were deleted from a drive, and that their records name there now.
+// recheckDeleted queues a repair for each shard that was deleted from drive but is now referenced
+// there.
 func (k Keeper) recheck(ctx context.Context, group uint32, on id.Drive, deleted []node.Shard) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookPatience) // also while the node stops
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookPatience) // must run even during shutdown
 	defer cancel()
 	records, err := RecordsOf(ctx, k.Metadata, group, deleted)
 	if err != nil {
@@ -101,15 +105,18 @@ func (k Keeper) recheck(ctx context.Context, group uint32, on id.Drive, deleted 
 	return k.QueueRepair(ctx, group, missing)
 }
 
-// Names reports whether a data record has a shard on a drive.
+// References reports whether the data record d places shard s on the given drive.
 func Names(d *metapb.DataRecord, s node.Shard, on id.Drive) bool {
 	p := d.GetPlacement()
 	return p.GetLayout() != nil && int(s.Index) < len(p.Drives) && string(p.Drives[s.Index]) == string(on[:])
 }
 
-// SwapIn puts shards that were copied or rebuilt into their data record. If the data is gone meanwhile, nobody will ever use
-// the new shards, and they are deleted. If only the record has changed, they are left to the sweep: another node
-// that does the same may be about to name them. swapped says that the record surely took them, also if there is an error.
+// SwapIn updates a data record to reference shards that were copied or rebuilt. If the data has
+// been deleted in the meantime, it deletes the new shards. If the record has only changed, it
+// leaves them to the sweep, because another node performing the same move may be about to reference
+// them.
+//
+// If swapped is true, the record was definitely updated, even if err is not nil.
 func (k Keeper) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapped bool, err error) {
 	made := map[id.Drive][]node.Shard{}
 	for _, mv := range moves {
@@ -120,13 +127,14 @@ func (k Keeper) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapp
 		return true, k.arrived(ctx, ref.Data, made)
 	case kind.Is(err, kind.NotFound):
 		return false, errors.Join(err, k.Held.DeleteShards(ctx, k.Drives, made))
-	case !kind.Is(err, kind.Conflict): // it may have been done
+	case !kind.Is(err, kind.Conflict): // the swap may have been applied
 		err = errors.Join(err, k.arrived(ctx, ref.Data, made))
 	}
 	return false, fmt.Errorf("upkeep: swap shards of %s: %w", ref.Data, err)
 }
 
-// arrived queues data for repair if shards that were just swapped in, one per drive, are not there, as far as the drives say.
+// recheckSwapped checks that the shards just swapped in, one per drive, exist on the reachable
+// drives. It queues the data for repair if a check fails.
 func (k Keeper) arrived(ctx context.Context, data id.Data, made map[id.Drive][]node.Shard) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookPatience)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Metadata is what is needed of the metadata groups.
+// Metadata is the interface to the metadata groups.
 type Metadata interface {
 	Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error)
 	Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error)
@@ -21,21 +21,25 @@ type Metadata interface {
 }
 
 const (
-	// PageSize is how many records are asked for at once.
+	// PageSize is the number of records requested per query.
 	PageSize = 256
-	// lookSize is how many records a group looks at for one page, where few of them may be wanted: some milliseconds
-	// of work. Without a bound, a group with very many records would not answer in time.
+	// maxRecordsExamined is the number of records that a group examines per page of a filtered
+	// scan, which takes a few milliseconds. Without this limit, a scan of a very large group would
+	// time out.
 	lookSize = 4096
-	// pageRetries is how often a page is asked for again, each time after retryPause: enough for a change of leaders, or a
-	// moment of overload. A group that is down for longer must not hold up the work in others.
+	// pageRetries is the number of times a failed page is retried, pageRetryDelay apart. This is
+	// enough to outlast a leader change or brief overload. A longer outage of one group must not
+	// delay work on the others.
 	pageRetries = 2
 	retryPause  = time.Second
 )
 
-// Scan asks for a page of at most PageSize data records after one.
+// Scan builds the query for the page of at most PageSize data records that follows the given data
+// ID.
 type Scan func(after []byte) *metapb.Query
 
-// ScanData walks the data records of a group; with a drive only those that name it.
+// ScanData returns a Scan over the data records of a group. If onDrive is not zero, the scan is
+// limited to records that reference that drive.
 func ScanData(onDrive id.Drive) Scan {
 	var on []byte
 	if !onDrive.IsZero() {
@@ -46,18 +50,19 @@ func ScanData(onDrive id.Drive) Scan {
 	}
 }
 
-// ScanGarbage walks the data that nothing uses any more.
+// ScanGarbage is a Scan over the data that is no longer in use.
 func ScanGarbage(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanGarbage{ScanGarbage: &metapb.ScanGarbage{After: after, Limit: PageSize}}}
 }
 
-// ScanRepair walks the repair queue.
+// ScanRepair is a Scan over the repair queue.
 func ScanRepair(after []byte) *metapb.Query {
 	return &metapb.Query{Op: &metapb.Query_ScanRepair{ScanRepair: &metapb.ScanRepair{After: after, Limit: PageSize}}}
 }
 
-// EachPage calls fn for all pages of a walk that have records. A walk may take hours, so a page that fails is retried. But
-// the first is not, for nothing is lost with it; nor any if ctx has a deadline, for then somebody waits for the answer.
+// EachPage calls fn for each non-empty page of a scan. Because a scan can take hours, failed pages
+// are retried, with two exceptions. The first page is not retried, since no progress is lost. No
+// page is retried if ctx has a deadline, since a caller is then waiting for the result.
 func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func([]*metapb.DataRecord) error) error {
 	for after, more := []byte(nil), true; more; {
 		a, err := m.Ask(ctx, group, scan(after))
@@ -74,7 +79,7 @@ func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(
 				return err
 			}
 		}
-		if len(a.LookedTo) > 0 { // a leader of 0.2.0 never says so: it looks until the page is full
+		if len(a.LookedTo) > 0 { // A leader running 0.2.0 never sets LookedTo. It scans until the page is full.
 			after = a.LookedTo
 		}
 		more = a.Truncated
@@ -82,7 +87,7 @@ func EachPage(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(
 	return nil
 }
 
-// Each calls fn for all records of a walk and returns their number.
+// EachRecord calls fn for each record of a scan and returns the number of records processed.
 func Each(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*metapb.DataRecord) error) (n int64, err error) {
 	err = EachPage(ctx, m, group, scan, func(page []*metapb.DataRecord) error {
 		for _, d := range page {
@@ -96,7 +101,8 @@ func Each(ctx context.Context, m Metadata, group uint32, scan Scan, fn func(*met
 	return n, err
 }
 
-// RecordsOf asks a group for the data record of each shard. That of unknown data has no placement.
+// LookupRecords queries a group for the data record of each shard. The record for an unknown data
+// ID has no placement.
 func RecordsOf(ctx context.Context, m Metadata, group uint32, shards []node.Shard) ([]*metapb.DataRecord, error) {
 	ids := make([][]byte, len(shards))
 	for i := range shards {
@@ -112,7 +118,7 @@ func RecordsOf(ctx context.Context, m Metadata, group uint32, shards []node.Shar
 	return a.Data, nil
 }
 
-// RefOf takes a reference from a data record.
+// RefFromRecord returns the fanout.Ref described by a data record.
 func RefOf(d *metapb.DataRecord) (fanout.Ref, error) {
 	data, err := id.FromBytes[id.Data](d.DataId)
 	if err != nil {
@@ -121,14 +127,14 @@ func RefOf(d *metapb.DataRecord) (fanout.Ref, error) {
 	return fanout.NewRef(data, d.Placement)
 }
 
-// Named reports whether any record of a group names a drive.
+// GroupReferencesDrive reports whether any record in the group references drive d.
 func Named(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, error) {
 	one := func(after []byte) *metapb.Query {
 		q := ScanData(d)(after)
 		q.GetScanData().Limit = 1
 		return q
 	}
-	found := errors.New("upkeep: a record names the drive") // ends the walk
+	found := errors.New("upkeep: a record names the drive") // stops the scan
 	err := EachPage(ctx, m, group, one, func([]*metapb.DataRecord) error { return found })
 	if errors.Is(err, found) {
 		return true, nil
@@ -136,8 +142,9 @@ func Named(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, err
 	return false, err
 }
 
-// NamedAnywhere reports whether a record of any group names a drive. last remembers the group that did, which is asked
-// first the next time: asking all is a walk through all records.
+// AnyGroupReferencesDrive reports whether a record in any group references drive d. Querying all
+// groups scans every record, so the group that matched is cached in lastGroup and queried first on
+// the next call.
 func NamedAnywhere(ctx context.Context, m Metadata, d id.Drive, last map[id.Drive]uint32) (bool, error) {
 	first := max(1, last[d])
 	for n := range m.Groups() {
@@ -150,21 +157,22 @@ func NamedAnywhere(ctx context.Context, m Metadata, d id.Drive, last map[id.Driv
 	return false, nil
 }
 
-// Move gives shard Index of some data to the drive To.
+// Move assigns the shard at Index to the drive To.
 type Move struct {
 	Index int
 	To    id.Drive
 }
 
-// Swap puts moves into the data record, if it still is as ref says: kind.Conflict if it is not,
-// kind.NotFound if it is gone. Said again after it was done, it is done.
+// Swap applies moves to the data record, provided that the record still matches ref. It returns
+// kind.Conflict if the record has changed, and kind.NotFound if it has been deleted. Swap is
+// idempotent.
 func Swap(ctx context.Context, m Metadata, nowMs int64, ref fanout.Ref, moves []Move) error {
 	to := append([]id.Drive(nil), ref.Drives...)
 	for _, mv := range moves {
 		to[mv.Index] = mv.To
 	}
 	swaps := make([]*metapb.Swap, len(to))
-	for i := range to { // also those that stay: they are what the swap depends on
+	for i := range to { // Include the shards that do not move, so that the swap is conditional on them too.
 		swaps[i] = &metapb.Swap{Index: uint32(i), From: bytesOf(&ref.Drives[i]), To: bytesOf(&to[i])}
 	}
 	cmd := &metapb.Command{NowMs: nowMs, Op: &metapb.Command_SwapDrives{SwapDrives: &metapb.SwapDrives{DataId: ref.Data[:], Swaps: swaps}}}

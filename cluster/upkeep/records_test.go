@@ -13,7 +13,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// asked counts the queries for data records. An old leader does not know that these may be bounded.
+// queryCounter counts data record queries. With oldLeader set, it simulates a leader that ignores
+// the limit on examined records.
 type asked struct {
 	Metadata
 	old bool
@@ -32,8 +33,8 @@ func (m *asked) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb
 	return m.Metadata.Ask(ctx, group, q)
 }
 
-// TestOneRecordAmongManyKeepsADrive: however many records a group looks at before it stops, a drive counts as empty only
-// when it has looked at all.
+// A drive must count as empty only after all records have been examined, even if that takes several
+// queries.
 func TestOneRecordAmongManyKeepsADrive(t *testing.T) {
 	const records = 2*lookSize + 100
 	groups := metatest.New(2)

@@ -12,26 +12,28 @@ import (
 	"holdfast/meta/replica"
 )
 
-// targetPatience is how long the target of a move may be unwell before the move is given up, and the others have their turn. The move
-// then starts over, as the leader removes its learner.
+// unhealthyTargetTimeout is how long the target of a move may be unhealthy before the move is
+// canceled so that other moves can proceed. The leader then removes the learner, and the move has
+// to start over.
 const targetPatience = 10 * time.Second
 
-// Mover moves replicas of the groups that are led here; *replica.Host does.
+// Mover moves replicas of the groups that this node leads. It is implemented by *replica.Host.
 type Mover interface {
-	// MoveReplica goes on with a move that was interrupted if it has the same aim. It fails when the move makes no progress.
+	// MoveReplica moves a replica, resuming an interrupted move with the same target. It fails if
+	// the move stops making progress.
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
 }
 
-// Groups are the metadata groups as those who run them see them.
+// Groups provides access to the metadata groups hosted on this node.
 type Groups interface {
-	// Leads reports whether a group is led here.
+	// IsLeader reports whether this node is the leader of the group.
 	Leads(group uint32) bool
-	// Status says what is known of the groups led here.
+	// Status returns the status of the groups that this node leads.
 	Status(ctx context.Context) replica.Status
 	Mover
 }
 
-// Led are the groups from first to last that are led here.
+// LedGroups returns the groups in the range [first, last] that this node leads.
 func Led(groups Groups, first, last uint32) (led []uint32) {
 	for g := first; g <= last; g++ {
 		if groups.Leads(g) {
@@ -41,7 +43,8 @@ func Led(groups Groups, first, last uint32) (led []uint32) {
 	return led
 }
 
-// MoveReplica moves a replica for as long as its target is well.
+// MoveReplica moves a replica, and cancels the move if its target stays unhealthy for
+// unhealthyTargetTimeout.
 func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Drive, well func() bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -56,7 +59,7 @@ func MoveReplica(ctx context.Context, groups Mover, group uint32, from, to id.Dr
 	return groups.MoveReplica(ctx, group, from, to)
 }
 
-// MembersOf are the drives of each group that its leader told of.
+// MembersByGroup returns the drives of each group's members, as reported by the group's leader.
 func MembersOf(groups []replica.GroupStatus) map[uint32][]id.Drive {
 	members := map[uint32][]id.Drive{}
 	for _, g := range groups {
@@ -67,8 +70,8 @@ func MembersOf(groups []replica.GroupStatus) map[uint32][]id.Drive {
 	return members
 }
 
-// HasReplica reports whether one of the groups, whose members are given, counts on its replica on a drive. A group that does not say is no
-// evidence that it does not.
+// HasReplica reports whether any group has a member on drive d. It returns an error if it
+// encounters a group whose members are unknown, because that group might have one.
 func HasReplica(members map[uint32][]id.Drive, groups uint32, d id.Drive) (bool, error) {
 	for g := range groups + 1 {
 		if len(members[g]) == 0 {
@@ -81,7 +84,7 @@ func HasReplica(members map[uint32][]id.Drive, groups uint32, d id.Drive) (bool,
 	return false, nil
 }
 
-// Voters are the drives of a group's members that vote.
+// Voters returns the drives of the group's voting members.
 func Voters(g *replica.GroupStatus) (drives []id.Drive) {
 	for _, m := range g.Members {
 		if m.Voter {
@@ -91,8 +94,8 @@ func Voters(g *replica.GroupStatus) (drives []id.Drive) {
 	return drives
 }
 
-// Learner is the drive of a member that does not vote: a replica on its way, of a move that is under way or
-// was interrupted, as by a change of leaders.
+// Learner returns the drive of the group's non-voting member, if there is one. A learner is the
+// target of a move that is in progress or was interrupted, for example by a leader change.
 func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
 	i := slices.IndexFunc(g.Members, func(m replica.MemberStatus) bool { return !m.Voter })
 	if i < 0 {
@@ -101,9 +104,10 @@ func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
 	return g.Members[i].Drive, true
 }
 
-// ReplicaTarget is a drive among the healthy candidates that is to take the place of a group's
-// replica on from: of those that placement would choose for the group, the one furthest from the other
-// members. If these are members all, it is one that placement would choose with more replicas.
+// ReplicaTarget returns a healthy candidate to replace the group's replica on drive from. Among the
+// drives that placement selects for the group, it picks the one that shares the fewest zones and
+// nodes with the other members. If all selected drives are already members, it tries again with a
+// higher replication factor.
 func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.Drive, from id.Drive) (best id.Drive, ok bool) {
 	var others []id.Drive
 	for _, c := range candidates {
@@ -125,8 +129,8 @@ func ReplicaTarget(candidates []placement.Candidate, group uint32, members []id.
 	return best, ok
 }
 
-// Crowding makes a measure of how crowded zones and nodes are by some drives: less is better, and zones
-// go before nodes.
+// CrowdingScorer returns a function that scores how concentrated a set of drives is in zones and
+// nodes. A lower score is better, and zones outweigh nodes.
 func Crowding(candidates []placement.Candidate) func([]id.Drive) int {
 	at := make(map[id.Drive]*placement.Candidate, len(candidates))
 	for i := range candidates {

@@ -10,7 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// flaky has five pages of one record. Each from a first one on fails some times.
+// flakyMetadata serves five pages of one record each. Starting at page first, each page fails the
+// given number of times.
 type flaky struct {
 	Metadata
 	first, times int
@@ -26,7 +27,7 @@ func (m *flaky) Ask(_ context.Context, _ uint32, q *metapb.Query) (*metapb.Answe
 	return &metapb.Answer{Data: []*metapb.DataRecord{{DataId: make([]byte, page+1)}}, Truncated: page < 4}, nil
 }
 
-// TestWalkRetriesFailedPages: only if it has got somewhere, and nobody waits for it.
+// A failed page is retried only if the scan has made progress and has no deadline.
 func TestWalkRetriesFailedPages(t *testing.T) {
 	for name, row := range map[string]struct {
 		flaky

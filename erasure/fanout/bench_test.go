@@ -16,7 +16,7 @@ import (
 	"holdfast/node/sketch"
 )
 
-// nullDrive takes blocks and forgets them, and reads zeros: what is left is the pipeline.
+// nullDrive discards writes and returns zeros, so that benchmarks measure only the pipeline.
 type nullDrive struct{ name id.Drive }
 
 type nullWriter struct{}
@@ -49,7 +49,7 @@ func nullRig(b *testing.B, s erasure.Scheme) (*Fanout, []id.Drive) {
 	return f, names
 }
 
-// cpu is the seconds of processor time that this process has used.
+// cpuSeconds returns the CPU time used by this process.
 func cpu() float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

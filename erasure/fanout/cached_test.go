@@ -9,8 +9,8 @@ import (
 	"holdfast/node/cache"
 )
 
-// TestWhatIsReadAgainIsFetchedOnce: blocks of other machines come from the cache from the third read on, those of this
-// machine never do, and a check of the drives looks at the drives.
+// Remote blocks are served from the cache from the third read on, and local blocks never are.
+// Checks and rebuilds bypass the cache.
 func TestWhatIsReadAgainIsFetchedOnce(t *testing.T) {
 	blocks, err := cache.New(cache.MinBytes)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"holdfast/node/sketch"
 )
 
-// Sketches are what Look fills for Compare: one per shard, all nil if nothing is to be compared.
+// NewSketches returns one sketch per shard, for CheckShard to fill and Compare to evaluate. If
+// compare is false, all elements are nil.
 func Sketches(ref Ref, compare bool) []*sketch.Sketch {
 	all := make([]*sketch.Sketch, len(ref.Drives))
 	for i, seed := 0, 1+rand.Uint64N(math.MaxUint64); compare && i < len(all); i++ {
@@ -19,7 +20,8 @@ func Sketches(ref Ref, compare bool) []*sketch.Sketch {
 	return all
 }
 
-// Look asks a drive for shard i. With a sketch, the drive reads all of it, and sums it up there.
+// CheckShard checks that shard i exists on its drive with the expected geometry. If to is not nil,
+// the drive also reads and verifies the whole shard, and computes its sketch.
 func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	if name.IsZero() {
@@ -43,8 +45,9 @@ func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) er
 	return drive.Verify(ctx, want.Shard, to)
 }
 
-// Compare names the shards that contradict the others although their own checksums are right: they were stored wrong. Those
-// without a sketch are left out. An error of kind Damaged says that some are wrong and that the others are too few to tell which.
+// Compare returns the shards that have valid checksums but are inconsistent with the other shards,
+// which indicates silent corruption. Shards without a sketch are ignored. An error of kind Damaged
+// means that the shards are inconsistent, but too few remain to identify the corrupt ones.
 func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (wrong []int, err error) {
 	codec, err := f.codecs.Get(ref.Layout.Scheme)
 	if err != nil {
@@ -57,7 +60,8 @@ func (f *Fanout) Compare(ref Ref, sketches []*sketch.Sketch) (wrong []int, err e
 		}
 	}
 	wrong, err = codec.Judge(sums)
-	if err == nil && ref.Layout.K == 1 && len(wrong) > 0 { // copies: two that got the bytes of one other object agree, too
+	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
+	if err == nil && ref.Layout.K == 1 && len(wrong) > 0 {
 		wrong, err = nil, erasure.ErrContradiction
 	}
 	if err != nil {

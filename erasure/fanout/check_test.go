@@ -10,9 +10,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Check asks every drive for its shard. bad are the shards that are surely missing or damaged, in
-// order; err tells of drives that could not say. A deep look reads each block and compares the shards with each other; else it is
-// enough that the shard is there with the right geometry.
+// Check checks every shard on its drive. It returns the sorted indexes of the missing or corrupt
+// shards, and an error for drives that did not respond. A deep check reads every block and compares
+// the shards. Otherwise only existence and geometry are checked.
 func (f *Fanout) Check(ctx context.Context, ref Ref, deep bool) (bad []int, err error) {
 	if err := ref.validate(); err != nil {
 		return nil, err

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestRequestsMayGoOnBesideClose: a server that stops does not wait for one whose disk hangs.
+// Requests can run concurrently with Close, because a server that is shutting down does not wait
+// for requests blocked on a hung disk.
 func TestRequestsMayGoOnBesideClose(t *testing.T) {
 	const requests = 2000
 	f := newRig(t, 3, nil).f

@@ -18,64 +18,73 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Drives finds the drive behind an ID; false means that no way leads to it now.
+// Drives looks up drives by ID. Drive returns false if the drive is currently unreachable.
 type Drives interface {
 	Drive(id.Drive) (node.Drive, bool)
 }
 
-// Config is what a Fanout is made of.
+// Config holds the dependencies and settings of a Fanout.
 type Config struct {
 	Drives Drives
-	// Crowded is called soon, and then every second, by each write that waits for memory: uploads that come too slowly may be ended then. It
-	// must not block. May be nil.
+	// OnMemoryPressure is called shortly after a write starts to wait for memory, and then every
+	// second. It can be used to abort slow uploads. It must not block, and may be nil.
 	Crowded func()
-	// Near says that a drive is on this machine: its shards cost no network. nil: all are.
+	// IsLocal reports whether a drive is on this machine, so that reading it needs no network
+	// transfer. If nil, all drives are local.
 	Near func(id.Drive) bool
-	// Cache keeps blocks of drives that are not Near for the next Get. nil: none are kept.
+	// Cache holds blocks read from remote drives for later reads. If nil, nothing is cached.
 	Cache *cache.Cache
-	// Tell has all nodes forget what they remember of a data ID (Forget): it may be wrong. It must not block. May be nil.
+	// BroadcastInvalidation makes all nodes evict their cached blocks of a data ID, which may be
+	// corrupt (see EvictCached). It must not block, and may be nil.
 	Tell func(id.Data)
-	// OnDamage is told of each shard that a drive holds damaged, or should hold and does not: once
-	// a request, on several goroutines, and after the request when a slow drive says so late. It
-	// must not block. May be nil.
+	// OnDamage is called for each corrupt or missing shard, at most once per request. It may be
+	// called concurrently, and after the request has returned if the drive responds late. It must
+	// not block, and may be nil.
 	OnDamage func(node.Shard, id.Drive, error)
 	Logger   *slog.Logger
-	// BufferLimit lowers the memory in bytes for the buffers of writes, and of reads; 0 keeps the default.
+	// BufferLimit lowers the limits on buffer memory for writes and for reads, in bytes. Zero keeps
+	// the defaults.
 	BufferLimit int64
 
-	// Tests set the rest.
+	// The remaining fields are set only by tests.
 
-	// maxPutBytes and maxGetBytes bound the block buffers of all writes and of all reads: how many
-	// requests can be under way. Default 512 MiB each, some 340 writes of 4+2. They are two because
-	// a copy holds some of one while it waits for the other.
+	// maxPutBytes and maxGetBytes limit the block buffers of all writes and of all reads, and thus
+	// the number of concurrent requests. The default is 512 MiB each, or about 340 writes with 4+2.
+	// The budgets are separate because a copy holds memory from one while it waits for the other.
 	maxPutBytes, maxGetBytes int64
-	// aheadBytes is the use of either up to which a request may have more than one stripe in flight.
-	// Default 96 stripes of 4+2: more brought no speed with 64 clients.
+	// readAheadBytes is the usage of either budget up to which a request may have more than one
+	// stripe in flight. The default is 96 stripes of 4+2. Higher values did not improve throughput
+	// with 64 clients.
 	aheadBytes int64
-	// hedgeMin and hedgeMax bound the delay after which a spare shard is read; hedgeFirst is the
-	// delay while nothing is known of the drives. For hedgeMax a late read may go on after its Get has ended. Defaults 5 ms (on a machine whose cores are busy, a
-	// quick disk often takes 2 ms, and every stripe that is decoded for it makes that worse), 1 s, 50 ms.
+	// hedgeMin and hedgeMax limit the delay before a hedged read is sent to another shard.
+	// hedgeInitial is the delay used until latencies have been measured. hedgeMax is also how long
+	// a late read may continue after its Get has returned.
+	//
+	// The defaults are 5 ms, 1 s and 50 ms. A lower minimum is counterproductive: on a busy machine
+	// even a fast disk often takes 2 ms, and every needless decode adds to the load.
 	hedgeMin, hedgeMax, hedgeFirst time.Duration
 }
 
 const (
-	// putPatience is how long a write waits for memory before it is refused as Unavailable: slow uploads may hold all of it
-	// for hours, and who is told so can try another node.
+	// putMemoryTimeout is how long a write waits for memory before it fails with kind.Unavailable.
+	// Slow uploads can hold all memory for hours, and a rejected client can try another node.
 	putPatience = 30 * time.Second
-	// stallAfter is how long a reader may take for a stripe before its read gives up its memory for
-	// others and goes on in small pieces.
+	// stallTimeout is how long a sink may take for one stripe before the read releases its memory
+	// and continues in small chunks.
 	stallAfter = time.Second
-	// stripesInFlight of one write: while one is written the next is read.
+	// stripesInFlight is the number of stripes buffered per write. One is read while the other is
+	// written.
 	stripesInFlight = 2
-	// grace is how long a write waits for slow drives once enough shards are durable; graceShare
-	// is added to it, as a share of the time that the write has taken.
+	// slowDriveGrace is how long a write waits for slow drives once enough shards are durable. The
+	// wait is extended by slowDriveGraceFraction of the time that the write has taken.
 	grace      = 500 * time.Millisecond
 	graceShare = 0.5
-	// graceMax bounds that wait once the body has ended, however long it took: shards that are durable and that no record
-	// names yet are orphans to a sweep.
+	// maxCommitGrace limits that wait after the body has been read, regardless of the write's
+	// duration. Until a record references them, the durable shards look like orphans to the sweep.
 	graceMax = 10 * time.Second
-	// maxStuck is how many abandoned writes one drive may still hold before it is passed over, and how
-	// many reads before it is asked last: each keeps a block buffer.
+	// maxStuck is the number of outstanding abandoned writes at which a drive is skipped, and the
+	// number of outstanding late reads at which it is tried last. Each of these operations pins a
+	// block buffer.
 	maxStuck = 4
 )
 
@@ -99,25 +108,25 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Fanout writes and reads erasure-coded data on many drives. Safe for concurrent use.
+// Fanout writes and reads erasure-coded data on many drives. It is safe for concurrent use.
 type Fanout struct {
 	cfg    Config
 	codecs erasure.Codecs
 	blocks blockPool
-	shells sync.Pool // *stripe without buffers
+	shells sync.Pool // *stripe values without buffers
 	puts   *budget.Budget
 	gets   *budget.Budget
-	// stalled counts what readers hold that have stalled; each has one block.
+	// stalledBudget accounts for the memory of stalled readers, each of which holds one block.
 	stalled *budget.Budget
 	health  health
 	stats   counters
-	// background are goroutines that outlive their request because a drive holds them.
+	// background tracks goroutines that outlive their request because they are blocked on a drive.
 	background underway.Count
-	mending    atomic.Int32 // calls of Mend under way
-	mended     sync.Map     // id.Data that they are about → chan struct{}, closed at their end
+	mending    atomic.Int32 // number of read repairs in progress
+	mended     sync.Map     // maps each id.Data under read repair to a chan struct{} that is closed on completion
 }
 
-// New makes a Fanout.
+// New creates a Fanout.
 func New(cfg Config) (*Fanout, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -132,14 +141,14 @@ func New(cfg Config) (*Fanout, error) {
 	return f, nil
 }
 
-// Ref says where data is: enough to read it.
+// Ref describes the location and layout of data. It contains everything needed to read the data.
 type Ref struct {
 	Data   id.Data
 	Layout erasure.Layout
-	Drives []id.Drive // of each shard, in order; zero where a shard was not written
+	Drives []id.Drive // drive of each shard, in order; zero if the shard was not written
 }
 
-// NewRef takes a Ref from the record of a placement.
+// NewRef builds a Ref from a stored placement.
 func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 	layout, err := erasure.FromProto(p.GetLayout())
 	if err != nil {
@@ -167,7 +176,8 @@ func (r *Ref) validate() error {
 	return nil
 }
 
-// Close waits for what slow drives still hold of ended requests. It does not wait for calls that are under way.
+// Close waits for the drive operations left behind by finished requests. It does not wait for
+// requests that are still in progress.
 func (f *Fanout) Close() error {
 	f.background.Wait()
 	return nil

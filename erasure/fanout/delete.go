@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// cleanupTimeout bounds what is done for a request that has already failed.
+	// cleanupTimeout is the timeout for cleaning up after a failed request.
 	cleanupTimeout = 10 * time.Second
-	// cleanupPatience is how much of that the request waits for: a client that is refused should find
-	// nothing left, and should not wait for a drive that hangs.
+	// maxCleanupWait is how long a failed request waits for its cleanup. The shards should normally
+	// be gone when the client sees the error, but the client must not wait for a hung drive.
 	cleanupPatience = 300 * time.Millisecond
 )
 
-// Discard is Delete for the shards of a write that failed, or that nothing will name for another reason. It
-// works on although ctx ends, and returns after a little even if it is not done by then; what it cannot
-// reach is left to the orphan sweep.
+// Discard is a best-effort Delete for shards that no record will reference, such as those of a
+// failed write. It ignores the cancellation of ctx, and returns after a short time even if the
+// deletion is still running. Shards that it cannot delete are left to the orphan sweep.
 func (f *Fanout) Discard(ctx context.Context, data id.Data, drives []id.Drive) {
 	f.clean(ctx, func(ctx context.Context) { f.discard(ctx, data, drives) })
 }
@@ -33,8 +33,8 @@ func (f *Fanout) discard(ctx context.Context, data id.Data, drives []id.Drive) {
 	}
 }
 
-// clean does what is to be done for a request that has failed: cleanupTimeout bounds it, and cleanupPatience
-// how long the request waits for it.
+// runCleanup runs work in the background with a timeout of cleanupTimeout, and waits for it for at
+// most maxCleanupWait.
 func (f *Fanout) clean(ctx context.Context, work func(context.Context)) {
 	done := make(chan struct{})
 	f.background.Go(func() {
@@ -51,8 +51,9 @@ func (f *Fanout) clean(ctx context.Context, work func(context.Context)) {
 	}
 }
 
-// Delete removes shard i of data from drives[i], on all drives at once; zero drives are passed
-// over. It is durable when nil is returned. The error names every drive that did not do it.
+// Delete removes shard i of data from drives[i], on all drives concurrently. Zero drive IDs are
+// skipped. If Delete returns nil, the deletion is durable. Otherwise the error lists every drive
+// that failed.
 func (f *Fanout) Delete(ctx context.Context, data id.Data, drives []id.Drive) error {
 	errs := make([]error, len(drives))
 	var wg sync.WaitGroup

@@ -1,55 +1,64 @@
-// Package fanout moves erasure-coded data to and from many drives at once. It knows data IDs,
-// schemes and drives, and neither bucket nor key nor plaintext.
+// Package fanout writes and reads erasure-coded data on many drives concurrently. It deals with
+// data IDs, schemes and drives, and knows nothing about buckets, keys or plaintext.
 //
 // # Put
 //
-//	caller's goroutine          encoder           one goroutine a shard       inspector (optional)
+//	caller's goroutine          encoder            one goroutine per shard    inspector (optional)
 //	read stripe n+1 from src ─► encode stripe n ─► write block of stripe n    hash what was read
-//	straight into k blocks      m parity blocks    … commit (fsync)
+//	directly into k blocks      m parity blocks    … commit (fsync)
 //
-// Data of one stripe at most is read and encoded before a drive is asked, and needs neither encoder
-// nor inspector goroutine. The shards' goroutines stay even there, because their commits wait for
-// disks and must wait at the same time.
+// Data that fits in one stripe is read and encoded before any drive is contacted, and needs no
+// encoder or inspector goroutine. It still uses one goroutine per shard, so that the commits wait
+// for their disks in parallel.
 //
-//  1. Put returns drives when at least K+Margin shards are durable, else an error; then nothing of
-//     the data stays on any drive that answers within Config.Grace, and what comes later is deleted
-//     when it comes. A drive that does not answer at all leaves an orphan for the sweep.
-//  2. A spare replaces a drive that is missing, or fails before it has taken a stripe. Data of one stripe
-//     gets a spare even if the drive fails later. Otherwise the shard is lost, and the others go on.
-//  3. A drive that is slower than a quorum of the others may hold the write up for Grace and
-//     GraceShare of the time the write has taken, over its whole length, but for no more than GraceMax
-//     once enough shards are durable. Then it is abandoned: its
-//     shard is reported missing and what it makes durable later is deleted. Only M-Margin can be.
-//  4. Once a write has memory for a stripe it keeps it to the end, so it waits for no other write.
-//     A block that an abandoned drive still holds is never used for anything else; a drive that
-//     holds Config.MaxStuck of them is passed over.
-//  5. Padding is zero, whatever the buffers held before.
-//  6. src is read to exactly Length bytes, by the caller's goroutine. Its error aborts the write,
-//     also when it comes together with the last bytes.
+//  1. Put succeeds only if at least K+Margin shards are durable. On failure it deletes the shards
+//     from all drives that respond within the grace period, and deletes later commits as they
+//     complete. A drive that never responds keeps an orphan for the sweep.
+//  2. A spare replaces a drive that is missing or fails before it has written a stripe. For
+//     single-stripe data, a spare also replaces a drive that fails later. Otherwise the shard is
+//     lost and the others continue.
+//  3. A drive that is slower than a quorum of the others may delay a write by slowDriveGrace plus
+//     slowDriveGraceFraction of the write's duration in total, and by at most maxCommitGrace once
+//     enough shards are durable. After that the drive is abandoned and its shard is reported as
+//     missing. If the shard commits later and nothing references it, the sweep deletes it. At most
+//     M-Margin drives can be abandoned.
+//  4. A write keeps the memory for a stripe until it finishes, so it never waits for another write.
+//     A block that an abandoned drive still holds is not reused. A drive that holds maxStuck such
+//     blocks is skipped.
+//  5. Padding is always zero, regardless of the previous contents of the buffers.
+//  6. The caller's goroutine reads exactly Length bytes from src. An error from src aborts the
+//     write, even if it is returned together with the last bytes.
 //
 // # Get
 //
-//		stripe n:   ReadBlock of the wanted spans ─► all there: hand to sink
-//		            an error, damage, or late (hedge): the hull of the wanted spans from other shards,
-//		            until K have it ─► decode what is missing ─► hand to sink
-//		stripe n+1: is read while sink has stripe n
+//	stripe n:   read the wanted spans ─► all arrived: pass them to the sink
+//	            on an error, corruption or delay (hedging): read the range that covers all wanted
+//	            spans from other shards until K have it ─► decode ─► pass the result to the sink
+//	stripe n+1: is fetched while the sink processes stripe n
 //
-//	 1. Only the blocks that the range touches are read, and of them only the range. Drives verify
-//	    whole blocks and compare the shard's geometry with what is asked, so a stale, swapped or
-//	    rotten shard is an error here and never bytes.
-//	 2. A drive without a way to it is not asked. An error is answered at once by reading another
-//	    shard; slowness after a delay: the median of what the drives' reads seldom exceed (mean and four
-//	    deviations), within bounds, or three times what half of the stripe took, if that is less. A late
-//	    read is not waited for, but goes on for a while, to show how slow its drive is. One far slower
-//	    than the median is asked last, but for a probe now and then that nobody waits for, and so is one
-//	    that holds Config.MaxStuck reads that others were faster than. Each shard is asked once a stripe,
-//	    so there are at most M spare reads.
-//	 3. A damaged block does not condemn its shard, it is only asked later: a stripe is readable as
-//	    long as any K of its blocks are.
-//	 4. A read holds one stripe, or two while memory is plentiful. When the sink takes longer than
-//	    StallAfter for a stripe, the read lets go of all but the block that the sink has and goes on a
-//	    sealed chunk at a time, so that slow clients do not starve the others.
+// Reads follow these rules:
 //
-// An error has kind Unavailable when drives that do not answer could make it good, Damaged when they
-// could not, Full when all drives are, Canceled when the context ended.
+//  1. Only the requested ranges of the affected blocks are read. Drives verify whole blocks and
+//     check the shard's geometry against the request, so a stale, swapped or corrupt shard causes
+//     an error instead of bad data.
+//  2. Unreachable drives are not contacted. An error immediately triggers a read from another
+//     shard. A slow read does so after the hedge delay. This is the median of the drives' expected
+//     latencies (mean plus four deviations), clamped to fixed limits, or three times the time in
+//     which half of the stripe arrived, if that is less. Each shard is tried once per stripe, so
+//     there are at most M extra reads.
+//  3. Get does not wait for a late read, but lets it run for a while to measure the drive's
+//     latency. A drive that is much slower than the median is tried last, except for occasional
+//     background probes. So is a drive with maxStuck late reads outstanding.
+//  4. A corrupt block only lowers the priority of its shard. A stripe is readable as long as any K
+//     of its blocks are.
+//  5. A read holds one stripe, or two if memory is plentiful. If the sink takes longer than
+//     stallTimeout for a stripe, the read releases everything except the block that the sink is
+//     using, and continues one sealed chunk at a time. This keeps slow clients from starving the
+//     others.
+//
+// # Errors
+//
+// An error has kind Unavailable if the operation could succeed once unresponsive drives return, and
+// Damaged if it could not. It has kind Full if all failed drives are full, and Canceled if the
+// context is done.
 package fanout

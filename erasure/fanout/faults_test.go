@@ -18,16 +18,17 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// tiny is a block length that makes exhaustive tests cheap; the arithmetic is the same.
+// tinyBlock is a block length that makes exhaustive tests cheap while exercising the same
+// arithmetic.
 const tiny = 48
 
-// harm is one way for a shard to be unreadable.
+// shardFault is one way of making a shard unreadable.
 type harm struct {
 	name string
 	do   func(r *rig, ref Ref, i int)
-	// lasting: the shard itself is bad, so Check finds it.
+	// persistent is true if the stored shard is damaged, so that Check finds it.
 	lasting bool
-	// lost: no later time will bring it back.
+	// lost is true if the shard can never become readable again.
 	lost bool
 }
 
@@ -54,7 +55,7 @@ func harms() []harm {
 			for n := 1; n < len(ref.Drives); n++ {
 				j := (i + n) % len(ref.Drives)
 				d := r.drive(ref.Drives[i])
-				// After several swaps the record found there may happen to be the right one.
+				// After several swaps, the swapped-in record may happen to be the correct one.
 				if d.Misdirect(r.drive(ref.Drives[j]), shardOf(ref, j), shardOf(ref, i)) && d.Verify(context.Background(), shardOf(ref, i), nil) != nil {
 					return
 				}
@@ -74,8 +75,9 @@ func (r *rig) small(s erasure.Scheme, length int) PutSpec {
 	return spec
 }
 
-// TestAnyMFaultsAreSurvived harms every pair of shards in every pair of ways and reads: the bytes
-// are right, also of ranges; what is damaged is told of; Check finds it and Rebuild heals it.
+// The test applies every pair of faults to every pair of shards. Full and ranged reads must return
+// the correct bytes, only damaged shards may be reported, and Check and Rebuild must find and
+// repair them.
 func TestAnyMFaultsAreSurvived(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
@@ -102,7 +104,7 @@ func TestAnyMFaultsAreSurvived(t *testing.T) {
 	}
 }
 
-// TestAnyMFaultsOfLargerSchemesAreSurvived is the same for a sample of all choices.
+// This is like TestToleratesAnyMFaults, but uses a random sample of the fault combinations.
 func TestAnyMFaultsOfLargerSchemesAreSurvived(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
@@ -125,7 +127,7 @@ func TestAnyMFaultsOfLargerSchemesAreSurvived(t *testing.T) {
 	}
 }
 
-// survive harms shards, reads, and heals.
+// checkFaultTolerance injects faults into the given shards, and verifies reads and the rebuild.
 func survive(t *testing.T, scheme erasure.Scheme, data []byte, at []int, how []harm) {
 	reported := make(chan node.Shard, 100)
 	r := newRig(t, scheme.Shards(), func(c *Config) {
@@ -157,7 +159,8 @@ func survive(t *testing.T, scheme erasure.Scheme, data []byte, at []int, how []h
 	r.heal(what, ref, lasting, data)
 }
 
-// heal rebuilds what Check finds, and proves it by reading from as few other shards as possible.
+// rebuildAndVerify rebuilds the shards that Check reports, and verifies them by reading with as few
+// other shards as possible.
 func (r *rig) heal(what string, ref Ref, lasting map[int]bool, data []byte) {
 	r.t.Helper()
 	bad, _ := r.f.Check(context.Background(), ref, true)
@@ -209,7 +212,8 @@ func contains(list []int, i int) bool {
 	return false
 }
 
-// TestMoreThanMFaultsAreACleanError: never wrong bytes, and the kind says whether to come again.
+// A read must never return wrong bytes, and the error kind must indicate whether a retry can
+// succeed.
 func TestMoreThanMFaultsAreACleanError(t *testing.T) {
 	for _, scheme := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 3, M: 2}, {K: 4, M: 2}, {K: 8, M: 4}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -221,7 +225,7 @@ func TestMoreThanMFaultsAreACleanError(t *testing.T) {
 				lost, what := 0, ""
 				all := harms()
 				for _, i := range rng.Perm(scheme.Shards())[:scheme.M+1] {
-					h := all[rng.IntN(len(all)-1)] // a slow drive alone is waited for
+					h := all[rng.IntN(len(all)-1)] // exclude "slow", because a read waits for a slow drive
 					if (h.name == "flipped" || h.name == "truncated") && ref.Layout.Stripes() > 1 {
 						h = all[0] // one bad block does not make the other stripes unreadable
 					}
@@ -242,7 +246,7 @@ func TestMoreThanMFaultsAreACleanError(t *testing.T) {
 				if len(got) > 0 && string(got) != string(data[:len(got)]) {
 					t.Fatalf("%s%s: wrong bytes before the error", scheme, what)
 				}
-				r.f.Close() // blocks that are still being read are still charged
+				r.f.Close() // pending reads stay charged until they return
 				if s := r.f.Stats(); s.GetBytes+s.HeldBytes != 0 {
 					t.Fatalf("%s%s: %d bytes still charged", scheme, what, s.GetBytes)
 				}
@@ -251,8 +255,8 @@ func TestMoreThanMFaultsAreACleanError(t *testing.T) {
 	}
 }
 
-// TestADamagedBlockDoesNotCondemnItsShard: m lost drives and single damaged blocks of others, in
-// different stripes, leave everything readable as long as each stripe has k good blocks.
+// Data stays readable as long as each stripe has k intact blocks, even with an offline drive and
+// corrupt blocks in different stripes of the other shards.
 func TestADamagedBlockDoesNotCondemnItsShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		scheme := erasure.Scheme{K: 4, M: 2}
@@ -274,7 +278,7 @@ func TestADamagedBlockDoesNotCondemnItsShard(t *testing.T) {
 	})
 }
 
-// TestEveryFlippedByteIsSeen flips each byte of each shard once (T10 for the shard path).
+// The test flips each byte of each shard once.
 func TestEveryFlippedByteIsSeen(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

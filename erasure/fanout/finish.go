@@ -9,9 +9,9 @@ import (
 	"holdfast/node"
 )
 
-// lagWatch measures how long a caller waits for drives that are slower than the others.
+// lagTimer measures how long a write has been waiting for drives that are slower than the others.
 type lagWatch struct {
-	start time.Time // zero while nobody lags
+	start time.Time // zero while no drive is lagging
 	timer *time.Timer
 }
 
@@ -33,7 +33,8 @@ func (l *lagWatch) since() time.Duration {
 	return time.Since(l.start)
 }
 
-// wait waits for a change, for the context, or while drives lag until patience ends.
+// wait blocks until wake is signaled or ctx is done. While drives are lagging, it also returns
+// after timeout.
 func (l *lagWatch) wait(ctx context.Context, wake <-chan struct{}, patience time.Duration) error {
 	var expired <-chan time.Time
 	if l.on() {
@@ -59,15 +60,16 @@ func (l *lagWatch) stop() {
 	}
 }
 
-// patience is how much longer this write may wait for slow drives when it has done so for lag.
+// remainingGrace returns how much longer the write may wait for slow drives, given that the current
+// wait has lasted for lag.
 func (p *put) patience(lag time.Duration) time.Duration {
 	waited := p.lagged + lag
 	worked := time.Since(p.began) - waited
 	return grace + time.Duration(graceShare*float64(worked)) - waited
 }
 
-// wait waits until every shard is durable or lost; once enough are durable, for the slow ones
-// only as long as allowed.
+// waitForCommits blocks until every shard is durable or lost. Once a quorum is durable, it abandons
+// the remaining shards when the grace period expires.
 func (p *put) wait(ctx context.Context) error {
 	var lag lagWatch
 	defer lag.stop()
@@ -95,7 +97,8 @@ func (p *put) wait(ctx context.Context) error {
 	}
 }
 
-// finish ends the write: nobody touches a block afterwards but who holds one as its own.
+// finish completes the write and releases its buffers, rolling back if err is not nil. Afterwards
+// only abandoned shards may access a block, and only the one that they own.
 func (p *put) finish(ctx context.Context, err error) ([]id.Drive, error) {
 	if err != nil {
 		p.retreat()
@@ -126,8 +129,8 @@ func (p *put) finish(ctx context.Context, err error) ([]id.Drive, error) {
 	return drives, nil
 }
 
-// retreat stops the shards of a failed write and waits for their drives to have dropped them; a
-// drive that takes too long does so later.
+// abortShards cancels the shards of a failed write and waits for their drives to discard them.
+// Drives that take longer than slowDriveGrace finish in the background.
 func (p *put) retreat() {
 	p.cancel()
 	p.mu.Lock()
@@ -157,7 +160,7 @@ func (p *put) retreat() {
 	}
 }
 
-// undo deletes what a failed write has made durable, or may have.
+// rollback deletes the shards that a failed write has or may have committed.
 func (p *put) undo(ctx context.Context, drives []id.Drive) {
 	p.f.clean(ctx, func(ctx context.Context) { p.withdrawAll(ctx, drives) })
 }
@@ -172,13 +175,14 @@ func (p *put) withdrawAll(ctx context.Context, drives []id.Drive) {
 	}
 }
 
-// doubt is a shard whose Commit failed: it may be durable all the same.
+// uncertainShard is a shard whose Commit failed, but which may nevertheless be durable.
 type doubt struct {
 	drive node.Drive
 	shard node.Shard
 }
 
-// withdraw deletes a shard that nobody will name. What fails is left to the orphan sweep.
+// deleteUnusedShard deletes a shard that no record will reference. On failure the shard is left to
+// the orphan sweep.
 func (f *Fanout) withdraw(ctx context.Context, drive node.Drive, s node.Shard) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"holdfast/node"
 )
 
-// span is a range [from, to) of a block.
+// span is a byte range [from, to) within a block.
 type span struct{ from, to int }
 
 func (s span) empty() bool        { return s.from >= s.to }
@@ -21,36 +21,36 @@ func (s span) hull(o span) span {
 	return span{min(s.from, o.from), max(s.to, o.to)}
 }
 
-// gather is the reading of one stripe: it wants some spans of data blocks, or a number of whole
-// blocks, whichever shards they are from. get.mu guards it.
+// stripeFetch is the state of reading one stripe. It fetches either specific spans of the data
+// blocks, or a number of whole blocks from any shards. It is guarded by getOp.mu.
 type gather struct {
 	g     *get
-	n     int                  // stripe
-	size  int                  // of each block
-	want  [node.MaxShards]span // of the data blocks; empty where nothing is wanted
-	hull  span                 // what of each of K blocks is needed to decode what is wanted
-	quota int                  // blocks with the span hull that are wanted, of whatever shard
+	n     int                  // stripe number
+	size  int                  // block size
+	want  [node.MaxShards]span // wanted span of each data block; empty if none
+	hull  span                 // smallest span that covers all wanted spans; decoding needs it from K blocks
+	quota int                  // number of hull spans to fetch from any shards
 	reads []*read
-	few   [8]*read // room for reads
-	left  int64    // bytes of the granted memory that are not used yet
+	few   [8]*read // backing array for reads
+	left  int64    // bytes of the granted memory not yet used
 	err   error
-	out   [node.MaxShards][]byte // result: what was wanted of each data block
-	own   [node.MaxShards]lease  // of decoded blocks
+	out   [node.MaxShards][]byte // result: the wanted bytes of each data block
+	own   [node.MaxShards]lease  // buffers of the decoded blocks
 }
 
-// read is one ReadBlock under way.
+// blockRead is a single ReadBlock call.
 type read struct {
 	g     *get
-	st    *gather // not touched once gone
-	n     int     // stripe
+	st    *gather // must not be accessed once detached
+	n     int     // stripe number
 	shard int
 	span  span
 	buf   lease
 	began time.Time
-	took  time.Duration // once the drive has answered; 0: it was not asked
+	took  time.Duration // set when the drive responds; 0 for a cache hit
 	state readState
-	slow  bool // nobody waits for it: a spare was sent, or it is a probe
-	gone  bool // the stripe was let go: the goroutine frees the buffer
+	slow  bool // hedged or a probe, so the fetch does not wait for it
+	gone  bool // the stripe was released, so the goroutine must free the buffer
 }
 
 type readState uint8
@@ -63,7 +63,7 @@ const (
 
 func (r *read) bytes() []byte { return (*r.buf.block)[:r.span.to-r.span.from] }
 
-// launch reads a span of a shard's block on a goroutine of its own.
+// startRead reads a span of a shard's block in a new goroutine.
 func (st *gather) launch(shard int, sp span) *read {
 	r := &read{g: st.g, st: st, n: st.n, shard: shard, span: sp, buf: st.buffer(sp.to - sp.from), began: time.Now()}
 	st.reads = append(st.reads, r)
@@ -72,8 +72,8 @@ func (st *gather) launch(shard int, sp span) *read {
 	return r
 }
 
-// buffer takes a block from what was granted for the stripe; what goes beyond (spares, decoded
-// blocks) is at most M blocks and does not wait.
+// allocBuffer allocates a block from the memory granted for the stripe. Hedged reads and decoded
+// blocks can exceed the grant by at most M blocks, which are charged without waiting.
 func (st *gather) buffer(size int) lease {
 	b := lease{block: st.g.f.blocks.get(size)}
 	if st.left -= b.bytes(); st.left < 0 {
@@ -82,9 +82,9 @@ func (st *gather) buffer(size int) lease {
 	return b
 }
 
-// lease is a block and the budget it is charged to by itself, if any.
+// lease is a block together with the budget to which it is charged individually, if any.
 type lease struct {
-	block   block // nil: none
+	block   block // nil if the lease is empty
 	charged *budget.Budget
 }
 
@@ -112,7 +112,7 @@ func (r *read) run() {
 	asked, err := r.fetch(s)
 	took, ended := time.Since(r.began), err != nil && g.ctx.Err() != nil
 	g.mu.Lock()
-	if asked && (err == nil || ended && r.slow) { // one that was ended early says nothing
+	if asked && (err == nil || ended && r.slow) { // a read that was canceled early is not a valid sample
 		s.health.sample(took)
 	}
 	report := false
@@ -138,7 +138,7 @@ func (r *read) run() {
 	}
 }
 
-// fetch reads from the cache or from the drive; asked says that it was the drive.
+// fetch reads the span from the cache or, on a miss, from the drive.
 func (r *read) fetch(s *source) (asked bool, err error) {
 	dst := r.bytes()
 	if s.cached && r.g.f.cfg.Cache.Read(r.g.ref.Drives[r.shard], s.spec.Shard, r.n, r.span.from, dst) {
@@ -151,7 +151,7 @@ func (r *read) fetch(s *source) (asked bool, err error) {
 	return true, err
 }
 
-// whole reports whether a read has all of a block, but for padding perhaps.
+// coversBlock reports whether the read covers the whole block, ignoring padding.
 func (r *read) whole(s *source) bool {
 	size := s.spec.BlockSize(r.n)
 	if l := &r.g.layout; r.shard < l.K {
@@ -160,7 +160,7 @@ func (r *read) whole(s *source) bool {
 	return r.span.from == 0 && r.span.to >= size
 }
 
-// start sends the first reads.
+// start issues the initial reads.
 func (st *gather) start() {
 	st.left = st.g.room
 	direct := st.quota == 0
@@ -189,7 +189,7 @@ func (st *gather) start() {
 	st.step()
 }
 
-// ready reports whether what is wanted has come, or can be decoded from what has.
+// ready reports whether the wanted spans have arrived or can be decoded, or the fetch has failed.
 func (st *gather) ready() bool {
 	if st.err != nil {
 		return true
@@ -200,7 +200,8 @@ func (st *gather) ready() bool {
 	return st.have(arrived) >= max(st.quota, st.g.layout.K)
 }
 
-// direct reports whether every wanted span has arrived by itself.
+// allWantedArrived reports whether every wanted span has been read directly, so that no decoding is
+// needed.
 func (st *gather) direct() bool {
 	for i := range st.want {
 		if !st.want[i].empty() && st.find(i, st.want[i], arrived) == nil {
@@ -210,7 +211,8 @@ func (st *gather) direct() bool {
 	return true
 }
 
-// find is a read of a shard in a state that covers a span.
+// findRead returns a read of the shard that is in the given state and covers sp, or nil if there is
+// none.
 func (st *gather) find(shard int, sp span, state readState) *read {
 	for _, r := range st.reads {
 		if r.shard == shard && r.state == state && r.span.covers(sp) {
@@ -220,8 +222,8 @@ func (st *gather) find(shard int, sp span, state readState) *read {
 	return nil
 }
 
-// have counts the shards of which a read that covers the hull is in a state; slow ones are not
-// counted as pending.
+// countShards returns the number of shards that have a read in the given state covering the hull.
+// Slow reads do not count as pending.
 func (st *gather) have(state readState) int {
 	n := 0
 	for i := range st.g.shards {
@@ -232,7 +234,8 @@ func (st *gather) have(state readState) int {
 	return n
 }
 
-// hopeful reports whether nothing but time is needed: all that is wanted is on its way by itself.
+// allWantedInFlight reports whether every wanted span has arrived or has a pending read that is not
+// slow. If so, no further reads are needed.
 func (st *gather) hopeful() bool {
 	if st.quota > 0 {
 		return false
@@ -248,8 +251,8 @@ func (st *gather) hopeful() bool {
 	return true
 }
 
-// step sends more reads when those that are under way cannot be enough, and fails the stripe when
-// there are no more shards to read.
+// issueReads starts more reads if the reads in flight cannot complete the stripe. It fails the
+// fetch if no shards are left to try.
 func (st *gather) step() {
 	if st.err != nil || st.ready() || st.hopeful() {
 		return
@@ -270,13 +273,14 @@ func (st *gather) step() {
 	switch have := st.have(arrived); {
 	case have >= goal:
 	case have >= st.g.layout.K:
-		st.quota = min(st.quota, have) // a spare block was wanted, but there is none
+		st.quota = min(st.quota, have) // an extra block was requested, but none is available
 	default:
 		st.err = st.g.shortage(st.n, have)
 	}
 }
 
-// candidate is the best shard of which the hull was not asked yet; -1 when there is none.
+// nextCandidate returns the best shard from which the hull has not been requested yet, or -1 if
+// there is none.
 func (st *gather) candidate() int {
 	best, bestRank := -1, rankNever
 	for i := range st.g.shards {
@@ -285,7 +289,7 @@ func (st *gather) candidate() int {
 		}
 		rank := st.g.shards[i].rank()
 		if st.late(i) && rank < rankNever {
-			rank = rankSuspect // only when there is nothing else
+			rank = rankSuspect // use only as a last resort
 		}
 		if rank < bestRank {
 			best, bestRank = i, rank
@@ -294,7 +298,8 @@ func (st *gather) candidate() int {
 	return best
 }
 
-// late reports whether a read of a shard is late already: another span of it would be, too.
+// hasLateRead reports whether the shard already has a late read, in which case another read would
+// probably be late too.
 func (st *gather) late(shard int) bool {
 	for _, r := range st.reads {
 		if r.shard == shard && r.state == pending && r.slow {
@@ -313,8 +318,8 @@ func (st *gather) asked(shard int) bool {
 	return false
 }
 
-// settle makes the result of a stripe that is ready: wanted spans, decoded if needed. Called
-// without the lock; no read under way touches what it uses.
+// assemble fills out with the wanted spans of a ready stripe, decoding them if necessary. The
+// caller must not hold the lock. Pending reads do not touch the buffers that it uses.
 func (st *gather) settle() error {
 	g := st.g
 	g.mu.Lock()
@@ -349,7 +354,7 @@ func (st *gather) settle() error {
 	return st.decode(blocks[:len(g.shards)], missing[:len(g.shards)])
 }
 
-// decode reconstructs the missing data blocks' span of the hull.
+// decode reconstructs the hull span of each missing data block.
 func (st *gather) decode(blocks [][]byte, missing []bool) error {
 	g := st.g
 	size := st.hull.to - st.hull.from
@@ -370,14 +375,14 @@ func (st *gather) decode(blocks [][]byte, missing []bool) error {
 	return nil
 }
 
-// release frees the buffers; those of reads still under way are freed when they end.
+// release frees the buffers of the stripe. Pending reads free their buffers when they complete.
 func (st *gather) release() {
 	st.g.mu.Lock()
 	st.releaseBut(-1)
 	st.g.mu.Unlock()
 }
 
-// releaseBut frees all buffers but the one that out[keep] lies in.
+// releaseExcept frees all buffers except the one that backs out[keep].
 func (st *gather) releaseBut(keep int) {
 	g := st.g
 	reads := st.reads
@@ -387,7 +392,7 @@ func (st *gather) releaseBut(keep int) {
 		case r.state == pending:
 			r.gone = true
 			g.shards[r.shard].health.late.Add(1)
-			r.buf.charge(g.budget) // what was granted goes to the next stripe
+			r.buf.charge(g.budget) // the grant is reused for the next stripe
 		case r.shard == keep && r.state == arrived && st.own[keep].block == nil:
 			st.reads = append(st.reads, r)
 		default:

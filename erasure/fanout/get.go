@@ -11,34 +11,36 @@ import (
 	"holdfast/internal/kind"
 )
 
-// get is one read, or the reading half of a rebuild.
+// getOp is the state of one Get, or of the read side of a rebuild.
 type get struct {
 	f      *Fanout
 	ref    Ref
 	layout erasure.Layout
 	codec  *erasure.Codec
-	ctx    context.Context // of the drives' calls; ends with the Get
+	ctx    context.Context // context for drive calls; canceled after the Get returns
 	wake   chan struct{}
 	timer  *time.Timer
-	delay  time.Duration // before spares are asked
-	idle   *gather       // to be used again
+	delay  time.Duration // delay before a hedged read is issued
+	idle   *gather       // a finished fetch that can be reused
 
 	mu      sync.Mutex
 	shards  []source
-	budget  *budget.Budget // that buffers are charged to
+	budget  *budget.Budget // budget to which buffers are charged
 	room    int64          // bytes granted for one stripe
-	granted int64          // bytes granted in all
-	cur     *gather        // what the sink gets now
-	next    *gather        // what is fetched meanwhile; or nil
-	lent    int            // data block that the sink has; -1 when it has none
-	stalled bool           // the sink took too long: cur and next are gone but for what it has
-	late    bool           // a read was not waited for
+	granted int64          // total bytes granted
+	cur     *gather        // the stripe being passed to the sink
+	next    *gather        // the stripe being prefetched, or nil
+	lent    int            // index of the data block that the sink is using, or -1
+	stalled bool           // the sink timed out; cur and next are released except for its block
+	late    bool           // a stripe completed without waiting for one of its reads
 }
 
-// Get reads bytes [off, off+n) of the data and hands them to sink in order, in pieces of up to a
-// block. sink may change a piece but not keep it; its error ends the read and is returned. While
-// sink runs, the next stripe is fetched. Bytes that cannot be read are decoded from other shards;
-// nothing unverified is handed on.
+// Get reads bytes [off, off+n) of the data and passes them to sink in order, in pieces of at most
+// one block. The next stripe is fetched while sink runs. Unreadable bytes are decoded from other
+// shards, and only verified bytes reach sink.
+//
+// sink may modify a piece but must not retain it. If sink returns an error, Get stops and returns
+// that error.
 func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []byte) error) error {
 	if err := ref.validate(); err != nil {
 		return err
@@ -70,7 +72,7 @@ func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []b
 	return nil
 }
 
-// plan wants the range [off, end) of the data.
+// planRange returns a function that configures a fetch to read the range [off, end) of the data.
 func (g *get) plan(off, end int64) func(*gather) {
 	return func(st *gather) {
 		for i := range g.layout.K {
@@ -94,20 +96,21 @@ func (f *Fanout) newGet(ctx context.Context, ref Ref) (*get, func(), error) {
 		late := g.late
 		g.mu.Unlock()
 		if late && ctx.Err() == nil {
-			time.AfterFunc(f.cfg.hedgeMax, cancel) // or a drive would never be known as slow whose reads are not waited for
+			// Let late reads finish, or the latency of a slow drive would never be measured.
+			time.AfterFunc(f.cfg.hedgeMax, cancel)
 		} else {
 			cancel()
 		}
-		g.giveBack() // trickle may have been granted a stripe just when there was none left
+		g.giveBack() // streamChunks may have reserved a stripe just as the read finished.
 		if g.timer != nil {
 			g.timer.Stop()
 		}
 	}, nil
 }
 
-// each reads stripes first to last, as plan wants them, and hands them to use in order. Memory for
-// the first stripe is waited for; a second one is in flight only while there is memory to spare,
-// so that a read that has begun never waits for another one to end.
+// forEachStripe fetches stripes first through last as configured by plan, and passes them to use in
+// order. It waits for memory only for the first stripe. It prefetches a second one only if memory
+// is available, so a read that has started never waits for another read.
 func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use func(*gather) error) error {
 	cur := g.prepare(first, plan)
 	room := cur.bytes()
@@ -144,7 +147,7 @@ func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use
 			err = use(cur)
 		}
 		cur.release()
-		g.idle = cur // reads that are still under way do not look at it any more
+		g.idle = cur // safe, because pending reads have been detached
 		if err != nil || n == last {
 			if next != nil {
 				next.release()
@@ -159,7 +162,7 @@ func (g *get) each(ctx context.Context, first, last int, plan func(*gather), use
 	}
 }
 
-// reserve waits for the memory of one stripe.
+// reserve blocks until the memory for one stripe has been granted.
 func (g *get) reserve(ctx context.Context, room int64) error {
 	g.mu.Lock()
 	granted := g.granted
@@ -195,7 +198,7 @@ func (g *get) prepare(n int, plan func(*gather)) *gather {
 	return st
 }
 
-// bytes is the buffers that a stripe needs while nothing goes wrong.
+// bufferBytes returns the buffer memory that the fetch needs if no read fails or is hedged.
 func (st *gather) bytes() int64 {
 	if st.quota > 0 {
 		return int64(st.quota) * blockBytes(st.size)
@@ -211,7 +214,7 @@ func (st *gather) bytes() int64 {
 
 func (g *get) begin(st *gather) {
 	g.mu.Lock()
-	defer g.mu.Unlock() // also if it panics: others wait for the lock
+	defer g.mu.Unlock() // unlock even on a panic, because other goroutines wait for the lock
 	st.start()
 }
 
@@ -219,7 +222,7 @@ func (g *get) notify() {
 	beat.Poke(g.wake)
 }
 
-// await waits until a stripe is ready and asks for spares when reads are late.
+// awaitStripe blocks until a stripe is ready, hedging reads that are late.
 func (g *get) await(ctx context.Context, st *gather) error {
 	for {
 		g.mu.Lock()
@@ -243,7 +246,7 @@ func (g *get) await(ctx context.Context, st *gather) error {
 	}
 }
 
-// alarm fires after d; never when d is 0.
+// timerChan returns a channel that fires after d, or nil if d is 0.
 func (g *get) alarm(d time.Duration) <-chan time.Time {
 	switch {
 	case d == 0:

@@ -17,7 +17,7 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// defaultHedge restores the real bounds of hedging; only where the clock is a test's own.
+// defaultHedge restores the production hedge delays. Use it only with a fake clock.
 func defaultHedge(c *Config) { c.hedgeMin, c.hedgeMax, c.hedgeFirst = 0, 0, 0 }
 
 func (r *rig) reads() []int {
@@ -28,7 +28,6 @@ func (r *rig) reads() []int {
 	return n
 }
 
-// TestARangeReadsOnlyItsBlocks counts the reads of each drive.
 func TestARangeReadsOnlyItsBlocks(t *testing.T) {
 	r := newRig(t, 6, nil)
 	data := randomBytes(3*4*tiny-50, 1) // last stripe: blocks of ceil(142/4) = 36
@@ -61,8 +60,7 @@ func TestARangeReadsOnlyItsBlocks(t *testing.T) {
 	}
 }
 
-// TestADegradedRangeReadsEachBlockOnce: where decoding is needed, what is read directly is read so
-// that it serves for decoding too.
+// When decoding is needed, direct reads are widened so that they also serve as input for decoding.
 func TestADegradedRangeReadsEachBlockOnce(t *testing.T) {
 	r := newRig(t, 6, nil)
 	data := randomBytes(4*tiny, 1)
@@ -85,7 +83,7 @@ func TestADegradedRangeReadsEachBlockOnce(t *testing.T) {
 	}
 }
 
-// TestAMissingDriveIsNotAsked: what is known to be missing costs no delay and no report.
+// A drive that is known to be missing causes no delay and no damage report.
 func TestAMissingDriveIsNotAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, func(c *Config) {
@@ -107,7 +105,7 @@ func TestAMissingDriveIsNotAsked(t *testing.T) {
 	})
 }
 
-// TestDamageIsReportedOnceARequest although it is met in every stripe.
+// The damage affects every stripe, but must be reported only once.
 func TestDamageIsReportedOnceARequest(t *testing.T) {
 	reports := make(chan node.Shard, 100)
 	r := newRig(t, 6, func(c *Config) { c.OnDamage = func(s node.Shard, _ id.Drive, _ error) { reports <- s } })
@@ -124,8 +122,8 @@ func TestDamageIsReportedOnceARequest(t *testing.T) {
 	}
 }
 
-// TestASlowDriveIsHedged: a drive that hangs costs one hedge delay, not more, however many stripes;
-// and once that is known, nothing.
+// A hung drive costs one hedge delay regardless of the number of stripes, and no delay once it is
+// known to be slow.
 func TestASlowDriveIsHedged(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -177,7 +175,7 @@ func (r *rig) timed(f func()) time.Duration {
 	return time.Since(start)
 }
 
-// TestAtMostMSparesAStripe when everything is slow.
+// All drives are slow in this test.
 func TestAtMostMSparesAStripe(t *testing.T) {
 	for _, scheme := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -200,7 +198,7 @@ func TestAtMostMSparesAStripe(t *testing.T) {
 	}
 }
 
-// TestAnErrorIsAnsweredAtOnce: no hedge delay before the parity is asked.
+// After an error, parity is read without waiting for the hedge delay.
 func TestAnErrorIsAnsweredAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, defaultHedge)
@@ -214,7 +212,6 @@ func TestAnErrorIsAnsweredAtOnce(t *testing.T) {
 	})
 }
 
-// TestTheNextStripeIsFetchedWhileTheSinkRuns.
 func TestTheNextStripeIsFetchedWhileTheSinkRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -225,7 +222,7 @@ func TestTheNextStripeIsFetchedWhileTheSinkRuns(t *testing.T) {
 		ref := r.put(r.small(scheme42, len(data)), data)
 		took := r.timed(func() {
 			err := r.f.Get(context.Background(), ref, 0, int64(len(data)), func([]byte) error {
-				time.Sleep(2500 * time.Microsecond) // four times a stripe
+				time.Sleep(2500 * time.Microsecond) // called four times per stripe
 				return nil
 			})
 			if err != nil {
@@ -294,8 +291,7 @@ func TestImpossibleReadsAreRefused(t *testing.T) {
 	}
 }
 
-// TestALateReadTouchesNobodysBytes: a drive hangs, its read is given up, and when it ends at last
-// other requests use their buffers.
+// An abandoned read on a hung drive completes while other requests are using pooled buffers.
 func TestALateReadTouchesNobodysBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, defaultHedge)

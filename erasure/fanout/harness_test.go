@@ -15,7 +15,7 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// rig is a Fanout over drives in memory.
+// testEnv is a Fanout backed by in-memory drives.
 type rig struct {
 	t      testing.TB
 	f      *Fanout
@@ -35,7 +35,7 @@ func newRig(t testing.TB, drives int, change func(*Config)) *rig {
 		r.names = append(r.names, name)
 		r.router.Add(d)
 	}
-	// The machine may be busy: hedging is off but where a test is about it.
+	// Disable hedging unless a test enables it, because the test machine may be busy.
 	cfg := Config{Drives: r.router, hedgeMin: time.Hour, hedgeMax: time.Hour, hedgeFirst: time.Hour}
 	if change != nil {
 		change(&cfg)
@@ -48,7 +48,7 @@ func newRig(t testing.TB, drives int, change func(*Config)) *rig {
 	return r
 }
 
-// drive is the fake behind an ID.
+// drive returns the fake drive with the given ID.
 func (r *rig) drive(name id.Drive) *nodetest.Drive {
 	for i := range r.names {
 		if r.names[i] == name {
@@ -89,7 +89,7 @@ func (r *rig) get(ref Ref, off, n int64) ([]byte, error) {
 	err := r.f.Get(context.Background(), ref, off, n, func(b []byte) error {
 		out.Write(b)
 		for i := range b {
-			b[i] = 0x55 // the sink may
+			b[i] = 0x55 // the sink is allowed to modify the buffer
 		}
 		return nil
 	})
@@ -107,7 +107,8 @@ func (r *rig) mustGet(ref Ref, want []byte) {
 	}
 }
 
-// census counts the shards on all drives, and fails when a writer was left open.
+// countShards returns the number of shards on all drives. It fails the test if a writer was left
+// open.
 func (r *rig) census() int {
 	r.t.Helper()
 	n := 0

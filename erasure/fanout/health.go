@@ -8,19 +8,19 @@ import (
 	"holdfast/internal/id"
 )
 
-// health remembers how each drive has answered of late. It forgets nothing: a cluster has few
-// drives, and their IDs are never used again.
+// healthTracker tracks the recent responsiveness of each drive. Entries are never evicted, because
+// a cluster has few drives and IDs are not reused.
 type health struct {
 	drives sync.Map // id.Drive → *driveHealth
 }
 
-// driveHealth of one drive: the smoothed read latency and its deviation as TCP estimates round
-// trips (RFC 6298), and the writes that were abandoned on it and have not come back.
+// driveHealth holds a drive's smoothed read latency and its deviation, estimated like TCP
+// round-trip times (RFC 6298). It also counts the abandoned operations that are still outstanding.
 type driveHealth struct {
 	meanNS, devNS atomic.Int64
 	stuck         atomic.Int32
 	asked         atomic.Uint32
-	late          atomic.Int32 // reads that were let go and have not come back
+	late          atomic.Int32 // detached reads that have not returned
 }
 
 func (h *health) of(d id.Drive) *driveHealth {
@@ -31,7 +31,8 @@ func (h *health) of(d id.Drive) *driveHealth {
 	return v.(*driveHealth)
 }
 
-// sample takes in how long a read took. Two samples at once may lose one: it is an estimate.
+// recordLatency adds the duration of a read to the estimate. Concurrent calls may lose a sample,
+// which is acceptable.
 func (d *driveHealth) sample(took time.Duration) {
 	mean, dev := d.meanNS.Load(), d.devNS.Load()
 	if mean == 0 {
@@ -44,7 +45,7 @@ func (d *driveHealth) sample(took time.Duration) {
 	d.devNS.Store(dev + (max(diff, -diff)-dev)/4)
 }
 
-// expected is the latency that a read seldom exceeds; 0 when nothing is known.
+// expectedLatency returns a latency that reads rarely exceed, or 0 if there are no samples.
 func (d *driveHealth) expected() time.Duration {
 	return time.Duration(d.meanNS.Load() + 4*d.devNS.Load())
 }

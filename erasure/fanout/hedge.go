@@ -2,19 +2,21 @@ package fanout
 
 import "time"
 
-// hedge sends spares for reads that are late and returns the time until it should look again; 0 when
-// there is nothing to wait for. Each shard is asked once, so there are at most M more reads than it
-// takes to decode.
+// hedge issues reads to other shards in place of late ones. It returns the time until it should be
+// called again, or 0 if there is nothing to wait for. Each shard is tried once, so there are at
+// most M more reads than decoding requires.
 func (st *gather) hedge() (next time.Duration) {
 	patience := st.patience()
-	for i := 0; i < len(st.reads); i++ { // also those that step adds: a spare may be late, too
+	// include the reads added by issueReads, because a hedged read can be late too
+	for i := 0; i < len(st.reads); i++ {
 		r := st.reads[i]
 		if r.state != pending || r.slow || st.candidate() < 0 {
 			continue
 		}
 		waited := time.Since(r.began)
 		if left := patience - waited; left > 0 {
-			// Arrivals shorten the patience and wake nobody: it looks a few times, at doubling distances.
+			// Arriving reads lower the threshold without waking this goroutine, so poll at doubling
+			// intervals.
 			left = min(left, max(waited, st.g.f.cfg.hedgeMin))
 			if next == 0 || left < next {
 				next = left
@@ -28,8 +30,9 @@ func (st *gather) hedge() (next time.Duration) {
 	return next
 }
 
-// patience is how long a read may take before it is late. What is known of the drives may be old; the reads of the same
-// stripe show how busy everything is now.
+// hedgeThreshold returns how long a read may take before it counts as late. The latency history may
+// be stale, so it also considers the completed reads of the same stripe, which reflect the current
+// load.
 func (st *gather) patience() time.Duration {
 	g, n, longest := st.g, 0, time.Duration(0)
 	for _, r := range st.reads {
@@ -44,10 +47,12 @@ func (st *gather) patience() time.Duration {
 	return min(g.delay, max(peersFactor*longest, g.f.cfg.hedgeMin))
 }
 
-// peersFactor is how many times longer than half of its stripe a read may take.
+// peerLatencyFactor is how long a read may take, as a multiple of the time in which half of its
+// stripe arrived.
 const peersFactor = 3
 
-// demote has the shards that are late asked last from now on, by the next stripe already.
+// demoteSlowShards marks shards with late reads as slow, so that they are tried last from the next
+// stripe on.
 func (st *gather) demote() {
 	for _, r := range st.reads {
 		if r.state == pending && r.slow {

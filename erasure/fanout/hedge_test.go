@@ -8,8 +8,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestASpareThatIsLateIsHedgedToo: a drive of data hangs, and the first spare as well; and where the last
-// block of a stripe is shorter than the others, the spare is not sent to the drive that hangs.
+// A data drive and the first hedge target both hang. If the last block of the stripe is short, the
+// hedged read must not go to the hung drive.
 func TestASpareThatIsLateIsHedgedToo(t *testing.T) {
 	for _, hang := range [][]int{{1, 4}, {3}, {3, 4}, {0, 3}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -33,10 +33,11 @@ func TestASpareThatIsLateIsHedgedToo(t *testing.T) {
 	}
 }
 
-// usual is what a read takes in the tests below.
+// baseLatency is the normal read latency in the tests below.
 const usual = 8 * time.Millisecond
 
-// newUsual is a rig whose drives all take the same, which is known, and an object on the first six.
+// newWarmedUpEnv returns an environment whose drives all have the same measured latency, and a
+// function that times a read of one object.
 func newUsual(t *testing.T, stripes int) (r *rig, read func() time.Duration) {
 	r = newRig(t, 6, defaultHedge)
 	for _, d := range r.drives {
@@ -51,7 +52,7 @@ func newUsual(t *testing.T, stripes int) (r *rig, read func() time.Duration) {
 	return r, read
 }
 
-// TestADriveThatBecomesSlowCostsOneDelay: the stripe that is fetched ahead does not wait for it again.
+// The prefetched stripe must not wait for the slow drive again.
 func TestADriveThatBecomesSlowCostsOneDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, read := newUsual(t, 10)
@@ -63,8 +64,8 @@ func TestADriveThatBecomesSlowCostsOneDelay(t *testing.T) {
 	})
 }
 
-// TestADriveKnownAsSlowCostsNothing: one read that was not waited for tells how slow it is, and the one in sixteen that looks how it
-// is now is not waited for either.
+// One late read is enough to mark the drive as slow. The periodic probes must not delay reads
+// either.
 func TestADriveKnownAsSlowCostsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, read := newUsual(t, 1)
@@ -84,7 +85,8 @@ func TestADriveKnownAsSlowCostsNothing(t *testing.T) {
 	})
 }
 
-// TestAReadIsLateBesideQuickOnes, although reads on all drives have often taken long before.
+// A read counts as late if the other reads of its stripe are fast, even if all drives have a
+// history of high latency.
 func TestAReadIsLateBesideQuickOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, defaultHedge)
@@ -95,7 +97,7 @@ func TestAReadIsLateBesideQuickOnes(t *testing.T) {
 				x.Slow(nodetest.Read, d)
 			}
 		}
-		for n := range 20 { // a bad time: what reads seldom exceed is several hundred milliseconds now
+		for n := range 20 { // raise the expected latency to several hundred milliseconds
 			all(time.Duration(1+n%2*200) * time.Millisecond)
 			r.mustGet(ref, data)
 		}

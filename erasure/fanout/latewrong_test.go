@@ -10,8 +10,9 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestMendUsesOnlyVerifiedShards: two shards of 2+2 were stored wrong. The drive of one is away while a reader finds out that the other is
-// wrong, and back when that is put right. With it as a source, three wrong shards would agree, and outvote a right one.
+// Two shards of 2+2 are silently corrupted. One is offline while a reader identifies the other, and
+// is back during the repair. Using it as a source would produce consistent corrupt shards that
+// outvote an intact one.
 func TestMendUsesOnlyVerifiedShards(t *testing.T) {
 	for what, gone := range map[string][]int{"all right ones can be read": nil, "a right one is away meanwhile": {3}} {
 		r := newRig(t, 4, nil)
@@ -38,7 +39,7 @@ func TestMendUsesOnlyVerifiedShards(t *testing.T) {
 		if want := []int{0}; len(gone) == 0 && !slices.Equal(bad, want) {
 			t.Errorf("%s: the comparison accuses %v, error %v, want %v", what, bad, err, want)
 		}
-		if len(bad) > 0 { // as repair does
+		if len(bad) > 0 { // as the repair worker would
 			if err := r.f.Rebuild(t.Context(), ref, bad, ref.Drives[bad[0]:bad[0]+1]); err != nil {
 				t.Fatal(err)
 			}
@@ -47,7 +48,7 @@ func TestMendUsesOnlyVerifiedShards(t *testing.T) {
 	}
 }
 
-// verdict is what the right data of the first stripe says of its shards.
+// firstStripeVerdict returns the verdict for the decoding of the first stripe that matches data.
 func (r *rig) verdict(ref Ref, data []byte) Verdict {
 	r.t.Helper()
 	s, err := r.f.ReadStripe(r.t.Context(), ref, 0)
@@ -56,7 +57,7 @@ func (r *rig) verdict(ref Ref, data []byte) Verdict {
 	}
 	defer s.Close()
 	for version, v := range s.Versions() {
-		if bytes.Equal(version, data) { // as its authentication tags or its MD5 say
+		if bytes.Equal(version, data) { // stands in for checking authentication tags or the MD5
 			return v
 		}
 	}

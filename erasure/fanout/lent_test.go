@@ -10,7 +10,8 @@ import (
 	"holdfast/node"
 )
 
-// witness is a drive that keeps each block until it is released, and sees whether the block changes meanwhile.
+// blockWatchDrive holds each written block until released is closed, and counts the blocks that
+// changed in the meantime.
 type witness struct {
 	node.Drive
 	released chan struct{}
@@ -38,7 +39,7 @@ func (w *witnessWriter) WriteBlock(ctx context.Context, block []byte, sum uint64
 	return w.Writer.WriteBlock(ctx, block, sum)
 }
 
-// TestSlowDriveKeepsItsBlock: a write that leaves a drive behind does not take the block back that the drive still has.
+// A write that abandons a drive must not reuse the block that the drive is still using.
 func TestSlowDriveKeepsItsBlock(t *testing.T) {
 	for _, stripes := range []int{1, 8} {
 		synctest.Test(t, func(t *testing.T) {

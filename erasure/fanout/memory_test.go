@@ -43,10 +43,10 @@ func TestEveryBlockSizeHasABuffer(t *testing.T) {
 	}
 }
 
-// TestBlocksAreLongWhileFewWrite: the write for which no memory to read ahead would be left gets shorter ones.
+// A write gets short blocks if long ones would leave no memory for reading ahead.
 func TestBlocksAreLongWhileFewWrite(t *testing.T) {
 	long, short := erasure.LongBlockLen(4), erasure.BlockLen(4)
-	each := 2 * 6 * blockBytes(long) // what one write has in flight
+	each := 2 * 6 * blockBytes(long) // memory in flight per write
 	r := newRig(t, 6, func(c *Config) { c.aheadBytes = 3 * each })
 	for n, want := range []int{long, long, long, short, short} {
 		if got := r.f.BlockLen(scheme42); got != want {
@@ -60,8 +60,8 @@ func TestBlocksAreLongWhileFewWrite(t *testing.T) {
 	}
 }
 
-// TestMemoryStaysBelowItsCap runs 64 writes and 64 reads at once through budgets of few stripes,
-// with waits at random, and looks at every read of every body.
+// The test runs 64 concurrent writes and reads with random delays and a budget of a few stripes. It
+// checks the memory usage on every read of a body.
 func TestMemoryStaysBelowItsCap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		class := blockBytes(tiny)
@@ -126,8 +126,8 @@ func (w *watched) Read(p []byte) (int, error) {
 	return w.Reader.Read(p)
 }
 
-// TestCopiesDoNotDeadlock: a copy reads by Get what it writes by Put. With room for one stripe of
-// each, and reads that begin before their write has any, all of them end.
+// A copy feeds a Get into a Put. All copies must finish even if each budget holds only one stripe,
+// and reads start before their writes have memory.
 func TestCopiesDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		class := blockBytes(tiny)
@@ -157,8 +157,8 @@ func TestCopiesDoNotDeadlock(t *testing.T) {
 	})
 }
 
-// TestAWriteIsRefusedWhenNoMemoryComesFree: slow uploads hold all of it; who waits hears so in time, and what was
-// refused costs nothing.
+// When slow uploads hold all memory, another write must fail in bounded time and must not leak any
+// of the budget.
 func TestAWriteIsRefusedWhenNoMemoryComesFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, func(c *Config) { c.maxPutBytes = 6 * blockBytes(tiny) })

@@ -12,17 +12,23 @@ import (
 )
 
 const (
-	// maxMending bounds the rebuilds that readers have asked for and that are under way; the next reader asks again.
+	// maxConcurrentReadRepairs is the maximum number of read repairs in progress. Further requests
+	// are dropped, and the next reader triggers them again.
 	maxMending = 4
-	// A shard may take mendTime, and a second for each mendRate bytes: many drives are read for it.
+	// The timeout for repairing a shard is readRepairBaseTimeout plus one second per
+	// readRepairMinRate bytes. It is generous because the repair reads from many drives.
 	mendTime = time.Minute
 	mendRate = 1 << 20
 )
 
-// Mend puts right in place what was stored wrong although its checksum is right: of each stripe the wrong shards, made from the right ones
-// alone. One that the reader could not read may be wrong, too. No other block changes: elsewhere those shards may be right, and others
-// wrong. If none is wrong, a reader had wrong bytes from memory, which are forgotten. It does not wait: while too many calls are under way, or one for the same data, it does nothing, and the
-// next reader finds the shards again.
+// StartReadRepair repairs silently corrupted shards in place, in the background. In each given
+// stripe it rebuilds the corrupt blocks from the intact blocks only, because a block that the
+// reader could not read may be corrupt too. Other stripes are not modified, since different shards
+// may be corrupt there. If no shard is corrupt, the bad data came from a cache, so the caches are
+// invalidated.
+//
+// It does nothing if too many repairs are in progress, or if this data is already being repaired.
+// The next reader will detect the corruption again.
 func (f *Fanout) Mend(ref Ref, stripes map[int]Verdict) {
 	var wrong []int
 	for _, v := range stripes {
@@ -55,16 +61,18 @@ func (f *Fanout) Mend(ref Ref, stripes map[int]Verdict) {
 	})
 }
 
-// mendShard puts one shard right. It gives up when the drive hangs, which is deaf to a context: until the drive lets go, it gets no other.
+// repairShard repairs shard i. It times out even if the drive hangs and ignores the context. Such a
+// drive receives no further repairs until the call returns.
 func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 	ctx, cancel := context.WithTimeout(context.Background(), mendTime+time.Duration(ref.Layout.ShardLen()/mendRate)*time.Second)
 	ended := make(chan error, 1)
 	f.background.Go(func() {
 		defer cancel()
 		err := f.correct(ctx, ref, i, stripes)
-		f.Changed(ref.Data) // also after an error: the answer to a commit can get lost
+		f.Changed(ref.Data) // even on error, because the response to a commit can be lost
 		if err == nil {
-			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], ErrMended) // which compares them once more
+			// makes the repair worker compare the shards again
+			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], ErrMended)
 			f.stats.mended.Add(1)
 			f.cfg.Logger.Info("put a shard right that was stored with wrong bytes", "data", ref.Data, "shard", i)
 		}
@@ -93,10 +101,12 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 	return kind.New(kind.Timeout, "fanout: drive %s hangs", ref.Drives[i])
 }
 
-// ErrMended is why repair looks at data again.
+// ErrReadRepaired is passed to Config.OnDamage after a read repair, so that the data is checked
+// again.
 var ErrMended = errors.New("it was stored with wrong bytes, and has just been put right")
 
-// correct writes shard i once more, with other blocks in the stripes where it is wrong or rotten.
+// rewriteShard rewrites shard i, replacing the blocks that are marked as corrupt in stripes or that
+// fail their checksum.
 func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.of(ref.Drives[i]).stuck.Load() > 0 {
@@ -126,8 +136,9 @@ func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Ve
 	return w.Commit(ctx)
 }
 
-// right is block i of a stripe, as the right ones tell it: an error if too few of them can be read now. Without a verdict,
-// all are right, provided that they agree.
+// reconstructBlock decodes block i of stripe n from the intact shards. It returns an error if too
+// few of them are readable. If intact is nil, it uses all readable shards, provided that they are
+// consistent.
 func (f *Fanout) right(ctx context.Context, ref Ref, n, i int, right []int) ([]byte, error) {
 	s, err := f.ReadStripe(ctx, ref, n)
 	if err != nil {
@@ -152,7 +163,8 @@ func (f *Fanout) right(ctx context.Context, ref Ref, n, i int, right []int) ([]b
 	return append(node.AllocBlock(0), s.blocks[i]...), nil
 }
 
-// Changed says that shards of a data ID have other bytes than before, because they were stored wrong.
+// InvalidateCaches evicts the cached blocks of a data ID on all nodes. It must be called after
+// silently corrupted shards have been rewritten.
 func (f *Fanout) Changed(data id.Data) {
 	f.Forget(data)
 	if f.cfg.Tell != nil {
@@ -160,14 +172,14 @@ func (f *Fanout) Changed(data id.Data) {
 	}
 }
 
-// Forget drops what is remembered of a data ID here.
+// EvictCached removes the blocks of a data ID from this node's cache.
 func (f *Fanout) Forget(data id.Data) {
 	if f.cfg.Cache != nil {
 		f.cfg.Cache.Forget(data)
 	}
 }
 
-// Mended returns when no rebuild of a data ID that Mend has begun is under way.
+// WaitForReadRepair blocks until any repair of data started by StartReadRepair has finished.
 func (f *Fanout) Mended(ctx context.Context, data id.Data) error {
 	ended, busy := f.mended.Load(data)
 	if !busy {

@@ -8,8 +8,8 @@ import (
 	"holdfast/node"
 )
 
-// TestNearParityIsReadInsteadOfFarData: a drive of this machine is asked before one of another, as far
-// as whole stripes are read; and if it fails, the other is.
+// Reads of whole stripes prefer a local parity shard to a remote data shard, and fall back to the
+// remote shard on failure.
 func TestNearParityIsReadInsteadOfFarData(t *testing.T) {
 	near := map[id.Drive]bool{}
 	r := newRig(t, 6, func(c *Config) { c.Near = func(d id.Drive) bool { return near[d] } })

@@ -14,19 +14,20 @@ import (
 	"holdfast/node"
 )
 
-// PutSpec says what to write where.
+// PutSpec describes the data to write and the drives to write it to.
 type PutSpec struct {
 	Data     id.Data
 	Scheme   erasure.Scheme
-	BlockLen int        // bytes of a full block; 0 means erasure.BlockLen(Scheme.K)
-	Length   int64      // bytes that src yields
-	Drives   []id.Drive // one per shard; zero where there is none
-	Spares   []id.Drive // taken in order for drives that are missing or fail in time
-	// Margin is how many shards beyond K must be durable: at least 1 and at most M, but for M = 0.
+	BlockLen int        // size of a full block; 0 means erasure.BlockLen(Scheme.K)
+	Length   int64      // number of bytes to read from src
+	Drives   []id.Drive // one per shard; zero if the shard has no drive
+	Spares   []id.Drive // used in order to replace drives that are missing or fail early
+	// Margin is the number of shards beyond K that must be durable. It must be between 1 and M, or
+	// 0 if M is 0.
 	Margin int
-	// Inspect, if set, sees the bytes of src in order, on one goroutine which is not that of Put's
-	// caller while that reads. It has returned for the last time before Put returns. It must not
-	// change or keep what it is given.
+	// Inspect, if set, is called with the bytes of src in order. The calls are sequential, and run
+	// in a separate goroutine while Put is still reading. They all complete before Put returns.
+	// Inspect must not modify or retain data.
 	Inspect func(data []byte)
 }
 
@@ -47,8 +48,9 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 	return l, nil
 }
 
-// BlockLen is the length in bytes of a full block, PutSpec.BlockLen, for a write that begins now: a long one as long as
-// others leave it memory to read ahead, so that the more writes are under way, the less each of them holds.
+// BlockLen returns the PutSpec.BlockLen to use for a new write. It returns a long block while there
+// is enough memory to read ahead, and a short one otherwise, so that each write uses less memory
+// under high concurrency.
 func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	long := erasure.LongBlockLen(s.K)
 	if f.puts.Leaves(int64(stripesInFlight*s.Shards()) * blockBytes(long)) {
@@ -57,46 +59,46 @@ func (f *Fanout) BlockLen(s erasure.Scheme) int {
 	return erasure.BlockLen(s.K)
 }
 
-// put is one write under way. The caller's goroutine reads stripes, one goroutine a shard writes
-// them; a write of several stripes has one goroutine that encodes besides.
+// putOp is the state of one Put. The caller's goroutine reads stripes, and one goroutine per shard
+// writes them. A write of several stripes also has an encoder goroutine.
 type put struct {
 	f      *Fanout
 	spec   PutSpec
 	layout erasure.Layout
 	codec  *erasure.Codec
-	total  int // stripes
-	quorum int // shards that must be durable
+	total  int
+	quorum int // number of shards that must be durable
 	began  time.Time
-	ctx    context.Context // of the drives' calls; ends with the Put
+	ctx    context.Context // context for drive calls; canceled when Put returns
 	cancel context.CancelFunc
 
-	wake    chan struct{} // something changed for the caller
+	wake    chan struct{} // wakes the caller's goroutine after a state change
 	helpers sync.WaitGroup
 
 	mu       sync.Mutex
-	encode   sync.Cond // the encoder waits for a stripe
-	inspect  sync.Cond // the inspector waits for bytes
-	work     sync.Cond // shards wait for an encoded stripe
-	stripes  []*stripe // in flight, at most Config.StripesInFlight
+	encode   sync.Cond // the encoder waits here for a filled stripe
+	inspect  sync.Cond // the inspector waits here for bytes
+	work     sync.Cond // shard goroutines wait here for an encoded stripe
+	stripes  []*stripe // at most stripesInFlight
 	filled   int       // stripes read
 	encoded  int       // stripes encoded
-	readable int64     // bytes that may be inspected
+	readable int64     // bytes available for inspection
 	seen     int64     // bytes inspected
 	shards   []shard
 	spares   []id.Drive
-	over     bool // no block may be touched and nothing committed any more
-	stop     bool // helpers end early
-	failed   bool // the write has: nobody will name its shards
+	over     bool // blocks must no longer be accessed, and shards must not be committed
+	stop     bool // tells the encoder and the inspector to exit early
+	failed   bool // the write failed, so no record will reference its shards
 	err      error
-	lagged   time.Duration // how long the caller waited for slow drives in all
-	running  int           // shards whose goroutine has not ended
+	lagged   time.Duration // total time spent waiting for slow drives
+	running  int           // number of shard goroutines still running
 	doubtful []doubt
 }
 
 // Put reads exactly spec.Length bytes from src and writes them as shards. It returns the drive of
-// each shard, zero where the shard is missing. Either at least K+Margin shards are durable, or an
-// error says why not and the shards are aborted or deleted. src is read on the caller's goroutine
-// and not before memory for it was granted.
+// each shard, or a zero ID for a missing shard. On success at least K+Margin shards are durable. On
+// error the shards are aborted or deleted. src is read in the caller's goroutine, and only after
+// memory has been granted.
 func (f *Fanout) Put(ctx context.Context, spec PutSpec, src io.Reader) ([]id.Drive, error) {
 	layout, err := spec.validate()
 	if err != nil {
@@ -136,8 +138,8 @@ func (f *Fanout) Put(ctx context.Context, spec PutSpec, src io.Reader) ([]id.Dri
 
 func (p *put) stripeBytes() int64 { return int64(len(p.shards)) * blockBytes(p.layout.BlockSize(0)) }
 
-// single writes data of at most one stripe: it is read and encoded before any drive is asked, and
-// the caller's goroutine, with nothing more to read, inspects it.
+// writeSingleStripe writes data of at most one stripe. It reads and encodes the data before
+// contacting any drive, and calls Inspect in the caller's goroutine.
 func (p *put) single(src io.Reader) error {
 	if p.total == 1 {
 		st := p.stripes[0]
@@ -163,8 +165,8 @@ func (p *put) single(src io.Reader) error {
 	return nil
 }
 
-// stream writes data of several stripes: stripe n+1 is read while stripe n is encoded, inspected
-// and written.
+// writeStripes writes data of several stripes. It reads stripe n+1 while stripe n is being encoded,
+// inspected and written.
 func (p *put) stream(ctx context.Context, src io.Reader) error {
 	p.startShards()
 	p.helpers.Add(1)
@@ -208,9 +210,9 @@ func (p *put) startShards() {
 	}
 }
 
-// take finds buffers for stripe n: new ones while the budget has some to spare, else those of a
-// stripe that every live shard has written. A write keeps what it was granted until it ends, so a
-// write that has begun never waits for another.
+// acquireStripe returns buffers for stripe n. It allocates new ones if the budget allows, and
+// otherwise waits to reuse a stripe that every live shard has written. A write keeps its memory
+// until it finishes, so once started it never waits for another write.
 func (p *put) take(ctx context.Context, n int) (*stripe, error) {
 	var lag lagWatch
 	defer lag.stop()
@@ -245,7 +247,7 @@ func (p *put) take(ctx context.Context, n int) (*stripe, error) {
 	}
 }
 
-// idle is a stripe whose buffers nobody uses any more, or a new one; nil when there is none now.
+// findFreeStripe returns an unused or newly allocated stripe, or nil if none is available.
 func (p *put) idle(n int) *stripe {
 	if n == 0 {
 		return p.stripes[0]
@@ -264,7 +266,8 @@ func (p *put) idle(n int) *stripe {
 	return nil
 }
 
-// used is the number of stripes that encoder and inspector are done with.
+// processedStripes returns the number of stripes that both the encoder and the inspector have
+// finished.
 func (p *put) used() int {
 	if p.spec.Inspect == nil {
 		return p.encoded
@@ -272,7 +275,7 @@ func (p *put) used() int {
 	return min(p.encoded, int(p.seen/p.layout.StripeLen()))
 }
 
-// find is the stripe in flight with number n.
+// findStripe returns the in-flight stripe with number n.
 func (p *put) find(n int) *stripe {
 	for _, st := range p.stripes {
 		if st.n == n {
@@ -339,10 +342,10 @@ func (p *put) runInspector() {
 	}
 }
 
-// shardName names shard i.
+// shardID returns the identifier of shard i.
 func (p *put) shardName(i int) node.Shard { return node.Shard{Data: p.spec.Data, Index: uint8(i)} }
 
-// shortage is the error of a write that too few drives took part in.
+// quorumError returns the error for a write that could not store enough shards.
 func (p *put) shortage() error {
 	k, causes := kind.Full, 0
 	var last error

@@ -20,11 +20,11 @@ import (
 
 var scheme42 = erasure.Scheme{K: 4, M: 2}
 
-// putOps are the calls in which a drive can fail a write.
+// driveWriteOps lists the drive operations that can fail during a write.
 var putOps = []nodetest.Op{nodetest.Create, nodetest.Write, nodetest.Commit}
 
-// TestAFailingDriveCostsAShardNotTheWrite fails each number of drives in each call: up to m-margin
-// the write succeeds and names what is missing; beyond, it fails and nothing stays behind.
+// The test fails every number of drives in each operation. With up to m-margin failures the write
+// succeeds and reports the missing shards. With more, it fails and leaves no shards behind.
 func TestAFailingDriveCostsAShardNotTheWrite(t *testing.T) {
 	for _, scheme := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}, {K: 8, M: 4}} {
 		for _, stripes := range []int{0, 1, 3} {
@@ -89,8 +89,8 @@ func checkOutcome(t *testing.T, r *rig, what string, spec PutSpec, data []byte, 
 	r.mustGet(spec.ref(drives), data)
 }
 
-// TestAPutIsDurableBeforeItReturns: Put may not return before k+margin shards are durable, however long the last of
-// them takes after the first k.
+// Put must not return before k+margin shards are durable, no matter how long the last of them
+// takes.
 func TestAPutIsDurableBeforeItReturns(t *testing.T) {
 	for margin := 1; margin <= 2; margin++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestAPutIsDurableBeforeItReturns(t *testing.T) {
 	}
 }
 
-// TestASpareTakesTheShard of a drive that is unset, unknown, out, full or fails in time.
+// A spare replaces a drive that is unset, unknown, offline or full, or that fails early.
 func TestASpareTakesTheShard(t *testing.T) {
 	for name, harm := range map[string]func(*rig, *PutSpec){
 		"unset":   func(r *rig, s *PutSpec) { s.Drives[2] = id.Drive{} },
@@ -154,13 +154,13 @@ func TestASpareTakesTheShard(t *testing.T) {
 			if n := r.census(); n != 6 {
 				t.Errorf("%s: %d shards", name, n)
 			}
-			ref.Drives[0], ref.Drives[5] = id.Drive{}, id.Drive{} // the spare's shard is needed
+			ref.Drives[0], ref.Drives[5] = id.Drive{}, id.Drive{} // force the read to use the spare's shard
 			r.mustGet(ref, data)
 		}
 	}
 }
 
-// TestAShortObjectIsWrittenAgainToASpare even when its drive fails in the commit.
+// Single-stripe data is retried on a spare even if the drive fails in Commit.
 func TestAShortObjectIsWrittenAgainToASpare(t *testing.T) {
 	r := newRig(t, 7, nil)
 	r.drives[3].Fail(nodetest.Commit, errEIO, 0)
@@ -173,7 +173,7 @@ func TestAShortObjectIsWrittenAgainToASpare(t *testing.T) {
 	r.mustGet(ref, data)
 }
 
-// TestAllDrivesFullIsFull: the client is told to stop, not to retry.
+// The error must be kind.Full, so that the client does not retry.
 func TestAllDrivesFullIsFull(t *testing.T) {
 	r := newRig(t, 6, nil)
 	for _, d := range r.drives {
@@ -185,13 +185,14 @@ func TestAllDrivesFullIsFull(t *testing.T) {
 	}
 }
 
-// TestAFailedPutDoesNotWaitForADriveThatHangs: what it has made durable there goes without it, on the others at once.
+// The shards on healthy drives are deleted immediately, and the shard on the hung drive in the
+// background.
 func TestAFailedPutDoesNotWaitForADriveThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
 		release := r.drives[1].Hang(nodetest.Delete)
 		for _, d := range r.drives[3:] {
-			d.Slow(nodetest.Commit, time.Millisecond) // the others are durable by then
+			d.Slow(nodetest.Commit, time.Millisecond) // fail after the other shards are durable
 			d.Fail(nodetest.Commit, errEIO, 0)
 		}
 		data, begin := randomBytes(4*tiny, 1), time.Now()
@@ -212,7 +213,7 @@ func TestAFailedPutDoesNotWaitForADriveThatHangs(t *testing.T) {
 	})
 }
 
-// TestABodyErrorLeavesNothing fails the body after each number of bytes, and with its last byte.
+// The body fails at various offsets, including together with its last byte.
 func TestABodyErrorLeavesNothing(t *testing.T) {
 	bodyErr := errors.New("the signature of a chunk is wrong")
 	for _, size := range []int{1, tiny, 4 * tiny, 10*tiny + 3} {
@@ -247,7 +248,7 @@ func TestABodyErrorLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestExactlyLengthBytesAreRead: what follows them in the connection is not the object's.
+// Any further bytes on the connection do not belong to the object.
 func TestExactlyLengthBytesAreRead(t *testing.T) {
 	for _, size := range []int{0, 1, 4 * tiny, 9*tiny + 1} {
 		r := newRig(t, 6, nil)
@@ -261,9 +262,9 @@ func TestExactlyLengthBytesAreRead(t *testing.T) {
 	}
 }
 
-// TestASlowDriveIsLeftBehind hangs up to m-margin drives in each call: the write ends soon after the
-// others are done, the shard is said to be missing, and what comes late is left to the orphan sweep if it
-// was being committed, and is dropped otherwise.
+// A drive hangs in each operation in turn. The write must finish soon after the other drives and
+// report the shard as missing. A late shard is left to the orphan sweep if it was being committed,
+// and is discarded otherwise.
 func TestASlowDriveIsLeftBehind(t *testing.T) {
 	for _, stripes := range []int{1, 8} {
 		for _, op := range putOps {
@@ -288,7 +289,8 @@ func TestASlowDriveIsLeftBehind(t *testing.T) {
 				if !bytes.Equal(seen.Bytes(), data) {
 					t.Errorf("op %d: Inspect saw other bytes", op)
 				}
-				// Others use the buffers that the hung drive might still look at: it may not have them.
+				// Run other writes, which must not get the buffers that the hung drive may still
+				// access.
 				for range 4 {
 					other := randomBytes(4*tiny, 8)
 					ref := r.spec(scheme42, 4*tiny)
@@ -309,8 +311,7 @@ func TestASlowDriveIsLeftBehind(t *testing.T) {
 	}
 }
 
-// TestAShardThatComesLateDoesNotTakeARepairedOneAway: repair, which runs on another node, has put the same
-// shard on the drive by the time that the drive ends the first write.
+// Another node repairs the shard on the same drive before the abandoned write completes.
 func TestAShardThatComesLateDoesNotTakeARepairedOneAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -340,8 +341,8 @@ func TestAShardThatComesLateDoesNotTakeARepairedOneAway(t *testing.T) {
 	})
 }
 
-// TestASlowDriveKeepsItsBuffer: when a hung drive goes on at last, it reads its block and fills the
-// room behind it; by then another write has taken what was freed.
+// When a hung drive resumes, it reads its block and writes the trailer after it. This must not
+// affect another write that reuses the freed buffers.
 func TestASlowDriveKeepsItsBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -360,7 +361,7 @@ func TestASlowDriveKeepsItsBuffer(t *testing.T) {
 			spec.BlockLen = 4 * tiny
 			spec.Drives = append([]id.Drive{r.names[0], {}}, r.names[2:]...)
 			ref := r.put(spec, data)
-			for hidden := range ref.Drives { // look at every shard
+			for hidden := range ref.Drives { // exercise every shard
 				part := ref
 				part.Drives = append([]id.Drive(nil), ref.Drives...)
 				part.Drives[hidden] = id.Drive{}
@@ -374,7 +375,7 @@ func TestASlowDriveKeepsItsBuffer(t *testing.T) {
 	})
 }
 
-// TestADriveThatHoldsWritesIsPassedOver: each abandoned write keeps a buffer, so there is a limit.
+// Each abandoned write pins a buffer, so their number per drive is limited.
 func TestADriveThatHoldsWritesIsPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 7, nil)
@@ -406,8 +407,8 @@ func TestADriveThatHoldsWritesIsPassedOver(t *testing.T) {
 	})
 }
 
-// TestASlowDriveDoesNotSetThePace: one drive takes 250 ms a block, the others 1 ms; a long write is
-// bounded by the grace and a share, not by the slowest drive.
+// One drive takes 250 ms per block and the others take 1 ms. The duration of a long write must be
+// limited by the grace period, not by the slowest drive.
 func TestASlowDriveDoesNotSetThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -431,7 +432,7 @@ func TestASlowDriveDoesNotSetThePace(t *testing.T) {
 	})
 }
 
-// TestAnEvenlySlowSystemLosesNoShard: slowness of all is no reason to give up redundancy.
+// If all drives are slow, no redundancy may be sacrificed.
 func TestAnEvenlySlowSystemLosesNoShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -449,7 +450,7 @@ func TestAnEvenlySlowSystemLosesNoShard(t *testing.T) {
 	})
 }
 
-// TestACanceledPutLeavesNothing cancels while drives hang in each call.
+// The write is canceled while drives hang in each operation.
 func TestACanceledPutLeavesNothing(t *testing.T) {
 	for _, stripes := range []int{1, 5} {
 		for _, op := range putOps {
@@ -486,7 +487,7 @@ func TestACanceledPutLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestInspectedBytesDoNotChange: the inspector is slower than everything else, and looks twice.
+// The inspector is the slowest stage, and checks its bytes twice.
 func TestInspectedBytesDoNotChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -534,11 +535,10 @@ func TestImpossiblePutsAreRefused(t *testing.T) {
 	}
 }
 
-// TestPaddingIsZero: buffers are used again, and what another object left in one must not rest in a
-// shard of this one.
+// Buffers are reused, so data from another object must not leak into the padding of a shard.
 func TestPaddingIsZero(t *testing.T) {
 	ctx := context.Background()
-	for _, c := range [][2]int{ // bytes, block length
+	for _, c := range [][2]int{ // data length, block length
 		{1, tiny}, {3, tiny}, {tiny - 1, tiny}, {tiny + 1, tiny}, {4*tiny - 1, tiny}, {4*tiny + 1, tiny}, {8*tiny - 3, tiny},
 		{4*4096 - 1, 4096}, {8*4096 - 1, 4096}, {8*4096 - 2, 4096}, {7 * 4096, 4096}, {6*4096 + 1, 4096},
 	} {

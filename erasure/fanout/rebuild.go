@@ -14,17 +14,20 @@ import (
 	"holdfast/node"
 )
 
-// Rebuild reconstructs the missing shards of ref from the others and writes missing[i] to the
-// drive to[i], which may be the one that held it. Where a block more than K can be read, it is
-// decoded too and compared. If it differs, all blocks are read, and those that the others outvote are left out and reported. Where only K
-// can be read, what is left of the missing shards is compared, and a difference is erasure.ErrContradiction. On an
-// error some of the shards may have been written.
+// Rebuild reconstructs the missing shards of ref and writes shard missing[i] to drive to[i], which
+// may be its original drive. If it returns an error, some shards may already have been written.
+//
+// If more than K blocks of a stripe are readable, one extra block is used for verification. On a
+// mismatch all blocks are read, and those outvoted by the others are excluded and reported. If only
+// K blocks are readable, the result is compared with any surviving blocks of the missing shards,
+// and a mismatch returns erasure.ErrContradiction.
 func (f *Fanout) Rebuild(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, false)
 }
 
-// RebuildCompared is Rebuild that fails, with kind Unavailable, where only K blocks can be read. It is for shards that are not lost: one
-// that was made from a wrong source must not take their place.
+// RebuildVerified is like Rebuild, but fails with kind.Unavailable if only K blocks of a stripe are
+// readable. Use it for shards that are not lost, which must not be replaced by a shard built from a
+// corrupt source.
 func (f *Fanout) RebuildCompared(ctx context.Context, ref Ref, missing []int, to []id.Drive) error {
 	return f.rebuild(ctx, ref, missing, to, true)
 }
@@ -72,13 +75,14 @@ type rebuild struct {
 	g        *get
 	missing  []int
 	want     []bool
-	compared bool          // see RebuildCompared
-	remains  []int         // missing shards of which blocks may be left
-	old      []byte        // for such a block
-	writers  []node.Writer // one a missing shard
+	compared bool          // see RebuildVerified
+	remains  []int         // missing shards that may still have readable blocks
+	old      []byte        // buffer for reading those blocks
+	writers  []node.Writer // one per missing shard
 }
 
-// create opens the targets. A drive on which an abandoned write is still under way is refused: it hangs.
+// createWriters opens a writer on each target drive. It rejects a drive with an outstanding
+// abandoned write, because that drive is hung.
 func (b *rebuild) create(ctx context.Context, to []id.Drive) error {
 	f := b.g.f
 	for j, i := range b.missing {
@@ -101,13 +105,13 @@ func (b *rebuild) abort() {
 	}
 }
 
-// plan wants K whole blocks and one more to check them with.
+// planStripe requests K whole blocks, plus one for verification if available.
 func (b *rebuild) plan(st *gather) {
 	st.quota = min(b.g.layout.K+1, b.g.layout.Shards()-len(b.missing))
 	st.hull = span{0, st.size}
 }
 
-// stripe decodes the missing blocks of one stripe and writes them.
+// rebuildStripe decodes and writes the missing blocks of one stripe.
 func (b *rebuild) stripe(ctx context.Context, st *gather) error {
 	g := b.g
 	blocks := make([][]byte, len(g.shards))
@@ -153,12 +157,13 @@ func (b *rebuild) stripe(ctx context.Context, st *gather) error {
 	})
 }
 
-// compareRemains compares blocks that were made from exactly K with those that they replace. A shard with one rotten block has others, which
-// may be all that shows a source to be wrong.
+// compareWithOldBlocks compares blocks that were decoded from exactly K sources with the blocks
+// that they replace. A shard with one corrupt block still has intact ones, and they may be the only
+// evidence that a source is corrupt.
 func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte) error {
 	for _, i := range slices.Clone(b.remains) {
 		if b.old == nil {
-			b.old = node.AllocBlock(st.size) // no later one is larger
+			b.old = node.AllocBlock(st.size) // the first block is the largest
 		}
 		s, old := &b.g.shards[i], b.old[:st.size]
 		switch _, err := s.drive.ReadBlock(ctx, s.spec, st.n, 0, old); {
@@ -171,7 +176,8 @@ func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte)
 	return nil
 }
 
-// dispute decodes the missing blocks of a stripe whose blocks contradict each other into made.
+// decodeInconsistentStripe reads all blocks of an inconsistent stripe, excludes the corrupt ones,
+// and decodes the missing blocks into rebuilt.
 func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 	g := b.g
 	st := g.prepare(n, func(st *gather) {
@@ -195,7 +201,7 @@ func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 		}
 	}
 	g.mu.Unlock()
-	if have <= g.layout.K { // they contradicted each other, and now there is nothing to compare
+	if have <= g.layout.K { // The blocks were inconsistent, and too few are readable now to identify the corrupt one.
 		return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "%d of %d blocks can be read", have, len(blocks))
 	}
 	wrong, err := g.codec.Judge(blocks)
@@ -207,7 +213,7 @@ func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 		g.damaged(i, errOutvoted)
 	}
 	for _, i := range b.missing {
-		blocks[i] = made[i][:0] // filled in place
+		blocks[i] = made[i][:0] // decoded in place
 	}
 	if err := g.codec.Reconstruct(blocks, b.want); err != nil {
 		return kind.Wrap(kind.Damaged, err, "decode")
@@ -215,14 +221,15 @@ func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 	return nil
 }
 
-// errOutvoted is what is wrong with a shard whose own checksums are right.
+// errInconsistentShard is reported for a shard that has valid checksums but is outvoted by the
+// other shards.
 var errOutvoted = errors.New("it was stored with wrong bytes: it contradicts the other shards")
 
 func (b *rebuild) commit(ctx context.Context) error {
 	return b.all(func(j int) error { return b.writers[j].Commit(ctx) })
 }
 
-// all does a step for every missing shard at once.
+// forEachMissing calls step concurrently for each missing shard, and returns the first error.
 func (b *rebuild) all(step func(j int) error) error {
 	errs := make([]error, len(b.missing))
 	var wg sync.WaitGroup

@@ -14,8 +14,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestRebuildRestoresEveryShard loses each set of up to m shards, rebuilds onto other drives and
-// compares the new shards with the old ones, byte for byte.
+// The test loses random sets of up to m shards, rebuilds them on other drives, and compares them
+// with the originals byte for byte.
 func TestRebuildRestoresEveryShard(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, scheme := range []erasure.Scheme{{K: 1, M: 2}, {K: 3, M: 2}, {K: 4, M: 2}, {K: 8, M: 4}} {
@@ -63,8 +63,8 @@ func sameShard(t *testing.T, a, b *nodetest.Drive, spec node.Spec) {
 	}
 }
 
-// TestRebuildRefusesContradictingShards: a shard that is sound by its own checksums but is not what
-// the others say (a bug, or memory that flips bits) must not spread.
+// A shard can have valid checksums but be inconsistent with the others, because of a bug or a
+// memory error. Such corruption must not spread.
 func TestRebuildRefusesContradictingShards(t *testing.T) {
 	r := newRig(t, 7, nil)
 	data := randomBytes(3*4*tiny, 1)
@@ -91,7 +91,7 @@ func TestRebuildRefusesContradictingShards(t *testing.T) {
 	}
 }
 
-// TestRebuildLeavesOutWrongShards: each stripe has another one, and enough others to outvote it.
+// Each stripe has a different corrupt shard, and enough intact shards to outvote it.
 func TestRebuildLeavesOutWrongShards(t *testing.T) {
 	scheme := erasure.Scheme{K: 4, M: 4}
 	r := newRig(t, 9, nil)
@@ -110,7 +110,7 @@ func TestRebuildLeavesOutWrongShards(t *testing.T) {
 	}
 }
 
-// TestARebuildThatFailsLeavesNoWriterOpen fails the target in each call, and the sources.
+// The test fails the target in each operation, and also fails the sources.
 func TestARebuildThatFailsLeavesNoWriterOpen(t *testing.T) {
 	for _, op := range append(putOps, nodetest.Read) {
 		r := newRig(t, 8, nil)
@@ -137,8 +137,7 @@ func TestARebuildThatFailsLeavesNoWriterOpen(t *testing.T) {
 	}
 }
 
-// TestRebuildAvoidsADriveThatHoldsALateShard: the late shard is deleted by its name, which the
-// rebuilt one would have too.
+// The late shard may be deleted by its ID, which would also delete the rebuilt shard.
 func TestRebuildAvoidsADriveThatHoldsALateShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -178,7 +177,7 @@ func TestImpossibleRebuildsAreRefused(t *testing.T) {
 	}
 }
 
-// TestCheckTellsBadFromUnknown: a drive that cannot be asked is no evidence against its shard.
+// A shard on an unreachable drive must not be reported as bad.
 func TestCheckTellsBadFromUnknown(t *testing.T) {
 	r := newRig(t, 6, nil)
 	ref := r.put(r.small(scheme42, 3*4*tiny), make([]byte, 3*4*tiny))

@@ -8,17 +8,17 @@ import (
 	"holdfast/node"
 )
 
-// shard is the state of one shard of a write; put.mu guards it.
+// shardWrite is the state of one shard of a write. It is guarded by putOp.mu.
 type shard struct {
 	state  shardState
-	pos    int      // stripes written
-	next   id.Drive // drive to be tried next; zero: take a spare
-	drive  id.Drive // drive that holds it, or is asked to
+	pos    int      // number of stripes written
+	next   id.Drive // drive to try next; zero means use a spare
+	drive  id.Drive // drive that holds the shard or is writing it
 	health *driveHealth
-	tried  bool    // Commit was called on drive: it may be durable there
-	busy   *stripe // whose block the drive is writing now
-	owned  block   // a block that was left to a slow drive
-	err    error   // why it was lost, last
+	tried  bool    // Commit was called, so the shard may be durable on drive
+	busy   *stripe // stripe whose block the drive is currently writing
+	owned  block   // block handed over to an abandoned write
+	err    error   // most recent failure
 }
 
 type shardState uint8
@@ -26,11 +26,11 @@ type shardState uint8
 const (
 	writing shardState = iota
 	committed
-	lost      // no drive would take it
-	abandoned // its drive was too slow; its goroutine may still be in a call
+	lost      // no drive accepted the shard
+	abandoned // the drive was too slow; the goroutine may still be blocked
 )
 
-// run writes one shard, on its drive or on a spare.
+// runShard writes shard i to its drive, falling back to spares on failure.
 func (p *put) run(i int) {
 	defer p.ended(i)
 	s := &p.shards[i]
@@ -57,7 +57,7 @@ func (p *put) ended(i int) {
 	p.f.background.Done()
 }
 
-// pick finds the drive to try next; nil when there is none or the write is over.
+// nextDrive returns the next drive to try for s, or nil if none is left or the write has finished.
 func (p *put) pick(s *shard) node.Drive {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +86,7 @@ func (p *put) pick(s *shard) node.Drive {
 	return nil
 }
 
-// lose gives a shard up for good.
+// markLost marks a shard as permanently failed.
 func (p *put) lose(s *shard) {
 	if s.state != writing {
 		return
@@ -95,7 +95,7 @@ func (p *put) lose(s *shard) {
 	p.notify()
 }
 
-// serve writes the shard to one drive, from the first stripe to the commit.
+// writeToDrive writes all stripes of shard i to one drive and commits the shard.
 func (p *put) serve(i int, drive node.Drive) error {
 	w, err := drive.Create(p.ctx, p.layout.Spec(p.spec.Data, i))
 	if err != nil {
@@ -124,11 +124,13 @@ func (p *put) serve(i int, drive node.Drive) error {
 	return nil
 }
 
-// errOver ends a shard of a write that is over; nobody is told.
+// errWriteFinished stops a shard goroutine after its write has finished. It is never returned to
+// the caller.
 var errOver = fmt.Errorf("fanout: the write is over")
 
-// await waits until stripe n is encoded and lends its block to the drive; nil when the write is
-// over for this shard. The stripe itself may be in other hands as soon as the lock is let go.
+// borrowBlock waits until stripe n is encoded, and returns the block for shard i. It returns nil if
+// the shard should no longer be written. It does not return the stripe, which may be reused as soon
+// as the lock is released.
 func (p *put) await(i, n int) (block []byte, sum uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -143,7 +145,8 @@ func (p *put) await(i, n int) (block []byte, sum uint64) {
 	return st.slices[i], st.sums[i]
 }
 
-// wrote takes the block back from the drive. false means that the shard was given up meanwhile.
+// returnBlock ends the use of a block obtained from borrowBlock. It returns false if the shard was
+// abandoned or the write finished in the meantime.
 func (p *put) wrote(i int, ok bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +164,7 @@ func (p *put) wrote(i int, ok bool) bool {
 		return true
 	}
 	s.pos++
-	// The caller waits for a stripe to come free, or for when only a few hold it back.
+	// Wake the caller if a stripe has become free, or if only slow drives are delaying it.
 	if p.tail() == s.pos || p.lagging() {
 		p.notify()
 	}
@@ -176,12 +179,13 @@ func (p *put) mayCommit(i int) bool {
 	return s.tried
 }
 
-// settle takes in how a shard ended on a drive; false means that it is to be tried on another.
+// recordResult records the outcome of writing shard i to a drive. It returns false if the shard
+// should be retried on another drive.
 //
-// A shard that was left behind and became durable late is deleted only if the write has failed: nobody
-// will ever name it then. After a write that succeeded, repair may have put the same shard (the same
-// bytes, by the same name) on that drive meanwhile, and the record may name it. So it stays: if repair
-// chose another drive, it is an orphan, which the sweep deletes on the record's word.
+// An abandoned shard that commits late is deleted only if the write has failed, because nothing
+// will ever reference it then. After a successful write, repair may have rebuilt the same shard on
+// that drive, and the record may reference it. The shard is therefore kept. If repair chose another
+// drive, the sweep deletes it as an orphan.
 func (p *put) settle(i int, drive node.Drive, err error) bool {
 	p.mu.Lock()
 	s := &p.shards[i]
@@ -189,10 +193,12 @@ func (p *put) settle(i int, drive node.Drive, err error) bool {
 		if s.state == abandoned {
 			s.health.stuck.Add(-1)
 		} else if s.state == writing {
-			s.state = lost // to withdraw it takes time, and abandon would count a write that is back already
+			// Deleting the shard takes time, and abandon must not count a write that has already
+			// returned.
+			s.state = lost
 		}
 		late := s.tried
-		if late && !p.failed { // should the write fail yet, it goes with the rest
+		if late && !p.failed { // if the write still fails, rollback deletes this shard too
 			p.doubtful = append(p.doubtful, doubt{drive: drive, shard: p.shardName(i)})
 			late = false
 		}
@@ -213,7 +219,7 @@ func (p *put) settle(i int, drive node.Drive, err error) bool {
 	if s.tried {
 		p.doubtful = append(p.doubtful, doubt{drive: drive, shard: p.shardName(i)})
 	}
-	// A spare needs the shard from its first stripe on.
+	// A spare needs all stripes, so retry only if the first one is still buffered.
 	if s.pos == 0 || p.total == 1 {
 		s.pos, s.health = 0, nil
 		return false
@@ -222,7 +228,7 @@ func (p *put) settle(i int, drive node.Drive, err error) bool {
 	return true
 }
 
-// ---- what the caller's goroutine asks, under put.mu ----
+// The methods below are called by the caller's goroutine with putOp.mu held.
 
 func (p *put) count(state shardState) int {
 	n := 0
@@ -234,7 +240,7 @@ func (p *put) count(state shardState) int {
 	return n
 }
 
-// fatal is the reason why the write cannot succeed any more.
+// fatalError returns a non-nil error if the write can no longer succeed.
 func (p *put) fatal() error {
 	if p.err != nil {
 		return p.err
@@ -245,7 +251,7 @@ func (p *put) fatal() error {
 	return nil
 }
 
-// tail is the number of stripes that every live shard has written.
+// minStripesWritten returns the number of stripes that every live shard has written.
 func (p *put) tail() int {
 	tail := p.total
 	for i := range p.shards {
@@ -256,9 +262,10 @@ func (p *put) tail() int {
 	return tail
 }
 
-// lagging reports whether slow drives alone hold the write back: a quorum of the others has written
-// all there is, and encoder and inspector are further than the slowest. To be a stripe behind is
-// no fault: whoever is slowest by a little ends up there, and costs no more than that little.
+// isLagging reports whether only slow drives are delaying the write. This is the case if a quorum
+// has written all encoded stripes, and the encoder and inspector are ahead of the slowest drive.
+// Being one stripe behind does not count, because even a marginally slower drive ends up there and
+// causes only a marginal delay.
 func (p *put) lagging() bool {
 	if p.used() <= p.tail() {
 		return false
@@ -272,7 +279,7 @@ func (p *put) lagging() bool {
 	return idle >= p.quorum
 }
 
-// abandon gives up the live shards that match.
+// abandon stops waiting for the live shards for which match returns true.
 func (p *put) abandon(match func(*shard) bool) {
 	for i := range p.shards {
 		s := &p.shards[i]
@@ -290,7 +297,8 @@ func (p *put) abandon(match func(*shard) bool) {
 	p.work.Broadcast()
 }
 
-// reclaim takes a stripe back: a block that a slow drive still holds stays with that drive.
+// reclaimStripe prepares a stripe for reuse. If a slow drive is still using a block, its shard
+// takes ownership of the block and the stripe gets a new one.
 func (p *put) reclaim(st *stripe) {
 	for i := range p.shards {
 		s := &p.shards[i]

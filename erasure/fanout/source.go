@@ -8,25 +8,25 @@ import (
 	"holdfast/node"
 )
 
-// source is a shard as a reader knows it; get.mu guards what changes.
+// shardSource is a reader's view of one shard. Its mutable fields are guarded by getOp.mu.
 type source struct {
-	drive       node.Drive // nil: there is no way to it
+	drive       node.Drive // nil if the drive is unreachable
 	health      *driveHealth
 	spec        node.Spec
-	dead        bool // asking again is of no use in this request
-	unreachable bool // not known to be lost: another time it may answer
-	suspect     bool // a block was damaged: others of the shard may be good
-	slow        bool // decoding was faster, or is likely to be
-	probe       bool // it is slow, and read once all the same: nobody waits for it
-	near        bool // parity that costs no network
-	far         bool // a data shard for which a near parity shard is read
-	cached      bool // its blocks may come from Config.Cache, and go there
+	dead        bool // must not be tried again in this request
+	unreachable bool // failed, but may be readable later
+	suspect     bool // has a corrupt block; other blocks may be intact
+	slow        bool // decoding from other shards is expected to be faster
+	probe       bool // slow, but gets one background read to measure its latency
+	near        bool // parity shard on a local drive
+	far         bool // remote data shard that is replaced by a local parity shard
+	cached      bool // blocks may be read from and added to Config.Cache
 	reported    bool
 }
 
 func (s *source) good() bool { return !s.dead && !s.suspect && !s.slow && !s.far }
 
-// Ranks of candidates for a spare read, best first.
+// These constants rank the candidates for an additional read, best first.
 const (
 	rankNear = iota
 	rankFar
@@ -52,7 +52,8 @@ func (s *source) rank() int {
 	return rankGood
 }
 
-// blame takes in why a read failed and says whether the shard is to be reported as damaged.
+// recordError updates the shard's state after a failed read, and reports whether the shard should
+// be reported as damaged.
 func (s *source) blame(err error) bool {
 	switch kind.Of(err) {
 	case kind.Damaged:
@@ -62,7 +63,7 @@ func (s *source) blame(err error) bool {
 	case kind.Unavailable, kind.Timeout, kind.Canceled, kind.Full:
 		s.dead, s.unreachable = true, true
 		return false
-	default: // an I/O error: the shard is hard to read here
+	default: // an I/O error, which may or may not be permanent
 		s.suspect, s.unreachable = true, true
 	}
 	report := !s.reported
@@ -70,7 +71,7 @@ func (s *source) blame(err error) bool {
 	return report
 }
 
-// open finds the drives of a reference.
+// resolveDrives looks up the drive of each shard.
 func (g *get) open() {
 	g.shards = make([]source, g.layout.Shards())
 	for i := range g.shards {
@@ -91,7 +92,8 @@ func (g *get) open() {
 	g.passOver()
 }
 
-// remember has blocks from elsewhere kept. For Gets only: a rebuild wants to see what is on the drives.
+// enableCache enables the block cache for shards on remote drives. Only Get uses it, because a
+// rebuild must read the actual contents of the drives.
 func (g *get) remember() {
 	if g.f.cfg.Cache == nil || g.f.cfg.Near == nil {
 		return
@@ -101,8 +103,9 @@ func (g *get) remember() {
 	}
 }
 
-// passOver has drives asked last that hold MaxStuck late reads: another would be stuck, too, and keep its buffer. If that
-// is more drives than the data can do without, all of them are busy, and decoding would add to it.
+// demoteStuckDrives marks drives with maxStuck outstanding late reads as slow, because another read
+// would also block and pin a buffer. It does nothing if more than M drives qualify. The whole
+// system is then overloaded, and decoding would add to the load.
 func (g *get) passOver() {
 	var stuck [node.MaxShards]bool
 	count := 0
@@ -117,11 +120,12 @@ func (g *get) passOver() {
 	}
 }
 
-// probeEvery is how often a drive that is known as slow is read besides, so that its recovery is seen.
+// probePeriod is the number of requests between probes of a slow drive. Probes detect when the
+// drive has recovered.
 const probeEvery = 16
 
-// weigh computes the delay after which spares are asked, and marks the drives that have been far
-// slower than the others of late. It takes the median, which one bad drive cannot move.
+// applyLatencyEstimates computes the hedge delay, and marks drives that have recently been much
+// slower than the others. It uses the median latency, which one bad drive cannot skew.
 func (g *get) weigh() {
 	var room [node.MaxShards]time.Duration
 	known := room[:0]
@@ -149,8 +153,9 @@ func (g *get) weigh() {
 	}
 }
 
-// preferNear has parity shards on this machine read instead of data shards elsewhere: to decode a byte
-// costs a sixth of what it costs to fetch one. For whole stripes only, as decoding takes whole blocks.
+// preferLocalParity substitutes local parity shards for remote data shards, because decoding a byte
+// costs a sixth as much as fetching it. It is used only for reads of at least one stripe, since
+// decoding needs whole blocks.
 func (g *get) preferNear() {
 	if g.f.cfg.Near == nil {
 		return
@@ -171,7 +176,7 @@ func (g *get) preferNear() {
 	}
 }
 
-// shortage is the error of a stripe for which fewer than K blocks could be read.
+// tooFewBlocksError returns the error for a stripe with fewer than K readable blocks.
 func (g *get) shortage(stripe, have int) error {
 	hope := have
 	for i := range g.shards {

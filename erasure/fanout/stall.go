@@ -8,13 +8,13 @@ import (
 	"holdfast/erasure"
 )
 
-// errStalled says that the sink took too long and the read has let go of its memory.
+// errStalled indicates that the sink was too slow and the read has released its memory.
 var errStalled = errors.New("fanout: the sink stalled")
 
-// stream reads by stripes and fetches ahead. It returns how far it came. A slow sink would hold the
-// memory that others wait for, and a few clients on slow lines would bring all reads to a stop; so
-// when the sink takes longer than Config.StallAfter for a stripe, all is let go but the block it
-// has, and errStalled is returned.
+// streamStripes reads whole stripes with prefetching, and returns the position reached. If the sink
+// takes longer than stallTimeout for a stripe, it releases all memory except the sink's current
+// block and returns errStalled. Otherwise a few slow clients could hold the whole budget and block
+// all reads.
 func (g *get) stream(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
 	g.budget, g.stalled, g.lent = g.f.gets, false, -1
@@ -43,7 +43,8 @@ func (g *get) stream(ctx context.Context, pos, end int64, sink func([]byte) erro
 	return pos, err
 }
 
-// lend hands data block i to the sink, or takes the last one back.
+// lendBlock returns data block i and marks it as in use by the sink. A negative i marks no block as
+// in use.
 func (g *get) lend(st *gather, i int) ([]byte, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +58,8 @@ func (g *get) lend(st *gather, i int) ([]byte, error) {
 	return st.out[i], nil
 }
 
-// letGo frees what a stalled sink does not have. What it has is charged to the stalled.
+// onStall frees all buffers except the one that the stalled sink is using, which it charges to the
+// budget for stalled readers.
 func (g *get) letGo() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -80,20 +82,21 @@ func (g *get) letGo() {
 	g.granted = 0
 }
 
-// trickle reads for a sink that has stalled: a sealed chunk at a time, one block at most, outside of
-// the budget. When the sink has kept up for a stripe and there is memory to spare, it returns.
+// streamChunks serves a stalled sink one sealed chunk at a time, using at most one block outside
+// the read budget. It returns early once the sink has kept up for a whole stripe and memory is
+// available.
 func (g *get) trickle(ctx context.Context, pos, end int64, sink func([]byte) error) (int64, error) {
 	g.mu.Lock()
 	g.budget, g.room = g.f.stalled, 0
 	g.mu.Unlock()
-	kept := int64(0) // bytes that the sink took fast enough
+	kept := int64(0) // consecutive bytes that the sink accepted fast enough
 	for pos < end {
 		to := min(end, g.chunkEnd(pos))
 		began := time.Now()
 		if err := g.piece(ctx, pos, to, sink); err != nil {
 			return pos, err
 		}
-		// Twice the rate at which it would stall again.
+		// Require twice the rate at which the sink would stall again.
 		if stripe := g.layout.StripeLen(); time.Since(began) > time.Duration(float64(stallAfter)/2*float64(to-pos)/float64(stripe)) {
 			kept = 0
 		} else if kept += to - pos; kept >= stripe {
@@ -110,7 +113,7 @@ func (g *get) trickle(ctx context.Context, pos, end int64, sink func([]byte) err
 	return pos, nil
 }
 
-// piece reads a range that lies in one block.
+// readChunk reads a range within a single block and passes it to sink.
 func (g *get) piece(ctx context.Context, pos, to int64, sink func([]byte) error) error {
 	st := g.prepare(g.layout.Stripe(pos), g.plan(pos, to))
 	g.begin(st)
@@ -135,17 +138,17 @@ func (g *get) piece(ctx context.Context, pos, to int64, sink func([]byte) error)
 	return nil
 }
 
-// chunkEnd is the end of the sealed chunk, as blocks hold them, that the byte at pos is in.
+// chunkEnd returns the end of the sealed chunk that contains pos, limited to the end of its block.
 func (g *get) chunkEnd(pos int64) int64 {
 	n := g.layout.Stripe(pos)
 	size := int64(g.layout.BlockSize(n))
 	start := int64(n) * g.layout.StripeLen()
-	start += (pos - start) / size * size // of the block
+	start += (pos - start) / size * size // start of the block
 	at := (pos - start) / erasure.SealedChunk * erasure.SealedChunk
 	return start + min(size, at+erasure.SealedChunk)
 }
 
-// stripeRoom is the memory that a stripe of the data takes.
+// fullStripeBytes returns the buffer memory needed for the data blocks of one stripe.
 func (g *get) stripeRoom() int64 {
 	return int64(g.layout.K) * blockBytes(min(g.layout.BlockLen, g.layout.BlockSize(0)))
 }

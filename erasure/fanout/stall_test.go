@@ -12,8 +12,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestSlowReadersDoNotStopTheOthers: far more readers than there is memory for stripes take their
-// time; a quick one is served all the same, and what the slow ones hold does not change under them.
+// There are far more slow readers than the budget has stripes for. A fast reader must still be
+// served, and the buffers of the slow readers must not be modified.
 func TestSlowReadersDoNotStopTheOthers(t *testing.T) {
 	for _, missing := range []int{0, 2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestSlowReadersDoNotStopTheOthers(t *testing.T) {
 			for range readers {
 				wg.Go(slow)
 			}
-			time.Sleep(time.Minute + time.Second/2) // by now all have begun, and all sleep
+			time.Sleep(time.Minute + time.Second/2) // all readers have started and are sleeping by now
 			for range 10 {
 				start := time.Now()
 				r.mustGet(ref, data)
@@ -68,7 +68,7 @@ func TestSlowReadersDoNotStopTheOthers(t *testing.T) {
 	}
 }
 
-// TestAReaderThatStalledOnceGetsBackToSpeed, and is read for ahead again.
+// After recovering from a stall, the read must use prefetching again.
 func TestAReaderThatStalledOnceGetsBackToSpeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -92,7 +92,7 @@ func TestAReaderThatStalledOnceGetsBackToSpeed(t *testing.T) {
 		if err != nil || !bytes.Equal(out.Bytes(), data) {
 			t.Fatalf("wrong bytes or %v", err)
 		}
-		// 60 stripes of 10 ms, some of them in four pieces.
+		// There are 60 stripes at 10 ms each, and some are read in four pieces.
 		if took := time.Since(start) - time.Minute; took > 700*time.Millisecond {
 			t.Errorf("took %v", took)
 		}
@@ -102,12 +102,12 @@ func TestAReaderThatStalledOnceGetsBackToSpeed(t *testing.T) {
 	})
 }
 
-// TestPiecesFollowTheSealedChunks, so that a reader that opens them need not stage them.
+// Aligned pieces let a decrypting reader process each chunk without buffering it.
 func TestPiecesFollowTheSealedChunks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
 		const chunk = 64<<10 + 16
-		data := randomBytes(20*chunk+100, 1) // a full stripe of 16 and a short one
+		data := randomBytes(20*chunk+100, 1) // one full stripe of 16 chunks and a short stripe
 		ref := r.put(r.spec(scheme42, int64(len(data))), data)
 		var sizes []int
 		pos := 0
@@ -124,7 +124,7 @@ func TestPiecesFollowTheSealedChunks(t *testing.T) {
 		if err != nil || pos != len(data)-off {
 			t.Fatalf("%d bytes, %v", pos, err)
 		}
-		if sizes[0] != 4*chunk-off { // the block that it had when it stalled
+		if sizes[0] != 4*chunk-off { // the block that the sink held when it stalled
 			t.Errorf("pieces %v", sizes)
 		}
 		for _, n := range sizes[1:13] {
@@ -136,7 +136,7 @@ func TestPiecesFollowTheSealedChunks(t *testing.T) {
 	})
 }
 
-// TestAReaderThatCatchesUpAtTheEndLeavesNothingCharged: it is granted a stripe again just when there is none left.
+// The reader recovers and is granted memory for a stripe just as the data ends.
 func TestAReaderThatCatchesUpAtTheEndLeavesNothingCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)

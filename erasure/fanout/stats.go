@@ -10,25 +10,25 @@ type counters struct {
 	hedged, hedgeWon, decoded, damaged, abandoned, spared, missed, stalled, mended atomic.Uint64
 }
 
-// Stats counts since the start; for metrics.
+// Stats holds the counters and memory usage of a Fanout, for use in metrics.
 type Stats struct {
-	Hedged    uint64 // spare reads sent because of a slow one
-	HedgeWon  uint64 // stripes that were decoded before the slow read came
+	Hedged    uint64 // hedged reads issued because another read was slow
+	HedgeWon  uint64 // stripes decoded before the slow read completed
 	Decoded   uint64 // stripes that had to be decoded
-	Damaged   uint64 // shards found damaged or missing by reads
-	Mended    uint64 // shards rebuilt because readers found them stored with wrong bytes
-	Abandoned uint64 // shards given up because their drive was slow to write
+	Damaged   uint64 // shards that reads found to be corrupt or missing
+	Mended    uint64 // silently corrupted shards fixed by read repair
+	Abandoned uint64 // shard writes abandoned because the drive was slow
 	Spared    uint64 // shards written to a spare drive
 	Missed    uint64 // shards that were not written at all
-	Stalled   uint64 // reads that gave up their memory because their reader was slow
+	Stalled   uint64 // reads that released their memory because the sink was slow
 	PutBytes  int64  // memory granted to writes
-	GetBytes  int64  // memory granted to reads, but for
-	SlowBytes int64  // that of slow readers
-	HeldBytes int64  // buffers that are really out: never more than the three together
+	GetBytes  int64  // memory granted to reads, excluding SlowBytes
+	SlowBytes int64  // memory held by stalled reads
+	HeldBytes int64  // buffer memory actually in use; at most the sum of the three fields above
 	Cache     cache.Stats
 }
 
-// Stats reads the counters.
+// Stats returns a snapshot of the counters.
 func (f *Fanout) Stats() Stats {
 	c := &f.stats
 	s := Stats{

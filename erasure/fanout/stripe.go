@@ -7,18 +7,18 @@ import (
 	"holdfast/node"
 )
 
-// stripe is the buffers of one stripe of a write.
+// stripe holds the buffers for one stripe of a write.
 type stripe struct {
-	n       int // number of the stripe they hold
-	dataLen int // bytes of data, without padding
-	size    int // of each block
-	count   int // of blocks
+	n       int // stripe number
+	dataLen int // bytes of data, excluding padding
+	size    int // block size
+	count   int // number of blocks
 	bufs    [node.MaxShards]block
-	slices  [node.MaxShards][]byte // bufs cut to size
-	sums    [node.MaxShards]uint64 // of the slices, once the stripe is encoded
+	slices  [node.MaxShards][]byte // bufs resliced to size
+	sums    [node.MaxShards]uint64 // checksums of slices, set by encode
 }
 
-// newStripe takes memory for count blocks of up to size bytes.
+// newStripe allocates a stripe with count blocks of up to size bytes.
 func (f *Fanout) newStripe(count, size int) *stripe {
 	s := f.shells.Get().(*stripe)
 	s.count = count
@@ -36,7 +36,7 @@ func (f *Fanout) freeStripe(s *stripe) {
 	f.shells.Put(s)
 }
 
-// begin cuts the blocks for stripe n.
+// reset prepares the buffers to hold stripe n.
 func (s *stripe) begin(n, dataLen, size int) {
 	s.n, s.dataLen, s.size = n, dataLen, size
 	for i := range s.count {
@@ -46,7 +46,8 @@ func (s *stripe) begin(n, dataLen, size int) {
 
 func (s *stripe) blocks() [][]byte { return s.slices[:s.count] }
 
-// encode makes the parity, and the checksums that go with the blocks from here to the drives and back.
+// encode computes the parity blocks and the checksum of every block. The checksums accompany the
+// blocks to the drives and back.
 func (s *stripe) encode(c *erasure.Codec) error {
 	if err := c.Encode(s.blocks()); err != nil {
 		return err
@@ -57,18 +58,19 @@ func (s *stripe) encode(c *erasure.Codec) error {
 	return nil
 }
 
-// data is the part of data block i that is not padding.
+// data returns data block i without its padding.
 func (s *stripe) data(i int) []byte {
 	left := s.dataLen - i*s.size
 	return s.slices[i][:max(0, min(s.size, left))]
 }
 
-// fill reads the data into the k data blocks and zeroes the padding. It calls filled after each block.
+// fill reads the data into the k data blocks and zeroes the padding. It calls filled after each
+// block.
 func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 	first := *s.bufs[0]
 	if k > 1 && s.dataLen <= cap(first)-node.BlockTrailer {
-		// A short stripe is read in one piece, for a sealing reader needs room for whole chunks to
-		// work in place; then it is dealt out.
+		// Read a short stripe in one call and then split it into blocks. An encrypting reader needs
+		// space for whole chunks to work in place.
 		whole := first[:s.dataLen]
 		if err := readFull(src, whole); err != nil {
 			return err
@@ -94,8 +96,8 @@ func (s *stripe) fill(src io.Reader, k int, filled func(bytes int)) error {
 	return nil
 }
 
-// readFull is io.ReadFull, but an error that comes with the last bytes counts: a body whose
-// signature or checksum turns out wrong at its end must not be stored.
+// readFull is like io.ReadFull, but does not discard an error returned with the last bytes. A body
+// whose signature or checksum fails at the end must not be stored.
 func readFull(src io.Reader, p []byte) error {
 	for len(p) > 0 {
 		n, err := src.Read(p)

@@ -15,28 +15,31 @@ import (
 	"holdfast/node"
 )
 
-// Stripe is what the drives have of one stripe, for a reader whose data turned out wrong although each block has a right checksum.
+// RawStripe holds all readable blocks of one stripe. Readers use it to identify corrupt shards when
+// the data fails verification even though every block has a valid checksum.
 type Stripe struct {
 	codec  *erasure.Codec
 	layout erasure.Layout
 	n      int
-	blocks [][]byte // nil: it cannot be read
+	blocks [][]byte // nil for unreadable blocks
 
 	f       *Fanout
 	mu      sync.Mutex
-	budget  *budget.Budget // that memory is charged to
+	budget  *budget.Budget // budget to which memory is charged
 	memory  int64
 	stalled *time.Timer
 }
 
-// Verdict says which shards of a stripe are right and which are wrong, if some data is that of the stripe. Those that could not be read are
-// in neither.
+// Verdict lists the intact and the corrupt shards of a stripe, assuming that a particular decoding
+// is correct. Unreadable shards are in neither list.
 type Verdict struct{ Right, Wrong []int }
 
-// lateBlock is how long the blocks of a stripe are waited for that are not needed to decode it.
+// extraBlockTimeout is how long to wait for the remaining blocks of a stripe once enough have
+// arrived to decode it.
 const lateBlock = 2 * time.Second
 
-// ReadStripe reads stripe n from all drives. Its memory counts as that of a Get until Close: no other may be held meanwhile.
+// ReadStripe reads stripe n from all drives. Its memory is charged to the read budget until Close,
+// so the caller must not hold other memory from that budget in the meantime.
 func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error) {
 	if err := ref.validate(); err != nil {
 		return nil, err
@@ -46,7 +49,8 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 		return nil, err
 	}
 	s := &Stripe{codec: codec, layout: ref.Layout, n: n, blocks: make([][]byte, len(ref.Drives)), f: f, budget: f.gets}
-	// For all blocks, for those decoded to compare them, and for the data twice.
+	// Reserve memory for all blocks, for the blocks decoded for comparison, and for two copies of
+	// the data.
 	memory := blockBytes(ref.Layout.BlockSize(n)) * int64(2*ref.Layout.Shards()+ref.Layout.K)
 	if err := f.gets.Acquire(ctx, memory); err != nil {
 		return nil, fmt.Errorf("fanout: read stripe %d of %s: %w", n, ref.Data, err)
@@ -77,7 +81,7 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 			answers <- answer{i, block}
 		})
 	}
-	var late <-chan time.Time // once there is enough to decode
+	var late <-chan time.Time // set once enough blocks have arrived to decode
 	for ; asked > 0; asked-- {
 		if late == nil && bits.OnesCount32(s.here()) >= ref.Layout.K {
 			late = time.After(lateBlock)
@@ -99,7 +103,7 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 	return s, nil
 }
 
-// Close gives its memory back.
+// Close releases the stripe's memory.
 func (s *Stripe) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,8 +114,9 @@ func (s *Stripe) Close() {
 	s.memory = 0
 }
 
-// Lend is called before a client gets data of the stripe, of which nothing else is needed any more. If the client takes long, others need
-// not wait for that memory.
+// ReleaseBlocks frees everything except the memory for the decoded data. Call it before sending
+// that data to a client. If the client is slow, the remaining memory is moved out of the read
+// budget so that other reads do not wait for it.
 func (s *Stripe) Lend() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,14 +142,16 @@ func (s *Stripe) here() (set uint32) {
 	return set
 }
 
-// Agreed is the data that more blocks agree on than are needed. Not sure: there is no such data.
+// DecodeByMajority returns the data on which more than K blocks agree. If there is no such data, ok
+// is false.
 func (s *Stripe) Agreed() (data []byte, v Verdict, sure bool) {
 	here := s.here()
 	if bits.OnesCount32(here) <= s.layout.K {
 		return nil, v, false
 	}
 	wrong, err := s.codec.Judge(s.blocks)
-	if err != nil || s.layout.K == 1 && len(wrong) > 0 { // two copies with the bytes of one other object agree, too
+	// With K = 1 the shards are plain copies, and two copies of the same wrong object also agree.
+	if err != nil || s.layout.K == 1 && len(wrong) > 0 {
 		return nil, v, false
 	}
 	for _, i := range wrong {
@@ -154,8 +161,9 @@ func (s *Stripe) Agreed() (data []byte, v Verdict, sure bool) {
 	return data, v, err == nil
 }
 
-// Only is the data of the stripe if there is one version of it: all blocks agree, or just K can be read. With votes, one that more blocks agree
-// on than are needed counts as the only one.
+// DecodeUnambiguous returns the data of the stripe if only one decoding is possible, either because
+// all blocks agree or because only K are readable. If allowMajority is true, it also accepts data
+// on which more than K blocks agree.
 func (s *Stripe) Only(votes bool) (data []byte, v Verdict, one bool) {
 	if here := s.here(); bits.OnesCount32(here) == s.layout.K {
 		data, v, err := s.By(erasure.Members(here))
@@ -165,8 +173,8 @@ func (s *Stripe) Only(votes bool) (data []byte, v Verdict, one bool) {
 	return data, v, one && (votes || len(v.Wrong) == 0)
 }
 
-// Versions yields the data of the stripe as each K of its blocks tell it, and what that says of the shards. The one that most blocks agree
-// on comes first.
+// Candidates yields each distinct decoding of the stripe from K of its blocks, with the
+// corresponding verdict. The majority decoding, if any, comes first.
 func (s *Stripe) Versions() iter.Seq2[[]byte, Verdict] {
 	return func(yield func([]byte, Verdict) bool) {
 		var seen [][]int
@@ -192,10 +200,11 @@ func (s *Stripe) Versions() iter.Seq2[[]byte, Verdict] {
 	}
 }
 
-// maxChoices bounds how many combinations of shards are tried: all of 12+4, and some seconds of CPU.
+// maxShardSubsets is the maximum number of shard combinations tried. It covers all combinations of
+// 12+4 and takes a few seconds of CPU time.
 const maxChoices = 2000
 
-// Choices yields the sets of K shards of a scheme.
+// ShardSubsets yields the subsets of K shards of a scheme, up to maxShardSubsets.
 func Choices(s erasure.Scheme) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		left := maxChoices
@@ -207,7 +216,8 @@ func Choices(s erasure.Scheme) iter.Seq[[]int] {
 	}
 }
 
-// By is the data as some blocks tell it, and what that says of all shards.
+// DecodeFrom decodes the stripe from the blocks in set. The verdict reports which of the readable
+// blocks match the result.
 func (s *Stripe) By(set []int) (data []byte, v Verdict, err error) {
 	blocks, want := make([][]byte, len(s.blocks)), make([]bool, len(s.blocks))
 	for i := range want {

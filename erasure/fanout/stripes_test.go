@@ -11,8 +11,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestDisputeIsNotSettledByADriveThatLeaves: the blocks contradicted each other, then one of them cannot be read any more. That does
-// not make the rest right.
+// The blocks are inconsistent, and then one of them becomes unreadable. The remaining blocks must
+// not be assumed to be intact.
 func TestDisputeIsNotSettledByADriveThatLeaves(t *testing.T) {
 	r := newRig(t, 7, nil)
 	data := randomBytes(2*4*tiny, 1)
@@ -25,7 +25,8 @@ func TestDisputeIsNotSettledByADriveThatLeaves(t *testing.T) {
 	}
 }
 
-// TestTwoWrongCopiesDoNotOutvoteTheRightOne: with 1+2 a shard is a copy, and two with the bytes of one other object agree.
+// With 1+2 each shard is a full copy, so two shards that contain the same wrong object agree with
+// each other.
 func TestTwoWrongCopiesDoNotOutvoteTheRightOne(t *testing.T) {
 	r := newRig(t, 3, nil)
 	scheme := erasure.Scheme{K: 1, M: 2}
@@ -43,7 +44,7 @@ func TestTwoWrongCopiesDoNotOutvoteTheRightOne(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	bad, _ := r.f.Check(t.Context(), ref, true) // as the scrub and the repair do
+	bad, _ := r.f.Check(t.Context(), ref, true) // as the scrub and the repair worker would
 	if len(bad) > 0 {
 		if err := r.f.Rebuild(t.Context(), ref, bad, r.names[:1]); err != nil {
 			t.Fatal(err)
@@ -52,10 +53,11 @@ func TestTwoWrongCopiesDoNotOutvoteTheRightOne(t *testing.T) {
 	r.mustGet(ref, mine)
 }
 
-// TestReadStripeCountsAsRead: many clients that read doubted data wait for memory as others do, and one that takes it slowly holds up nobody.
+// Reads of suspect data wait for memory like other reads, and a slow client must not block the
+// rest.
 func TestReadStripeCountsAsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 6, func(c *Config) { c.maxGetBytes = 1 }) // one at a time
+		r := newRig(t, 6, func(c *Config) { c.maxGetBytes = 1 }) // allows one read at a time
 		data := randomBytes(4*tiny, 1)
 		ref := r.put(r.small(scheme42, len(data)), data)
 		first, err := r.f.ReadStripe(t.Context(), ref, 0)
@@ -75,7 +77,7 @@ func TestReadStripeCountsAsRead(t *testing.T) {
 			t.Errorf("two stripes are held in memory for one: %+v", r.f.Stats())
 		}
 		first.Lend()
-		if err := <-second; err != nil { // the client of the first one takes no byte
+		if err := <-second; err != nil { // the first client never reads its data
 			t.Error(err)
 		}
 		if r.f.Stats().SlowBytes == 0 {

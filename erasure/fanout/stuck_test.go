@@ -10,8 +10,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestADriveThatHangsInCommitCostsSeconds, however long the body took: no record names the other shards meanwhile,
-// and the orphan sweep comes by.
+// The delay must not grow with the duration of the upload. The other shards are unreferenced in the
+// meantime, and the orphan sweep could delete them.
 func TestADriveThatHangsInCommitCostsSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
@@ -33,8 +33,8 @@ func TestADriveThatHangsInCommitCostsSeconds(t *testing.T) {
 	})
 }
 
-// TestReadsGoOnWhileADriveHangs: each read that it keeps has a buffer, so it is not sent more and more of them; once it
-// answers it is read again.
+// Each read on a hung drive pins a buffer, so their number must be limited. The drive must be used
+// again after it recovers.
 func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, func(c *Config) {
@@ -43,7 +43,7 @@ func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 		})
 		data := randomBytes(4*tiny, 1)
 		ref := r.put(r.small(scheme42, len(data)), data)
-		r.drives[0].Slow(nodetest.Read, 100*time.Millisecond) // known as slow, it is probed now and then
+		r.drives[0].Slow(nodetest.Read, 100*time.Millisecond) // a drive marked as slow is probed periodically
 		for range 20 {
 			r.mustGet(ref, data)
 			time.Sleep(time.Second)
@@ -75,7 +75,7 @@ func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 	})
 }
 
-// TestABusyMachineDoesNotDecodeMore: when reads are late on all drives, a small range still costs one block.
+// If all drives have late reads, a small range must still be served from a single block.
 func TestABusyMachineDoesNotDecodeMore(t *testing.T) {
 	r := newRig(t, 6, nil)
 	data := randomBytes(4*tiny, 1)
@@ -95,7 +95,7 @@ func TestABusyMachineDoesNotDecodeMore(t *testing.T) {
 	}
 }
 
-// TestADriveThatAnswersLateIsUsedAgain: writes that failed while it was slow do not count against it for ever.
+// Writes that failed while a drive was slow must not count against it permanently.
 func TestADriveThatAnswersLateIsUsedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 6, nil)
