@@ -151,12 +151,12 @@ func TestANodeThatIsAZoneByItselfCanBeLost(t *testing.T) {
 	}
 	for i := range 500 {
 		if chosen, _ := Choose(drives, dataID(i), 8, 3); onNew(chosen) != 3 {
-			t.Fatalf("%d of 8 shards are on it, and 3 may be lost: %v", onNew(chosen), chosen)
+			t.Fatalf("%d of 8 shards are on the new node, want 3: %v", onNew(chosen), chosen)
 		}
 	}
 	for group, replicas := range ReplicaPlan(drives, round, 7) {
 		if onNew(replicas) != 3 {
-			t.Fatalf("%d of 7 replicas of group %d are on it", onNew(replicas), group)
+			t.Fatalf("%d of 7 replicas of group %d are on the new node, want 3", onNew(replicas), group)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestNodesAreBoundedOnlyWhereOneCouldNotBeLost(t *testing.T) {
 		}
 	}
 	if bounded == 0 {
-		t.Error("no node was ever bounded")
+		t.Error("the per-node limit never applied")
 	}
 }
 
@@ -219,11 +219,11 @@ func TestUnfitDrivesAreNotChosen(t *testing.T) {
 	}
 	for _, n := range []int{0, -1} {
 		if chosen, spares := Choose(drives, dataID(1), n, 2); chosen != nil || spares != nil {
-			t.Error("something was chosen for nothing")
+			t.Error("Choose returned drives for n <= 0")
 		}
 	}
 	if chosen, spares := Choose(nil, dataID(1), 3, 2); len(chosen) != 3 || len(spares) != 0 {
-		t.Error("nothing to choose from")
+		t.Error("unexpected result without candidates")
 	}
 }
 
@@ -272,10 +272,10 @@ func TestLittleMovesWhenADriveComesOrGoes(t *testing.T) {
 			fewer := slices.Delete(slices.Clone(all), victim, victim+1)
 			share := 1 / float64(len(all))
 			if got := moved(all, fewer, 5); got > c.slack*share || got < 0.7*share {
-				t.Errorf("%+v: %.3f of the shards move when drive %d of %d goes, want %.3f", c, got, victim, len(all), share)
+				t.Errorf("%+v: %.3f of the shards move when drive %d of %d is removed, want %.3f", c, got, victim, len(all), share)
 			}
 			if got := moved(fewer, all, 5); got > c.slack*share || got < 0.7*share {
-				t.Errorf("%+v: %.3f of the shards move when a drive comes to %d, want %.3f", c, got, len(fewer), share)
+				t.Errorf("%+v: %.3f of the shards move when a drive is added to %d, want %.3f", c, got, len(fewer), share)
 			}
 		}
 	}

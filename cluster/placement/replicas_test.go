@@ -124,9 +124,9 @@ func TestFewReplicasMoveWhenDrivesComeOrGo(t *testing.T) {
 			left += arrivals(after, ReplicaPlan(without, testGroups, s.factor))
 			lost += loads(after)[all[0].ID]
 		}
-		t.Logf("%+v: a node joins: %.2f of the least moves; a drive goes: %.2f", s, float64(joined)/float64(least), float64(left)/float64(lost))
+		t.Logf("%+v: moves relative to the minimum: %.2f when a node joins, %.2f when a drive leaves", s, float64(joined)/float64(least), float64(left)/float64(lost))
 		if float64(joined) > 2*float64(least) || float64(left) > 2.5*float64(lost) {
-			t.Errorf("%+v: a node joins: %d replicas move, %d had to; a drive goes: %d move, it had %d", s, joined, least, left, lost)
+			t.Errorf("%+v: node joins: %d replicas moved, minimum %d; drive leaves: %d moved, minimum %d", s, joined, least, left, lost)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestReplicasDependOnNothingButTheDrives(t *testing.T) {
 		}
 	}
 	if got := Replicas(nil, 3, 5); len(got) != 0 {
-		t.Error("replicas on no drives")
+		t.Error("Replicas returned drives without candidates")
 	}
 }
 

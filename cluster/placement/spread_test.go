@@ -21,18 +21,18 @@ func TestStatusSaysWhenOneDomainCannotBeLost(t *testing.T) {
 		k, m, factor int
 		want         []string // expected substrings of the warnings, in order
 	}{
-		"one node":               {cluster(1, 1, 6), 4, 2, 5, nil},
-		"four nodes":             {cluster(1, 4, 1), 2, 2, 3, nil},
-		"four zones":             {cluster(4, 1, 2), 5, 3, 7, nil},
-		"three zones":            {cluster(3, 2, 1), 4, 2, 5, nil},
-		"no group has a leader":  {cluster(3, 2, 1), 4, 2, 0, nil}, // the replication factor is then unknown
-		"two zones":              {cluster(2, 3, 1), 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, "would stop the cluster: it has 3 of 5 metadata replicas"}},
-		"four nodes, two each":   {cluster(1, 4, 2), 4, 2, 5, nil}, // six drives remain for writes
-		"three nodes, two each":  {cluster(1, 3, 2), 4, 2, 5, []string{"losing node a would stop writes, but not reads: the other nodes have 4 drives, and a write needs 5"}},
-		"two nodes":              {cluster(1, 2, 3), 4, 2, 5, []string{"losing node a would stop reads: it has 3 of 6 shards, and only 2 can be missing", "losing node a would stop the cluster: it has 3 of 5 metadata replicas"}},
-		"fewer drives than that": {cluster(1, 5, 1), 4, 2, 5, []string{"5 can take data, and each object has 6 shards, so 1", "losing node a would stop writes"}},
-		"a large zone":           {uneven, 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, `zone "zone0" would stop the cluster`, "losing node a would stop reads: it has 3 of 6 shards"}},
-		"zones of some":          {mixed, 5, 3, 7, []string{"4 drives have no --zone", "it has 4 of 8 shards", "metadata replicas"}},
+		"one node":                 {cluster(1, 1, 6), 4, 2, 5, nil},
+		"four nodes":               {cluster(1, 4, 1), 2, 2, 3, nil},
+		"four zones":               {cluster(4, 1, 2), 5, 3, 7, nil},
+		"three zones":              {cluster(3, 2, 1), 4, 2, 5, nil},
+		"no group has a leader":    {cluster(3, 2, 1), 4, 2, 0, nil}, // the replication factor is then unknown
+		"two zones":                {cluster(2, 3, 1), 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, "would stop the cluster: it has 3 of 5 metadata replicas"}},
+		"four nodes, two each":     {cluster(1, 4, 2), 4, 2, 5, nil}, // six drives remain for writes
+		"three nodes, two each":    {cluster(1, 3, 2), 4, 2, 5, []string{"losing node a would stop writes, but not reads: the other nodes have 4 drives, and a write needs 5"}},
+		"two nodes":                {cluster(1, 2, 3), 4, 2, 5, []string{"losing node a would stop reads: it has 3 of 6 shards, and only 2 can be missing", "losing node a would stop the cluster: it has 3 of 5 metadata replicas"}},
+		"fewer drives than shards": {cluster(1, 5, 1), 4, 2, 5, []string{"5 can take data, and each object has 6 shards, so 1", "losing node a would stop writes"}},
+		"a large zone":             {uneven, 4, 2, 5, []string{`zone "zone0" would stop reads: it has 3 of 6 shards`, `zone "zone0" would stop the cluster`, "losing node a would stop reads: it has 3 of 6 shards"}},
+		"some nodes lack a zone":   {mixed, 5, 3, 7, []string{"4 drives have no --zone", "it has 4 of 8 shards", "metadata replicas"}},
 	} {
 		got := Shortcomings(c.drives, c.k, c.m, c.factor, name)
 		if len(got) != len(c.want) {

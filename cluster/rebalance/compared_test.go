@@ -47,7 +47,7 @@ func TestAMoveRebuildsNothingThatItCannotCompare(t *testing.T) {
 		}
 		_ = w.read(t.Context(), "key0") // detects the corrupt shard if it is a data shard
 		if err := w.read(t.Context(), "key0"); err != nil {
-			t.Errorf("five shards of six were right: %v", err)
+			t.Errorf("read failed although five of six shards were intact: %v", err)
 		}
 	})
 }

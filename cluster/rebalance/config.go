@@ -43,7 +43,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Shards == nil || c.Drives == nil || c.Layout == nil || c.Groups == nil || c.Members == nil {
-		return errors.New("rebalance: Config needs Metadata, Shards, Drives, Layout, Groups and Members")
+		return errors.New("rebalance: Config requires Metadata, Shards, Drives, Layout, Groups and Members")
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	c.poll = cmp.Or(c.poll, time.Second)

@@ -23,7 +23,7 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 				w := newWorld(t, scheme42, 3, 3)
 				w.fill(60, 30_000)
 				b, stop := w.start(w.config())
-				w.until("at rest", settledNow(w, b))
+				w.until("idle", settledNow(w, b))
 				hung := w.layout.View().Drives[0].ID
 				var release func()
 				if !c.joined {
@@ -34,7 +34,7 @@ func TestADriveThatHangsHoldsUpNoOtherMoves(t *testing.T) {
 					hung = joined[0]
 					release = w.drives[hung].Hang(c.op)
 				}
-				w.until("others are level", func() bool { return w.misplacedBut(hung) == 0 })
+				w.until("other drives are balanced", func() bool { return w.misplacedBut(hung) == 0 })
 				release()
 				w.until("level", settledNow(w, b))
 				stop()

@@ -85,7 +85,7 @@ func (b *Rebalancer) clearLeftovers(ctx context.Context) {
 		}
 		for g, list := range byGroup {
 			if err := b.clearGroup(ctx, g, list); err != nil && ctx.Err() == nil {
-				b.cfg.Logger.Debug("shards that were moved are left to the sweep", "group", g, "shards", len(list), "error", err)
+				b.cfg.Logger.Debug("cannot delete old copies of moved shards; leaving them to the sweep", "group", g, "shards", len(list), "error", err)
 			}
 		}
 		b.old.forget(page)
@@ -109,7 +109,7 @@ func (b *Rebalancer) clearGroup(ctx context.Context, group uint32, list []leftov
 		case errors.Is(err, errMislaid):
 			lost = append(lost, moved[i].Data[:])
 		case err != nil:
-			b.cfg.Logger.Debug("a shard that was moved is left to the sweep", "shard", x.shard, "error", err)
+			b.cfg.Logger.Debug("cannot confirm that a shard was moved; leaving its old copy to the sweep", "shard", x.shard, "error", err)
 		case useless:
 			shards[x.on] = append(shards[x.on], x.shard)
 		}
@@ -123,7 +123,7 @@ func (b *Rebalancer) clearGroup(ctx context.Context, group uint32, list []leftov
 	return b.keeper().Delete(ctx, group, asked, shards)
 }
 
-var errMislaid = errors.New("rebalance: the drive that the record names does not have the shard")
+var errMislaid = errors.New("rebalance: shard is missing from the drive that its record references")
 
 // canDeleteLeftover reports whether the old copy of a moved shard can be deleted.
 func (b *Rebalancer) useless(ctx context.Context, x leftover, rec *metapb.DataRecord) (bool, error) {

@@ -77,7 +77,7 @@ func TestAShardThatIsMovedBackWhileItIsDeletedIsRebuilt(t *testing.T) {
 			return nil
 		})
 		if must(t, err); queued != 1 {
-			t.Errorf("swap first %t: %d data IDs are to be repaired, and one lacks a shard", swapFirst, queued)
+			t.Errorf("swapFirst = %t: %d data IDs are queued for repair, want 1", swapFirst, queued)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestTheRateIsOfTheLastHalfMinuteAfterTheClockWasSetToo(t *testing.T) {
 			now = now.Add(time.Second)
 		}
 		if got := m.rate(now.Add(-time.Second)); got != 50 {
-			t.Errorf("after a jump by %s: %d bytes a second, not 50", jump, got)
+			t.Errorf("after a jump by %s: %d bytes per second, want 50", jump, got)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
 		leaving := w.layout.View().Drives[1].ID
 		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		if p := b.Progress(); p.Surveyed || p.Layout != w.layout.View().Version {
-			t.Fatalf("at once after the change: surveyed %t, of layout %d, want %d", p.Surveyed, p.Layout, w.layout.View().Version)
+			t.Fatalf("right after the change: surveyed %t, layout %d, want layout %d", p.Surveyed, p.Layout, w.layout.View().Version)
 		}
 		for n := 0; ; n++ {
 			p := b.Progress()
@@ -28,12 +28,12 @@ func TestWhatIsLeftIsNotKnownUntilTheChangedLayoutWasSurveyed(t *testing.T) {
 				break
 			}
 			if n > 36_000 {
-				t.Fatal("an hour was not enough")
+				t.Fatal("timed out after an hour")
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 		if n := w.misplaced(); n != 0 {
-			t.Errorf("nothing was said to be left, and %d shards were not where they should be", n)
+			t.Errorf("progress reported completion with %d shards misplaced", n)
 		}
 	})
 }
@@ -47,12 +47,12 @@ func TestDataThatNeedsANodeIsCounted(t *testing.T) {
 		defer stop()
 		w.until("looked", func() bool { return b.Progress().Surveyed })
 		if n := b.Progress().Crowded; n != 5 {
-			t.Errorf("%d of 5 need a node of two", n)
+			t.Errorf("with two nodes: Crowded = %d, want 5", n)
 		}
 		w.addNode(3)
 		w.until("moved", settledNow(w, b))
 		if n := b.Progress().Crowded; n != 0 {
-			t.Errorf("%d need a node of three", n)
+			t.Errorf("with three nodes: Crowded = %d, want 0", n)
 		}
 	})
 }
@@ -71,8 +71,8 @@ func TestAShortAbsenceIsLookedAt(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		if b.Progress().Surveyed {
-			t.Error("what is left is known before anybody has looked")
+			t.Error("Surveyed is true before a new survey has run")
 		}
-		w.until("looked again", func() bool { return b.Progress().Surveyed })
+		w.until("surveyed again", func() bool { return b.Progress().Surveyed })
 	})
 }

@@ -69,7 +69,7 @@ type surveyed struct {
 const refusedFor = time.Minute
 
 var (
-	errNotLed  = errors.New("rebalance: the group is led elsewhere by now")
+	errNotLed  = errors.New("rebalance: this node no longer leads the group")
 	errChanged = errors.New("rebalance: the layout has changed")
 )
 

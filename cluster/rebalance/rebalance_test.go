@@ -39,7 +39,7 @@ func TestANodeThatJoinsTakesItsShareAndNoMore(t *testing.T) {
 			w.fill(150, 30_000)
 			before := w.bytesOn()
 			b, stop := w.start(w.config())
-			w.until("at rest", settledNow(w, b))
+			w.until("idle", settledNow(w, b))
 			if p := b.Progress(); p.MovedShards != 0 {
 				t.Errorf("%+v: %d shards moved although nothing had changed", c, p.MovedShards)
 			}
@@ -106,7 +106,7 @@ func TestDrainEmptiesADriveAndANode(t *testing.T) {
 			for i := range leaving {
 				w.until(what+" is retired", func() bool { return w.record(leaving[i].ID).State == metapb.Drive_RETIRED })
 				if !w.record(leaving[i].ID).Removed {
-					t.Errorf("%s: would register again by itself", what)
+					t.Errorf("%s: not marked as removed, so it would register again", what)
 				}
 			}
 			w.until("leftovers are cleared", func() bool { return w.census() == 0 })
@@ -156,20 +156,20 @@ func TestALostDriveIsRetiredWhenNothingNeedsIt(t *testing.T) {
 				t.Fatalf("retired although %s", why)
 			}
 		}
-		waits("a record names it")
+		waits("a record references it")
 		has, silent := maps.Clone(all), maps.Clone(all)
 		has[2] = append(slices.Clone(has[2]), lost)
 		members.Store(&has)
-		waits("a record and a group name it")
+		waits("a record and a group reference it")
 		must(t, upkeep.Swap(t.Context(), w.meta, 1, ref, []upkeep.Move{{Index: 0, To: to}}))
 		waits("a group has a replica there")
 		delete(silent, 3)
 		members.Store(&silent)
-		waits("a group did not say who is in it")
+		waits("the members of a group are unknown")
 		members.Store(&all)
 		w.until("it is retired", func() bool { return w.record(lost).State == metapb.Drive_RETIRED })
 		if w.record(lost).Removed {
-			t.Error("it could not come back, although no operator removed it")
+			t.Error("drive is marked as removed although no operator removed it")
 		}
 	})
 }
@@ -201,7 +201,7 @@ func TestWalksForADriveThatIsToBeRetiredRest(t *testing.T) {
 		defer stop()
 		time.Sleep(time.Hour)
 		if n := walks.Load(); n < 20 || n > 50 {
-			t.Errorf("%d walks of 8 s in an hour", n)
+			t.Errorf("%d scans of 8 s in an hour", n)
 		}
 	})
 }
@@ -221,7 +221,7 @@ func TestARetiredDriveThatARecordNamesIsLost(t *testing.T) {
 		defer stop()
 		w.until("it counts as lost", func() bool { return w.record(d).State == metapb.Drive_GONE })
 		if !w.record(d).Removed {
-			t.Error("it would register again by itself")
+			t.Error("drive is not marked as removed, so it would register again")
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestADriveIsNotRetiredAfterTheLayoutChanged(t *testing.T) {
 	if next, err := upkeep.TakeOut(t.Context(), w.meta, 1, d, metapb.Drive_RETIRED, now); err != nil || w.record(d).State != metapb.Drive_RETIRED {
 		t.Errorf("%v, and it is %s", err, w.record(d).State)
 	} else if _, err := upkeep.TakeOut(t.Context(), w.meta, 1, other, metapb.Drive_RETIRED, next); err != nil {
-		t.Errorf("the version that it made is not the next one's: %v", err)
+		t.Errorf("the returned layout version was rejected by the next call: %v", err)
 	}
 }
 
@@ -272,14 +272,14 @@ func TestMovingKeepsToTheRateThatIsSet(t *testing.T) {
 		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 10_000} })
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("at rest", settledNow(w, b))
+		w.until("idle", settledNow(w, b))
 		w.addNode(2)
-		w.until("it moves", func() bool { return b.Progress().MovedShards > 3 })
+		w.until("moves have started", func() bool { return b.Progress().MovedShards > 3 })
 		begin, from := time.Now(), b.Progress().MovedBytes
 		time.Sleep(40 * time.Second)
 		p := b.Progress()
 		if rate := float64(p.MovedBytes-from) / time.Since(begin).Seconds(); rate > 11_000 || rate < 7_000 {
-			t.Errorf("%.0f bytes a second, want 10000", rate)
+			t.Errorf("%.0f bytes per second, want 10000", rate)
 		}
 		if p.Limit != 10_000 || p.BytesPerSecond < 7_000 || p.BytesPerSecond > 13_000 || p.Eta <= 0 || p.Eta > 10*time.Minute {
 			t.Errorf("%+v", p)
@@ -288,7 +288,7 @@ func TestMovingKeepsToTheRateThatIsSet(t *testing.T) {
 		begin, from = time.Now(), b.Progress().MovedBytes
 		w.until("level", settledNow(w, b))
 		if rate := float64(b.Progress().MovedBytes-from) / time.Since(begin).Seconds(); rate > 130_000 || rate < 25_000 {
-			t.Errorf("%.0f bytes a second, want up to 100000", rate)
+			t.Errorf("%.0f bytes per second, want up to 100000", rate)
 		}
 	})
 }
@@ -301,7 +301,7 @@ func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
 		b, stop := w.start(w.config())
 		defer stop()
 		w.addNode(2)
-		w.until("it moves", func() bool { return b.Progress().MovedShards > 3 })
+		w.until("moves have started", func() bool { return b.Progress().MovedShards > 3 })
 		w.layout.change(func(v *cluster.View) {
 			v.Settings = &metapb.Settings{RebalanceBytesPerSecond: 50_000, RebalancePaused: true}
 		})
@@ -312,7 +312,7 @@ func TestPausedItMovesNothingAndResumedItGoesOn(t *testing.T) {
 		}
 		time.Sleep(30 * time.Minute)
 		if after := b.Progress(); after.MovedShards != before.MovedShards || after.LeftShards == 0 {
-			t.Fatalf("paused, it moved %d shards; %d are left", after.MovedShards-before.MovedShards, after.LeftShards)
+			t.Fatalf("moved %d shards while paused; %d are left", after.MovedShards-before.MovedShards, after.LeftShards)
 		}
 		w.layout.change(func(v *cluster.View) { v.Settings = &metapb.Settings{} })
 		w.until("level", settledNow(w, b))
@@ -335,7 +335,7 @@ func TestKilledHalfWayItIsCompletedElsewhere(t *testing.T) {
 		for n := range 4 {
 			b, stop := w.start(w.config())
 			if n < 3 {
-				w.until("it moves", func() bool { return b.Progress().MovedShards > 5 })
+				w.until("moves have started", func() bool { return b.Progress().MovedShards > 5 })
 			} else {
 				w.until("level", settledNow(w, b))
 				time.Sleep(2 * time.Minute)
@@ -439,13 +439,13 @@ func TestADriveThatFillsUp(t *testing.T) {
 		w.layout.set(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 		b, stop := w.start(w.config())
 		defer stop()
-		w.until("the drive that leaves is empty", func() bool { return w.bytesOn()[leaving] == 0 })
+		w.until("the draining drive is empty", func() bool { return w.bytesOn()[leaving] == 0 })
 		time.Sleep(10 * time.Minute)
 		if shards, _ := w.drives[full].Census(); len(shards) != 10 {
-			t.Errorf("%d shards are on the full drive, it took 10", len(shards))
+			t.Errorf("%d shards are on the full drive, want 10", len(shards))
 		}
 		if n := w.drives[full].Calls(nodetest.Create); n > 400 {
-			t.Errorf("the full drive was asked %d times", n)
+			t.Errorf("the full drive received %d create calls", n)
 		}
 		if p := b.Progress(); p.LeftShards == 0 {
 			t.Errorf("%+v", p)
@@ -476,13 +476,13 @@ func TestAnAbsentDriveMovesNothing(t *testing.T) {
 		out(true)
 		time.Sleep(time.Hour)
 		if p := b.Progress(); p.MovedShards != 0 {
-			t.Fatalf("%d shards were moved for an absence", p.MovedShards)
+			t.Fatalf("%d shards were moved because of an outage", p.MovedShards)
 		}
 		w.fill(40, 30_000) // written to other drives
 		out(false)
 		w.until("level", settledNow(w, b))
 		if p := b.Progress(); p.MovedShards == 0 {
-			t.Fatal("what was written meanwhile is not on the drive")
+			t.Fatal("data written during the outage was not moved to the drive")
 		}
 		out(true)
 		w.layout.set(away, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
@@ -594,7 +594,7 @@ func TestAMoveIsNotEnteredWhenTheRecordHasChanged(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		stop()
 		if p := b.Progress(); m.meddled == 0 || p.MovedShards != int64(m.swapped) {
-			t.Errorf("%d shards were counted, %d were moved; %d times another was faster", p.MovedShards, m.swapped, m.meddled)
+			t.Errorf("%d shards were counted, %d were moved; %d conflicts were injected", p.MovedShards, m.swapped, m.meddled)
 		}
 		w.census() // copies from rejected moves remain as orphans
 		w.readAll()

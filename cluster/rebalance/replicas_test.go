@@ -110,7 +110,7 @@ func (a at) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
 	a.mu.Lock()
 	i := slices.Index(a.members[g], from)
 	if !a.led(g) || a.moving[g] || a.ill[g] || i < 0 || slices.Contains(a.members[g], to) {
-		a.t.Errorf("group %d: a move from %s to %s, moving %t, ill %t", g, from, to, a.moving[g], a.ill[g])
+		a.t.Errorf("group %d: invalid move from %s to %s, moving %t, degraded %t", g, from, to, a.moving[g], a.ill[g])
 	}
 	a.moving[g] = true
 	a.moves++
@@ -199,7 +199,7 @@ func TestReplicasLevelWhenANodeJoins(t *testing.T) {
 			defer stop()
 			time.Sleep(time.Hour)
 			if n := r.count(); n > 0 {
-				t.Errorf("%+v: %d moves in a cluster that is level", c, n)
+				t.Errorf("%+v: %d moves in a balanced cluster", c, n)
 			}
 			joined := w.addNode(c.drives)
 			time.Sleep(2 * time.Hour)
@@ -243,7 +243,7 @@ func TestReplicasLeaveANodeThatIsDrained(t *testing.T) {
 		w.layout.change(func(v *cluster.View) { v.Nodes[2].State = metapb.Node_DRAINING })
 		drained := []id.Drive{w.names()[4], w.names()[5]}
 		need := r.counts()[drained[0]] + r.counts()[drained[1]]
-		w.until("it moves", func() bool { return r.count() > 0 })
+		w.until("moves have started", func() bool { return r.count() > 0 })
 		w.until("Progress counts what is left", func() bool {
 			n := int64(0)
 			for _, b := range nodes {
@@ -259,7 +259,7 @@ func TestReplicasLeaveANodeThatIsDrained(t *testing.T) {
 			return retired && w.record(drained[1]).State == metapb.Drive_RETIRED
 		})
 		if n := r.count(); n < need || n > need+4 { // allow a few extra moves for balancing
-			t.Errorf("%d moves, %d replicas had to", n, need)
+			t.Errorf("%d moves, %d were required", n, need)
 		}
 	})
 }
@@ -400,7 +400,7 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 				t.Fatalf("%+v of %v", m, ref.Drives)
 			}
 			if slices.Contains(plan.wanted, m.from) {
-				t.Fatalf("a shard leaves a drive that is wanted: %+v", m)
+				t.Fatalf("a shard is moved off a wanted drive: %+v", m)
 			}
 			ref.Drives[m.index] = m.to
 		}
@@ -413,7 +413,7 @@ func TestAPlanIsSoundWhateverTheDrives(t *testing.T) {
 			wanted, _ := placement.Choose(p.stay, ref.Data, len(ref.Drives), ref.Layout.M)
 			for _, d := range ref.Drives {
 				if !slices.Contains(wanted, d) {
-					t.Fatal("nothing to do, and the drives are others")
+					t.Fatal("the plan is empty, but a shard is misplaced")
 				}
 			}
 		}

@@ -60,7 +60,7 @@ func (b *Rebalancer) checkRetired(ctx context.Context, sure map[id.Drive]bool) {
 		}
 		named, err := upkeep.NamedAnywhere(ctx, b.cfg.Metadata, d.ID, map[id.Drive]uint32{})
 		if err == nil && named {
-			b.cfg.Logger.Warn("a drive received data during its drain; rebuilding that on other drives", "drive", d.ID)
+			b.cfg.Logger.Warn("a drive received data during its drain; rebuilding that data on other drives", "drive", d.ID)
 			err = upkeep.SetState(ctx, b.cfg.Metadata, b.cfg.Now().UnixMilli(), d.ID, d.Removed, metapb.Drive_GONE, metapb.Drive_RETIRED)
 		}
 		sure[d.ID] = err == nil
@@ -113,7 +113,7 @@ func (b *Rebalancer) retireEmpty(ctx context.Context, last map[id.Drive]uint32, 
 			}
 		}
 		if err != nil && ctx.Err() == nil && !kind.Is(err, kind.Conflict) {
-			b.cfg.Logger.Debug("whether a drive is empty could not be found out and is tried again", "drive", d.ID, "error", err)
+			b.cfg.Logger.Debug("cannot determine whether a drive is empty; retrying", "drive", d.ID, "error", err)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestADriveThatIsNowAndThenFullStopsNoMoves(t *testing.T) {
 		cfg.recordsPerSecond = 2 // slow enough that the drive fills up during a survey
 		b, stop := w.start(cfg)
 		defer stop()
-		w.until("at rest", settledNow(w, b))
+		w.until("idle", settledNow(w, b))
 		d := w.layout.View().Drives[0].ID
 		w.addNode(4)
 		if w.misplaced() == 0 {
@@ -78,7 +78,7 @@ func TestADrainEndsSoonAfterTheUploadsThatItFoundUnderWay(t *testing.T) {
 		}
 		b, stop := w.start(cfg)
 		defer stop()
-		w.until("at rest", settledNow(w, b))
+		w.until("idle", settledNow(w, b))
 		const uploads = 20
 		done := make(chan error, uploads)
 		for i := range uploads {
@@ -94,7 +94,7 @@ func TestADrainEndsSoonAfterTheUploadsThatItFoundUnderWay(t *testing.T) {
 			must(t, <-done)
 		}
 		if w.bytesOn()[d] == 0 {
-			t.Fatal("no upload has named the drive")
+			t.Fatal("no upload referenced the drive")
 		}
 		empty.Store(true)
 		w.until("the drive is retired", func() bool { return w.record(d).State == metapb.Drive_RETIRED })

@@ -29,7 +29,7 @@ func (b *Rebalancer) survey(ctx context.Context, groups []uint32, key situation)
 			delete(b.known, g)
 		case err != nil:
 			if ctx.Err() == nil && !errors.Is(err, errChanged) {
-				b.cfg.Logger.Debug("a group could not be surveyed and is tried again", "group", g, "error", err)
+				b.cfg.Logger.Debug("cannot survey a group; retrying", "group", g, "error", err)
 			}
 			return n, nil, err
 		default:
@@ -66,7 +66,7 @@ func (b *Rebalancer) walk(ctx context.Context, group uint32, key situation, fn f
 		for _, d := range page {
 			ref, err := upkeep.RefOf(d)
 			if err != nil {
-				b.cfg.Logger.Error("a data record is damaged", "group", group, "error", err)
+				b.cfg.Logger.Error("a data record is corrupt", "group", group, "error", err)
 				continue
 			}
 			if err := fn(p, ref); err != nil {

@@ -39,7 +39,7 @@ func TestTheNextLeaderGoesOnWithAMove(t *testing.T) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if r.moves-was != 2 || r.begun-was != 1 {
-				t.Errorf("%s: %d moves, %d with a learner of their own", what, r.moves-was, r.begun-was)
+				t.Errorf("%s: %d moves, %d with a new learner", what, r.moves-was, r.begun-was)
 			}
 		})
 	}
@@ -70,7 +70,7 @@ func TestAMoveToADriveThatIsGoneHoldsUpNoOther(t *testing.T) {
 		w.layout.set(w.names()[0], drained) // this drive has a replica of group 0
 		time.Sleep(20 * time.Second)
 		if r.count() > 0 {
-			t.Fatal("group 0 is the first, and is stuck")
+			t.Fatal("a replica moved although group 0 comes first and is stuck")
 		}
 		for _, d := range w.names()[3:] { // one of these is the target
 			w.layout.set(d, func(d *cluster.DriveView) { d.Alive = false })
@@ -100,10 +100,10 @@ func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 		w.addNode(1) // equivalent to another drive of the same node registering
 		time.Sleep(2 * time.Second)
 		if begun() {
-			t.Error("it did not wait for drives that come one after the other")
+			t.Error("moves started while drives were still being added")
 		}
 		if time.Sleep(4 * time.Second); !begun() {
-			t.Error("nothing has begun 6 s after drives came")
+			t.Error("no move started within 6 s after drives were added")
 		}
 		w.until("level", func() bool { p := b.Progress(); return p.Surveyed && p.LeftShards == 0 && p.LeftReplicas == 0 })
 		moved := r.count()
@@ -114,7 +114,7 @@ func TestNewDrivesAreNotWaitedForAsLongAsOthersThatChange(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.addNode(1) // must not shorten the delay
 		if time.Sleep(6 * time.Second); r.count() != moved {
-			t.Error("a change of a drive that was there was not waited for")
+			t.Error("moves started too soon after an existing drive changed")
 		}
 	})
 }
@@ -153,7 +153,7 @@ func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		if left, ok := known(); left != 0 || !ok {
-			t.Fatalf("in a cluster that is level: %d left, known %t", left, ok)
+			t.Fatalf("in a balanced cluster: %d left, surveyed %t", left, ok)
 		}
 		was := r.count()
 		w.addNode(1)
@@ -166,7 +166,7 @@ func TestWhatIsLeftIsNotKnownUntilReplicasWereLookedAt(t *testing.T) {
 		}
 		moved := r.count()
 		if time.Sleep(time.Hour); moved == was || r.count() != moved {
-			t.Errorf("%d moves when nothing was said to be left, %d in the end", moved-was, r.count()-was)
+			t.Errorf("%d moves when completion was reported, %d in the end", moved-was, r.count()-was)
 		}
 	})
 }

@@ -298,7 +298,7 @@ func (r restful) members(ctx context.Context) map[uint32][]id.Drive {
 }
 
 func (restful) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
-	return errors.New("nothing is to move")
+	return errors.New("unexpected replica move")
 }
 
 // start runs a Rebalancer until stop is called.
@@ -327,7 +327,7 @@ func (w *world) until(what string, is func() bool) {
 		}
 		time.Sleep(time.Second)
 	}
-	w.t.Fatalf("an hour was not enough: %s", what)
+	w.t.Fatalf("timed out after an hour waiting for: %s", what)
 }
 
 // isBalanced returns a condition that is true when an up-to-date survey of all groups has found

@@ -129,7 +129,7 @@ func (o *Opener) handle(t *task) {
 	defer close(t.done)
 	for again := true; again; {
 		if t.err = o.restore(o.life, t); t.err != nil && o.life.Err() == nil {
-			o.cfg.Logger.Error("a drive was not repaired: check the drive, then restart the server, which tries again", "drive", t.drive, "error", t.err)
+			o.cfg.Logger.Error("drive repair failed; check the drive, then restart the server to retry", "drive", t.drive, "error", t.err)
 		}
 		o.mu.Lock()
 		if again = t.again && !o.stopped; !again {
@@ -152,7 +152,7 @@ func (o *Opener) Examine(ctx context.Context, d id.Drive) error {
 	case <-t.done:
 		return t.err
 	case <-time.After(sparePatience - time.Since(t.since)):
-		return fmt.Errorf("a corrupt drive still waits for its repair: %w", cmp.Or(o.Waiting()[d], found))
+		return fmt.Errorf("corrupt drive is still waiting for repair: %w", cmp.Or(o.Waiting()[d], found))
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -117,12 +117,12 @@ func (s *single) next() *drive.Drive {
 	case d := <-s.served:
 		return d
 	case <-time.After(patience):
-		s.t.Fatal("the drive does not come back")
+		s.t.Fatal("timed out waiting for the drive to return to service")
 		return nil
 	}
 }
 
-func errFull() error { return kind.New(kind.Full, "a test says that there is no room") }
+func errFull() error { return kind.New(kind.Full, "injected out-of-space error") }
 
 // noSpace is a fault that makes the file system report no free space.
 func noSpace(c vfs.Call) vfs.Fault {
@@ -148,11 +148,11 @@ func TestScrubSkipsFullDrive(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(patience):
-		t.Error("the scrub waits for room on the drive")
+		t.Error("the scrub is blocked waiting for free space")
 	}
 	<-s.opener.busy
 	if d := s.next(); d == old || d.Failed() != nil {
-		t.Errorf("the drive is still out: %v", d.Failed())
+		t.Errorf("the drive is still offline: %v", d.Failed())
 	}
 }
 
@@ -171,14 +171,14 @@ func TestFullDriveIsTriedAgain(t *testing.T) {
 	s.start()
 	for range 2 {
 		if d := s.next(); !d.OutOfRoom() {
-			t.Error("the drive serves although it did not open")
+			t.Error("the drive is in service although it did not open")
 		}
 	}
 	if d := s.next(); d.Failed() != nil {
-		t.Errorf("the drive is still out: %v", d.Failed())
+		t.Errorf("the drive is still offline: %v", d.Failed())
 	}
 	if n := s.opener.Healed(); n != 0 {
-		t.Errorf("%d drives count as repaired, and none was corrupt", n)
+		t.Errorf("%d drives counted as repaired, want 0", n)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestRoomIsThatOfTheDrive(t *testing.T) {
 		time.Sleep(time.Minute)
 		fs.Decide(nil)
 		if d := s.next(); d.Failed() != nil {
-			t.Errorf("it is still out: %v", d.Failed())
+			t.Errorf("the drive is still offline: %v", d.Failed())
 		}
 	})
 }
@@ -244,10 +244,10 @@ func TestDriveThatIsOutIsOpenedAgain(t *testing.T) {
 	s.needed = errors.New("no majority without it")
 	old := s.current
 	s.corrupt()
-	old.Fail(errors.New("a read met the damage"))
+	old.Fail(errors.New("a read detected corruption"))
 	s.opener.Suspect(old.ID(), nil)
 	if d := s.next(); d == old || d.Failed() != nil {
-		t.Errorf("it is still out: %v", d.Failed())
+		t.Errorf("the drive is still offline: %v", d.Failed())
 	}
 }
 
@@ -270,7 +270,7 @@ func TestNeededDriveIsRepairedInTheEnd(t *testing.T) {
 		s.opener.Suspect(s.current.ID(), nil)
 		time.Sleep(time.Until(free))
 		if d := s.next(); d.Failed() != nil {
-			t.Errorf("it is out: %v", d.Failed())
+			t.Errorf("the drive is offline: %v", d.Failed())
 		}
 	})
 }
@@ -313,7 +313,7 @@ func TestDriveOpensWhenThereIsRoom(t *testing.T) {
 	})
 	d := s.next()
 	if d.Status().Path != path || tries != 3 {
-		t.Errorf("%s serves after %d tries", d.Status().Path, tries)
+		t.Errorf("%s is in service after %d attempts", d.Status().Path, tries)
 	}
 	if err := d.Close(); err != nil {
 		t.Error(err)
@@ -334,17 +334,17 @@ func TestDamageDuringRepairIsNotForgotten(t *testing.T) {
 	s.start()
 	old := s.current
 	s.corrupt()
-	old.Fail(errors.New("a read met the damage"))
+	old.Fail(errors.New("a read detected corruption"))
 	s.opener.Suspect(old.ID(), nil)
 	fresh := <-opened
 	if err := fresh.ResetRaftLog(); err != nil {
 		t.Fatal(err)
 	}
 	s.corrupt()
-	fresh.Fail(errors.New("a read met new damage"))
+	fresh.Fail(errors.New("a read detected new corruption"))
 	s.opener.Suspect(old.ID(), nil)
 	close(goOn)
 	if first, second := s.next(), s.next(); first != fresh || second.Failed() != nil {
-		t.Errorf("it is still out: %v", second.Failed())
+		t.Errorf("the drive is still offline: %v", second.Failed())
 	}
 }

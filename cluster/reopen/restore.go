@@ -67,7 +67,7 @@ func (o *Opener) restore(ctx context.Context, t *task) error {
 				return nil
 			}
 			warned = time.Now()
-			o.cfg.Logger.Warn("metadata on a drive is corrupt: it is rebuilt when the other drives can do without this one", "drive", t.drive, "waiting", err)
+			o.cfg.Logger.Warn("metadata on a drive is corrupt; it will be rebuilt once the drive can safely be taken offline", "drive", t.drive, "waiting", err)
 		}
 		if err := beat.Pause(ctx, pause); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (o *Opener) try(ctx context.Context, t *task, old *drive.Drive) (pause time
 		t.retry = firstRetry
 	default:
 		t.retry = min(max(2*t.retry, firstRetry), lastRetry)
-		o.cfg.Logger.Error("cannot open a drive again; retrying", "drive", t.drive, "in", t.retry.String(), "error", err)
+		o.cfg.Logger.Error("cannot reopen a drive; retrying", "drive", t.drive, "in", t.retry.String(), "error", err)
 	}
 	return t.retry, err
 }
@@ -142,7 +142,7 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	}
 	scheme := o.scheme.Load()
 	if scheme == nil {
-		return errors.New("the cluster's scheme is not known yet")
+		return errors.New("the cluster's erasure coding scheme is not known yet")
 	}
 	others := slices.DeleteFunc(o.cfg.Fleet(), func(st node.Status) bool { return st.ID == t.drive })
 	// DriveStatuses omits drives that are not open
@@ -157,7 +157,7 @@ func (o *Opener) needed(ctx context.Context, t *task, old *drive.Drive) error {
 	}
 	// waiting only helps if an offline drive can return
 	if want := scheme.WriteQuorum(); writable < want && missing > 0 {
-		return fmt.Errorf("%d other drives take writes, %d are needed for scheme %s", writable, want, scheme)
+		return fmt.Errorf("only %d other drives are writable, but %d are required for scheme %s", writable, want, scheme)
 	}
 	// After a group allows one drive to close, it rejects other drives for a few seconds. To avoid
 	// needless reservations, start with the group that rejected the last request.
@@ -179,21 +179,21 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 	if transient {
 		log.Info("reopening a drive after a transient error", "drive", d, "path", path)
 	} else if !corrupt {
-		log.Info("the file system of a drive has room again: opening the drive", "drive", d, "path", path)
+		log.Info("reopening a drive whose file system has free space again", "drive", d, "path", path)
 	} else {
 		log.Warn("metadata on a drive is corrupt: rebuilding it", "drive", d, "path", path, "damage", cause)
 	}
 	if err := o.cfg.Drives.Release(d); errors.Is(err, replica.ErrClosed) {
 		return err
 	} else if err != nil {
-		log.Warn("the replicas on a drive that is being opened again did not stop cleanly", "drive", d, "error", err)
+		log.Warn("replicas did not stop cleanly before their drive was reopened", "drive", d, "error", err)
 	}
 	fresh, err := o.closeAndOpen(ctx, old)
 	if ctx.Err() != nil {
 		return ctx.Err() // the server is stopping
 	}
 	if err != nil {
-		old.Fail(fmt.Errorf("its metadata is corrupt, and it could not be opened again: %w", err))
+		old.Fail(fmt.Errorf("metadata is corrupt and the drive could not be reopened: %w", err))
 		o.cfg.Serve(old) // the failed drive rejects all requests with this error
 		return err
 	}
@@ -204,11 +204,11 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, cause error) erro
 		return nil
 	}
 	if !corrupt {
-		log.Info("a drive serves again after its file system was full", "drive", d, "path", path, "took", took)
+		log.Info("a drive is online again after its file system was full", "drive", d, "path", path, "took", took)
 		return nil
 	}
 	o.healed.Add(1)
-	log.Info("a corrupt drive serves again; metadata replicas that it lost are rebuilt from the others", "drive", d, "path", path, "took", took)
+	log.Info("a corrupt drive is online again; rebuilding its lost metadata replicas from other drives", "drive", d, "path", path, "took", took)
 	return nil
 }
 
@@ -222,10 +222,10 @@ func (o *Opener) closeAndOpen(ctx context.Context, old *drive.Drive) (*drive.Dri
 			return nil, err
 		}
 		if err != nil {
-			o.cfg.Logger.Warn("a drive that is being opened again did not close cleanly", "drive", old.ID(), "error", err)
+			o.cfg.Logger.Warn("a drive did not close cleanly before it was reopened", "drive", old.ID(), "error", err)
 		}
 	case <-time.After(closePatience):
-		return nil, fmt.Errorf("it did not close within %s", closePatience)
+		return nil, fmt.Errorf("drive did not close within %s", closePatience)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -43,7 +43,7 @@ func TestWaitingDriveSurvivesFullFileSystem(t *testing.T) {
 		fs.Decide(nil)
 		time.Sleep(5 * time.Second)
 		if err := s.Find(d).Failed(); err != nil || s.opener.Healed() != 1 {
-			t.Errorf("%d drives were repaired; the drive is out: %v", s.opener.Healed(), err)
+			t.Errorf("%d drives were repaired; drive error: %v", s.opener.Healed(), err)
 		}
 	})
 }
@@ -55,10 +55,10 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 		out   bool
 		tries int
 	}{
-		"no room":                 {errFull(), false, 3},
-		"no room, out before":     {errFull(), true, 3},
-		"too many files are open": {syscall.EMFILE, false, 3},
-		"locked":                  {drive.ErrLocked, false, 1},
+		"no space":                 {errFull(), false, 3},
+		"no space, already failed": {errFull(), true, 3},
+		"too many files are open":  {syscall.EMFILE, false, 3},
+		"locked":                   {drive.ErrLocked, false, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, d := newCorrupt(t, vfs.OS{})
@@ -70,13 +70,13 @@ func TestFailedOpeningIsTriedAgain(t *testing.T) {
 				return nil
 			}
 			if c.out {
-				s.current.Fail(errors.New("a read met the damage"))
+				s.current.Fail(errors.New("a read detected corruption"))
 			}
 			s.opener.Suspect(d, nil)
 			time.Sleep(time.Minute)
 			s.opener.Stop()
 			if err := s.Find(d).Failed(); tries != c.tries || (err == nil) != (c.tries == 3) {
-				t.Errorf("%s: %d tries, want %d; the drive is out: %v", name, tries, c.tries, err)
+				t.Errorf("%s: %d attempts, want %d; drive error: %v", name, tries, c.tries, err)
 			}
 		})
 	}
@@ -93,13 +93,13 @@ func TestDriveWaitsOnlyForMissingDrives(t *testing.T) {
 			others []node.Status
 			waits  bool
 		}{
-			"the only drive":        {1, 0, nil, true},
-			"k+1 drives":            {2, 1, []node.Status{well, well}, false},
-			"k+1 drives, one out":   {2, 1, []node.Status{well, out}, true},
-			"others are full":       {2, 2, []node.Status{well, full, full}, false},
-			"one full, one out":     {2, 2, []node.Status{well, well, full, out}, true},
-			"one was never opened":  {2, 2, []node.Status{well, well}, true},
-			"enough besides an out": {2, 2, []node.Status{well, well, well, out}, false},
+			"the only drive":           {1, 0, nil, true},
+			"k+1 drives":               {2, 1, []node.Status{well, well}, false},
+			"k+1 drives, one offline":  {2, 1, []node.Status{well, out}, true},
+			"others are full":          {2, 2, []node.Status{well, full, full}, false},
+			"one full, one offline":    {2, 2, []node.Status{well, well, full, out}, true},
+			"one was never opened":     {2, 2, []node.Status{well, well}, true},
+			"one offline, enough left": {2, 2, []node.Status{well, well, well, out}, false},
 		} {
 			s.others = c.others
 			s.opener.SetScheme(erasure.Scheme{K: c.k, M: c.m})
@@ -124,7 +124,7 @@ func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 				return errors.New("no majority without it")
 			default:
 				if reserved[group]++; reserved[group] == 2 {
-					t.Errorf("group %d is asked again while group 2 refuses", group)
+					t.Errorf("group %d was queried again while group 2 rejects the drive", group)
 				}
 			}
 			return nil
@@ -132,7 +132,7 @@ func TestWaitingDriveReservesNoOtherGroup(t *testing.T) {
 		s.opener.Suspect(d, nil)
 		s.next()
 		if reserved[0]+reserved[1] > 0 {
-			t.Error("the drive went on answers that were half a minute old")
+			t.Error("the drive was closed based on responses that were 30 s old")
 		}
 	})
 }
@@ -151,13 +151,13 @@ func TestWaitingDriveIsReported(t *testing.T) {
 		}
 		for range 2 {
 			if err := s.opener.Examine(t.Context(), d); !errors.Is(err, needed) || !errors.Is(s.opener.Waiting()[d], needed) {
-				t.Errorf("the scrub says %v, and these wait: %v", err, s.opener.Waiting())
+				t.Errorf("scrub error = %v, pending repairs = %v", err, s.opener.Waiting())
 			}
 		}
 		s.next()
 		synctest.Wait()
 		if waiting := s.opener.Waiting(); len(waiting) > 0 {
-			t.Errorf("after the repair these wait: %v", waiting)
+			t.Errorf("pending repairs after the repair: %v", waiting)
 		}
 	})
 }
@@ -169,11 +169,11 @@ func TestDriveThatWasMisreadStopsWaiting(t *testing.T) {
 		s.needed = errors.New("no majority without it")
 		s.opener.Suspect(d, nil)
 		if synctest.Wait(); len(s.opener.Waiting()) != 1 {
-			t.Fatal("it does not wait")
+			t.Fatal("the repair is not pending")
 		}
 		s.flip()
 		if time.Sleep(sparePatience + time.Minute); len(s.opener.Waiting()) > 0 {
-			t.Errorf("a sound drive waits: %v", s.opener.Waiting())
+			t.Errorf("an intact drive is still waiting for repair: %v", s.opener.Waiting())
 		}
 	})
 }
@@ -209,7 +209,7 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 				time.Sleep(time.Minute)
 				s.opener.Stop()
 				if now := s.Find(old.ID()); now == old || now.Failed() != nil {
-					t.Errorf("corrupt: %v, room for %d looks: the drive was not opened again: %v", corrupt, looks, now.Failed())
+					t.Errorf("corrupt: %v, full after %d checks: the drive was not reopened: %v", corrupt, looks, now.Failed())
 				}
 			})
 		}
@@ -219,7 +219,7 @@ func TestDriveComesBackWheneverRoomGoes(t *testing.T) {
 // A drive that is slow to close goes offline only temporarily. A failed drive gets only a few
 // seconds per attempt.
 func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
-	for _, out := range []error{nil, errors.New("its replicas have met the damage")} {
+	for _, out := range []error{nil, errors.New("a replica detected corruption")} {
 		synctest.Test(t, func(t *testing.T) {
 			fs := vfs.NewFaulty(vfs.OS{}, nil)
 			s, d := newCorrupt(t, fs)
@@ -244,13 +244,13 @@ func TestDriveThatClosesSlowlyComesBack(t *testing.T) {
 			s.opener.Suspect(d, nil)
 			time.Sleep(3 * closePatience / 2)
 			if s.Find(d).Failed() == nil {
-				t.Error("the drive does not say that it is out")
+				t.Error("the drive does not report a failure")
 			}
 			close(slow)
 			time.Sleep(3 * closePatience)
 			s.opener.Stop()
 			if now := s.Find(d); now == old || now.Failed() != nil {
-				t.Errorf("out by %v: the drive was not opened again: %v", out, now.Failed())
+				t.Errorf("failure %v: the drive was not reopened: %v", out, now.Failed())
 			}
 		})
 	}

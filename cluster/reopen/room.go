@@ -23,7 +23,7 @@ func (o *Opener) OpenWhenRoom(cfg drive.Config, open func(context.Context) (*dri
 			switch {
 			case err == nil:
 				o.cfg.Serve(d)
-				o.cfg.Logger.Info("a drive that did not open at the start is online", "drive", d.ID(), "path", cfg.Path)
+				o.cfg.Logger.Info("a drive that could not be opened at startup is now online", "drive", d.ID(), "path", cfg.Path)
 			case kind.Is(err, kind.Full):
 				continue
 			case drive.Temporary(err):

@@ -18,10 +18,10 @@ func TestHungDriveLosesItsTurn(t *testing.T) {
 		s.current.Fail(errFull())
 		time.Sleep(turnLimit - time.Second)
 		if len(s.served) > 0 {
-			t.Error("two drives are opened at the same time")
+			t.Error("two drives were reopened concurrently")
 		}
 		if d := s.next(); d.Failed() != nil {
-			t.Errorf("it is still out: %v", d.Failed())
+			t.Errorf("the drive is still offline: %v", d.Failed())
 		}
 		done()
 	})

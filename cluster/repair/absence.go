@@ -59,11 +59,11 @@ func (r *Repairer) forgetFront(ctx context.Context, n *cluster.NodeView) {
 	cmd.NowMs = r.cfg.Now().UnixMilli()
 	if _, err := r.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd); err != nil {
 		if ctx.Err() == nil {
-			r.cfg.Logger.Debug("forgetting an absent front failed and is tried again", "node", n.ID, "error", err)
+			r.cfg.Logger.Debug("cannot remove an unreachable front node; retrying", "node", n.ID, "error", err)
 		}
 		return
 	}
-	r.cfg.Logger.Info("removed a front that was unreachable for a long time", "node", n.ID, "name", n.Name)
+	r.cfg.Logger.Info("removed a front node that was unreachable for a long time", "node", n.ID, "name", n.Name)
 }
 
 func (r *Repairer) observe(f *upkeep.Fleet) {
@@ -108,7 +108,7 @@ func (r *Repairer) repairAfter() time.Duration {
 // shards stale.
 func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
 	if !f.Rebuilds(d) {
-		r.say(d, "a drive is absent, and its shards cannot be rebuilt: add a drive, or bring it back", "path", f.Drive(d).Status.Path,
+		r.say(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", f.Drive(d).Status.Path,
 			"for", r.awayFor(d).Round(time.Second).String(), "scheme", f.View.Scheme.String())
 		return
 	}
@@ -122,7 +122,7 @@ func (r *Repairer) giveUp(ctx context.Context, f *upkeep.Fleet, d id.Drive) {
 			"for", r.awayFor(d).Round(time.Second).String())
 		r.Kick()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
-		r.cfg.Logger.Debug("giving up an absent drive failed and is tried again", "drive", d, "error", err)
+		r.cfg.Logger.Debug("cannot mark an offline drive as lost; retrying", "drive", d, "error", err)
 	}
 }
 
@@ -136,10 +136,10 @@ func (r *Repairer) warnStale(f *upkeep.Fleet, d id.Drive) {
 		return
 	}
 	if v.State != metapb.Drive_RETIRED {
-		r.say(d, "this drive was removed from the cluster, and what it holds is being rebuilt elsewhere: leave it as it is until its state is retired", "path", v.Status.Path)
+		r.say(d, "drive was removed from the cluster and its data is being rebuilt on other drives; leave it as it is until its state is retired", "path", v.Status.Path)
 		return
 	}
-	r.say(d, "this drive was removed from the cluster: what it holds was rebuilt elsewhere and is deleted. To use it again, stop the server, empty its directory, and start: it joins as a new drive",
+	r.say(d, "drive was removed from the cluster, and its data has been rebuilt on other drives and is being deleted; to add it as a new drive, stop the server, empty its directory and restart",
 		"path", v.Status.Path)
 }
 

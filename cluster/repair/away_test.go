@@ -41,7 +41,7 @@ func TestDrivesThatComeUpSlowlyCostNothing(t *testing.T) {
 	w.census()
 	w.readAll()
 	if st := w.repair.Stats(); st.Rebuilt+st.Orphans+st.Reclaimed != 0 {
-		t.Errorf("%+v: there was nothing to do", st)
+		t.Errorf("stats = %+v, want nothing rebuilt or deleted", st)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestWhatWasDeletedWhileADriveWasAwayGoesFromItToo(t *testing.T) {
 	}
 	w.routes.Add(away)
 	if n := len(w.shards(away)); n != sharded {
-		t.Fatalf("the drive that was away has %d shards, want %d", n, sharded)
+		t.Fatalf("returning drive has %d shards, want %d", n, sharded)
 	}
 	w.repair.scrub(t.Context(), false)
 	w.repair.look(t.Context())

@@ -13,6 +13,6 @@ func TestBadGarbageRecordStopsNoPage(t *testing.T) {
 	data := w.refs()[0].Data
 	ids, err := w.repair.deletePage(t.Context(), []*metapb.DataRecord{{DataId: data[:]}}, w.clock.now().UnixMilli())
 	if err != nil || len(ids) != 1 {
-		t.Errorf("%d records are taken off the list, %v", len(ids), err)
+		t.Errorf("removed %d records from the list, want 1; err = %v", len(ids), err)
 	}
 }

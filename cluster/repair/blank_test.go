@@ -25,17 +25,17 @@ func TestAnEmptyListIsNotAskedForUntilItsGroupHasAppliedMore(t *testing.T) {
 		asked bool
 		then  func()
 	}{
-		{"nothing is known", 1, 3, nil, true, nil},
-		{"some were left", 1, 0, errors.New("no leader"), true, nil},
-		{"an error says nothing", 1, 0, nil, true, nil},
-		{"it was empty", 1, 0, nil, false, nil},
-		{"another group's says nothing", 2, 0, nil, true, func() { g.applied++ }},
-		{"something was applied", 1, 0, nil, true, nil},
-		{"it was empty again", 1, 0, nil, false, func() { g.led[1] = false }},
-		{"who does not lead does not know", 1, 0, nil, true, nil},
+		{"not cached", 1, 3, nil, true, nil},
+		{"list was not empty", 1, 0, errors.New("no leader"), true, nil},
+		{"errors are not cached", 1, 0, nil, true, nil},
+		{"list was empty", 1, 0, nil, false, nil},
+		{"cache is per group", 2, 0, nil, true, func() { g.applied++ }},
+		{"applied index advanced", 1, 0, nil, true, nil},
+		{"list was empty again", 1, 0, nil, false, func() { g.led[1] = false }},
+		{"not the leader", 1, 0, nil, true, nil},
 	} {
 		if got := look(step.group, step.left, step.err); got != step.asked {
-			t.Errorf("%s: asked %t", step.what, got)
+			t.Errorf("%s: queried = %t", step.what, got)
 		}
 		if step.then != nil {
 			step.then()
@@ -45,6 +45,6 @@ func TestAnEmptyListIsNotAskedForUntilItsGroupHasAppliedMore(t *testing.T) {
 	delete(b, 2)
 	_, _ = b.look(g, 2, func() (int64, error) { g.applied++; return 0, nil })
 	if !look(2, 1, nil) {
-		t.Error("what came during a look was not looked at")
+		t.Error("entry added during a scan did not trigger another scan")
 	}
 }

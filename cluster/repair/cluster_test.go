@@ -173,7 +173,7 @@ func TestAnAbsentDriveIsWaitedFor(t *testing.T) {
 		w.repair.look(t.Context())
 	}
 	if n := reads() - before; n != 0 {
-		t.Errorf("%d shards were verified while the drive stayed away", n)
+		t.Errorf("%d shards were verified while the drive was offline", n)
 	}
 	away.SetOut(false)
 	l.set(away.Status().ID, alive)
@@ -198,7 +198,7 @@ func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
 	l.set(name, dead)
 	w.pass(r, 10*time.Minute)
 	if w.state(name) != metapb.Drive_ACTIVE {
-		t.Fatal("given up by a node that does not lead the system group")
+		t.Fatal("drive was marked as lost by a node that does not lead the system group")
 	}
 	g.led[0] = true
 	r.absent = absences{for_: map[id.Drive]time.Duration{}}
@@ -207,11 +207,11 @@ func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
 	r.watch(t.Context())
 	w.pass(r, 10*time.Second)
 	if w.state(name) != metapb.Drive_ACTIVE {
-		t.Fatal("given up by a process that slept")
+		t.Fatal("drive was marked as lost because the process was paused")
 	}
 	w.pass(r, 30*time.Second)
 	if w.state(name) != metapb.Drive_GONE {
-		t.Fatal("not given up after a minute")
+		t.Fatal("drive was not marked as lost after a minute")
 	}
 	l.set(name, gone)
 	for range 3 {
@@ -219,7 +219,7 @@ func TestADriveIsGivenUpOnceByWhoLeadsTheSystemGroup(t *testing.T) {
 	}
 	w.readAll()
 	if !r.Idle() || w.named(name) {
-		t.Fatalf("idle %t, and records name it: %t", r.Idle(), w.named(name))
+		t.Fatalf("idle = %t, drive still referenced = %t", r.Idle(), w.named(name))
 	}
 }
 
@@ -241,11 +241,11 @@ func TestAFrontThatStaysAwayIsForgotten(t *testing.T) {
 	}
 	w.pass(w.repair, 14*time.Minute)
 	if known() != 2 {
-		t.Fatal("a front that may come back was forgotten")
+		t.Fatal("front node was removed too early")
 	}
 	w.pass(w.repair, 2*time.Minute)
 	if n := known(); n != 1 {
-		t.Errorf("%d fronts are known, want the one that is there", n)
+		t.Errorf("%d front nodes are registered, want 1", n)
 	}
 }
 
@@ -259,10 +259,10 @@ func TestADriveThatCannotBeReplacedIsWaitedFor(t *testing.T) {
 	l.set(name, dead)
 	w.pass(w.repair, time.Hour)
 	if w.state(name) != metapb.Drive_ACTIVE {
-		t.Fatal("given up")
+		t.Fatal("drive was marked as lost")
 	}
 	if n := strings.Count(log.String(), "add a drive"); n < 1 || n > 2 {
-		t.Errorf("said %d times in an hour:\n%s", n, &log)
+		t.Errorf("warning was logged %d times in an hour:\n%s", n, &log)
 	}
 }
 
@@ -278,12 +278,12 @@ func TestADriveThatFlapsIsNotGivenUp(t *testing.T) {
 		w.pass(w.repair, 2*time.Second)
 	}
 	if w.state(name) != metapb.Drive_ACTIVE {
-		t.Fatal("given up")
+		t.Fatal("drive was marked as lost")
 	}
 	l.set(name, dead)
 	w.pass(w.repair, 16*time.Minute)
 	if w.state(name) != metapb.Drive_GONE {
-		t.Fatal("not given up")
+		t.Fatal("drive was not marked as lost")
 	}
 }
 
@@ -374,7 +374,7 @@ func TestADriveThatReturnsAfterItWasGivenUpIsCleared(t *testing.T) {
 	suspects := w.repair.sweep(t.Context(), nil)
 	w.repair.sweep(t.Context(), suspects)
 	if n := len(w.shards(back)); n != stale {
-		t.Fatalf("%d of %d shards are left while records name them", n, stale)
+		t.Fatalf("%d of %d shards are left although records reference them", n, stale)
 	}
 	w.repair.look(t.Context())
 	w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
@@ -415,23 +415,23 @@ func TestASwapIsForTheWholeRecord(t *testing.T) {
 }
 
 func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
-	const heard = "given up, and takes part" // its disk is hung, but heartbeats need no disk
+	const heard = "marked as lost but active" // its disk is hung, but heartbeats need no disk
 	for what, c := range map[string]struct {
 		change func(*cluster.DriveView)
 		lost   bool // the drive reports that it lost the replica
 		after  time.Duration
 		moves  string // expected target: "" (no move), "same" or "other"
 	}{
-		"just absent":                {dead, false, 10 * time.Second, ""},
-		"absent for long":            {dead, false, 20 * time.Minute, "other"},
-		"given up":                   {gone, false, 0, "other"},
-		"the drive lost the replica": {alive, true, 0, "same"},
-		"alive, but silent":          {alive, false, 10 * time.Second, ""},
-		"alive, but silent for long": {alive, false, 20 * time.Minute, "same"},
-		"an error took it out":       {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 2 * time.Minute, "other"},
-		"an error took it out now":   {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 10 * time.Second, ""},
-		"drained, and it is lost":    {func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }, true, 0, "other"},
-		heard:                        {gone, false, 0, "other"},
+		"briefly offline":                    {dead, false, 10 * time.Second, ""},
+		"offline for a long time":            {dead, false, 20 * time.Minute, "other"},
+		"marked as lost":                     {gone, false, 0, "other"},
+		"the drive lost the replica":         {alive, true, 0, "same"},
+		"alive but inactive":                 {alive, false, 10 * time.Second, ""},
+		"alive but inactive for a long time": {alive, false, 20 * time.Minute, "same"},
+		"failed a while ago":                 {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 2 * time.Minute, "other"},
+		"failed just now":                    {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 10 * time.Second, ""},
+		"draining with lost replica":         {func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }, true, 0, "other"},
+		heard:                                {gone, false, 0, "other"},
 	} {
 		w := newWorld(t, 7)
 		l := w.layout
@@ -455,7 +455,7 @@ func TestMissingReplicasMoveWhenTheirDriveWillNotBringThemBack(t *testing.T) {
 			if m.to == name {
 				got = "same"
 			} else if i := slices.IndexFunc(members, func(x replica.MemberStatus) bool { return x.Drive == m.to }); i >= 0 {
-				t.Errorf("%s: to drive %s, which has one", what, m.to)
+				t.Errorf("%s: moved to drive %s, which already has a replica", what, m.to)
 			}
 		}
 		if got != c.moves {
@@ -484,7 +484,7 @@ func TestAReplicaIsRebuiltWhereTheLastLeaderBegan(t *testing.T) {
 			}
 			w.repair.lookAtReplicas(t.Context(), map[member]time.Time{})
 			if len(g.moves) != 1 || (g.moves[0].to == begun) != takes {
-				t.Errorf("drive %d, takes %t: %+v", n, takes, g.moves)
+				t.Errorf("drive %d, accepts shards %t: moves = %+v", n, takes, g.moves)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func (w *world) healDeeply() {
 		w.repair.look(w.t.Context())
 	}
 	if st := w.repair.Stats(); st.Objects.Damaged > 0 || st.Undecided > 0 || st.Incomplete {
-		w.t.Fatalf("%+v: each stripe had enough right blocks", st)
+		w.t.Fatalf("stats = %+v, want full recovery because every stripe had enough intact blocks", st)
 	}
 	w.census()
 	w.readAll()
@@ -59,7 +59,7 @@ func TestAWaitForADecisionIsNoWaitForADrive(t *testing.T) {
 	w.pass(w.repair, interval)
 	w.repair.look(t.Context())
 	if n := w.repair.Stats().Rebuilt; n != 0 {
-		t.Errorf("%d shards were rebuilt from a wrong one", n)
+		t.Errorf("%d shards were rebuilt from a corrupt source", n)
 	}
 	away.SetOut(false)
 	w.layout.set(away.Status().ID, alive)
@@ -155,7 +155,7 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 		counted("a restart", func() {}, sharded)
 		w.restart()
 		w.meta.Silence(kind.New(kind.Unavailable, "the system group has no leader"))
-		counted("a scrub that was asked for before the findings could be read", func() {
+		counted("a scrub requested before the findings were loaded", func() {
 			w.repair.Scrub(false)
 			time.Sleep(repeatAfter + time.Second)
 			w.meta.Silence(nil)
@@ -163,7 +163,7 @@ func TestDamagedObjectsAreCountedUntilADeepScrubFindsNone(t *testing.T) {
 		for key, body := range w.bodies {
 			w.put(key, body)
 		}
-		counted("they were restored", func() { w.repair.Scrub(true) }, 0)
+		counted("restoring the objects", func() { w.repair.Scrub(true) }, 0)
 	})
 }
 
@@ -252,7 +252,7 @@ func TestDamageIsRememberedUntilItIsQueued(t *testing.T) {
 		}
 		w.clock.pass(time.Minute)
 		if w.repair.look(t.Context()); w.repair.Idle() {
-			t.Errorf("by scrub %v: nothing is to be repaired, it says", byScrub)
+			t.Errorf("byScrub = %v: repairer is idle despite a pending report", byScrub)
 		}
 		refuses = false
 		w.repair.look(t.Context())

@@ -67,7 +67,7 @@ func TestGivenUpDrivesThatAnswerAreReadWhereTheOthersAreTooFew(t *testing.T) {
 	w.heal()
 	for _, d := range ref.Drives[:4] {
 		if w.named(d) {
-			t.Errorf("drive %s was given up, and records still name it", d)
+			t.Errorf("records still reference lost drive %s", d)
 		}
 	}
 	w.readAll()
@@ -87,7 +87,7 @@ func TestARecordThatNamesALostDriveLateIsRepaired(t *testing.T) {
 		w.clock.pass(scanAgain / 5)
 	}
 	if w.named(lost) {
-		t.Errorf("%s is still on it", ref.Data)
+		t.Errorf("%s still references the lost drive", ref.Data)
 	}
 	w.readAll()
 }
@@ -104,11 +104,11 @@ func TestADriveIsToBeEmptiedWhenItIsRetiredAndNotBefore(t *testing.T) {
 	}
 	set(metapb.Drive_GONE)
 	if text := log.String(); strings.Contains(text, "empty its directory") || !strings.Contains(text, "leave it as it is") {
-		t.Errorf("while it is rebuilt: %s", text)
+		t.Errorf("log during the rebuild: %s", text)
 	}
 	set(metapb.Drive_RETIRED)
 	if text := log.String(); strings.Count(text, "empty its directory") != 1 {
-		t.Errorf("when it is: %s", text)
+		t.Errorf("log after retirement: %s", text)
 	}
 }
 
@@ -121,6 +121,6 @@ func TestDataThatWasGivenUpKeepsNoDrive(t *testing.T) {
 	w.giveUp(w.layout, lost)
 	w.heal()
 	if w.named(lost) {
-		t.Error("a record still names the drive")
+		t.Error("a record still references the drive")
 	}
 }

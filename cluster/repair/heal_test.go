@@ -68,7 +68,7 @@ func (w *world) heal() {
 		}
 		w.clock.pass(maxDelay)
 	}
-	w.t.Fatalf("not healed after 20 looks: %+v", w.repair.Stats())
+	w.t.Fatalf("not repaired after 20 iterations: %+v", w.repair.Stats())
 }
 
 // readWithout reads all objects with drives a and b offline, so that every remaining shard is
@@ -155,7 +155,7 @@ func TestASecondFaultDuringAHealIsHealedToo(t *testing.T) {
 			w.repair.scrub(t.Context(), false)
 			w.heal()
 			if n := w.written() - before; n != 0 {
-				t.Errorf("a heal of what was whole wrote %d shards", n)
+				t.Errorf("repair of intact data wrote %d shards", n)
 			}
 		})
 	}

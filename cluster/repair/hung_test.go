@@ -25,15 +25,15 @@ func TestLostShardsAreRebuiltWhileAnotherDriveHangs(t *testing.T) {
 		began := time.Now()
 		w.repair.look(t.Context())
 		if st := w.repair.Stats(); st.Rebuilt != 0 {
-			t.Errorf("%d shards rebuilt from four others, with a fifth to come", st.Rebuilt)
+			t.Errorf("%d shards were rebuilt from four sources without waiting for the fifth", st.Rebuilt)
 		}
 		w.clock.pass(w.repair.cfg.RepairAfter)
 		w.repair.look(t.Context())
 		if st := w.repair.Stats(); st.Rebuilt != sharded || st.Queued != sharded {
-			t.Errorf("%d shards rebuilt, %d data IDs still watched; want %d of each", st.Rebuilt, st.Queued, sharded)
+			t.Errorf("%d shards rebuilt, %d data IDs still queued; want %d of each", st.Rebuilt, st.Queued, sharded)
 		}
 		if took := time.Since(began); took > 2*time.Minute {
-			t.Errorf("the worker was held up for %s", took)
+			t.Errorf("the worker was blocked for %s", took)
 		}
 		for _, r := range release {
 			r()
@@ -42,7 +42,7 @@ func TestLostShardsAreRebuiltWhileAnotherDriveHangs(t *testing.T) {
 		w.clock.pass(time.Hour)
 		w.repair.look(t.Context())
 		if !w.repair.Idle() {
-			t.Error("not idle after the drive let go")
+			t.Error("not idle after the drive recovered")
 		}
 		w.census()
 		w.readAll()
@@ -66,10 +66,10 @@ func TestADriveThatHangsOnWritingHoldsUpNoOther(t *testing.T) {
 			w.clock.pass(time.Hour)
 		}
 		if took := time.Since(began); took > 10*time.Minute {
-			t.Errorf("the worker was held up for %s", took)
+			t.Errorf("the worker was blocked for %s", took)
 		}
 		if n := len(w.shards(w.drives[2])); n != sharded {
-			t.Errorf("%d shards are back on the drive that is well, want %d", n, sharded)
+			t.Errorf("%d shards were rebuilt on the healthy drive, want %d", n, sharded)
 		}
 		release()
 		w.repair.held.Wait()
@@ -96,7 +96,7 @@ func TestTheSweepAndTheScrubPassOverADriveThatHangs(t *testing.T) {
 		}
 		w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
 		if st := w.repair.Stats(); st.Orphans != 5 {
-			t.Errorf("%d orphans deleted, want those of five drives", st.Orphans)
+			t.Errorf("%d orphans deleted, want 5", st.Orphans)
 		}
 		release()
 		w.repair.held.Wait()

@@ -51,14 +51,14 @@ func TestNotIdleAfterScrubFoundDamage(t *testing.T) {
 		var scrub sync.WaitGroup
 		scrub.Go(func() { w.repair.scrub(t.Context(), false) })
 		if time.Sleep(2 * c.slow); w.repair.Stats().Damaged == 0 || w.repair.Idle() {
-			t.Errorf("idle while the scrub holds damaged data: %+v", w.repair.Stats())
+			t.Errorf("idle although the scrub has found damage: %+v", w.repair.Stats())
 		}
 		scrub.Wait()
 		if time.Sleep(interval); w.repair.Idle() {
-			t.Error("idle before a leader had to look at its queue")
+			t.Error("idle before the leaders could poll their queues")
 		}
 		if time.Sleep(interval); !w.repair.Idle() {
-			t.Error("not idle after that")
+			t.Error("not idle after two poll intervals")
 		}
 	})
 }

@@ -21,11 +21,11 @@ func TestPostponedDataIsForgottenWithTheLead(t *testing.T) {
 	w.clock.pass(time.Hour)
 	w.repair.cfg.Groups = leading(data.Group())
 	if w.repair.recall(); w.repair.Stats().Lost != 1 || w.repair.delayed(data) != time.Hour {
-		t.Errorf("the leader counts %d as lost, since %s", w.repair.Stats().Lost, w.repair.delayed(data))
+		t.Errorf("leader: lost = %d, waited %s", w.repair.Stats().Lost, w.repair.delayed(data))
 	}
 	w.repair.cfg.Groups = leading(data.Group()%3 + 1)
 	if w.repair.recall(); w.repair.Stats().Lost != 0 || w.repair.delayed(data) != 0 {
-		t.Errorf("a former leader counts %d as lost, since %s", w.repair.Stats().Lost, w.repair.delayed(data))
+		t.Errorf("former leader: lost = %d, waited %s", w.repair.Stats().Lost, w.repair.delayed(data))
 	}
 }
 

@@ -67,7 +67,7 @@ func (r *Repairer) queueLost(ctx context.Context) (stuck int64) {
 		for _, d := range lost {
 			s := r.scanOf(driveGroup{d, g})
 			if err := r.queueDrive(ctx, d, g, s); err != nil {
-				r.cfg.Logger.Debug("looking for the shards of a lost drive failed and is tried again", "drive", d, "error", err)
+				r.cfg.Logger.Debug("cannot scan for the shards of a lost drive; retrying", "drive", d, "error", err)
 			}
 			idle = idle && !s.ended.IsZero() && s.queued+s.stuck == 0
 			most = max(most, s.stuck, s.stuckBefore)

@@ -54,7 +54,7 @@ func (c *contest) run(r *rand.Rand, others ...func()) {
 		func() { _ = c.w.engine.AbortUpload(t.Context(), "b", c.key, c.upload) },
 		func() {
 			if _, err := c.part(1, bytes.Repeat([]byte{9}, 12_000)); err != nil && !kind.Is(err, kind.NoSuchUpload) {
-				t.Errorf("another attempt of a part: %v", err)
+				t.Errorf("second upload of a part: %v", err)
 			}
 		},
 	}, others...)
@@ -72,7 +72,7 @@ func (c *contest) run(r *rand.Rand, others ...func()) {
 	}
 	wg.Wait()
 	if c.errs[0] == nil && c.errs[1] == nil {
-		t.Fatal("two completions with different parts have both made the object")
+		t.Fatal("two completions with different parts both succeeded")
 	}
 	if i := slices.Index(c.errs[:], nil); i >= 0 {
 		c.w.bodies[c.key] = c.bodies[i]
@@ -114,7 +114,7 @@ func TestNoCleanerTakesPartsOfAnObject(t *testing.T) {
 		w.clock.pass(31 * time.Second) // no reads are in progress
 	}
 	if won == 0 || won == rounds {
-		t.Errorf("%d of %d uploads were completed: one end was not tried", won, rounds)
+		t.Errorf("%d of %d uploads were completed, want some completed and some aborted", won, rounds)
 	}
 	w.tidy()
 	w.census()

@@ -40,7 +40,7 @@ func TestAnUnverifiedShardOutvotesNoRightOne(t *testing.T) {
 		w.repair.look(t.Context())
 		w.census()
 		if st := w.repair.Stats(); st.Objects.Damaged > 0 {
-			t.Errorf("deep %v: %d objects are lost that had four right shards of six before the scrub", deep, st.Objects.Damaged)
+			t.Errorf("deep %v: lost %d objects that had four intact shards before the scrub", deep, st.Objects.Damaged)
 		}
 		w.readAll()
 	}
@@ -53,7 +53,7 @@ func TestRedundancyIsRestoredAfterRepairAfter(t *testing.T) {
 	w.pass(w.repair, w.repair.cfg.RepairAfter/2)
 	w.repair.look(t.Context())
 	if n := w.repair.Stats().Rebuilt; n != 0 {
-		t.Errorf("%d shards were rebuilt while the drive may soon be back", n)
+		t.Errorf("%d shards were rebuilt without waiting for the offline drive", n)
 	}
 	w.pass(w.repair, w.repair.cfg.RepairAfter)
 	w.repair.look(t.Context())
@@ -81,7 +81,7 @@ func TestLostDrivesThatAnswerAreCompared(t *testing.T) {
 		w.clock.pass(maxDelay)
 	}
 	if st := w.repair.Stats(); st.Objects.Damaged > 0 || !w.repair.Idle() {
-		t.Errorf("%+v: one wrong shard of six cost objects", st)
+		t.Errorf("stats = %+v: one corrupt shard of six caused object loss", st)
 	}
 	w.readAll()
 }
@@ -97,7 +97,7 @@ func TestMD5RefutesAMajority(t *testing.T) {
 	for g := range w.meta.Groups() {
 		x, err := w.engine.Examine(t.Context(), g+1, io.Discard, func(float64) {})
 		if err != nil || x.Damaged > 0 {
-			t.Errorf("%+v, %v: four right shards of six are there", x, err)
+			t.Errorf("%+v, %v: want no damage with four intact shards of six", x, err)
 		}
 	}
 	w.readAll()
@@ -122,7 +122,7 @@ func TestALateDriveIsNotOutvoted(t *testing.T) {
 		w.clock.pass(maxDelay)
 	}
 	if st := w.repair.Stats(); st.Objects.Damaged > 0 || st.Undecided > 0 {
-		t.Errorf("%+v: objects are lost that had four right shards of six", st)
+		t.Errorf("stats = %+v: lost objects that had four intact shards of six", st)
 	}
 	w.readAll()
 	w.census()

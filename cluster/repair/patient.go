@@ -14,7 +14,7 @@ import (
 	"holdfast/node/sketch"
 )
 
-var errBad = errors.New("repair: the shard is missing or damaged")
+var errBad = errors.New("repair: shard is missing or corrupt")
 
 // checkResult is the result of checking all shards of a data ID.
 type findings struct {

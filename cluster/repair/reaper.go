@@ -25,7 +25,7 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 			}
 			n, err := nothing.look(r.cfg.Groups, g, func() (int64, error) { return r.reap(ctx, g) })
 			if err != nil && ctx.Err() == nil {
-				r.cfg.Logger.Debug("the garbage of a group waits", "group", g, "error", err)
+				r.cfg.Logger.Debug("cannot reclaim the garbage of a group; retrying", "group", g, "error", err)
 			}
 			total += n
 		}
@@ -80,7 +80,7 @@ func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, li
 		ids = append(ids, d.DataId)
 		ref, err := upkeep.RefOf(d)
 		if err != nil {
-			r.cfg.Logger.Warn("the record of deleted data cannot be read; the orphan sweep deletes its shards", "error", err)
+			r.cfg.Logger.Warn("cannot decode the record of deleted data; leaving its shards to the orphan sweep", "error", err)
 			continue
 		}
 		for i, drive := range ref.Drives {
@@ -90,7 +90,7 @@ func (r *Repairer) deletePage(ctx context.Context, page []*metapb.DataRecord, li
 		}
 	}
 	if err := r.held.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Debug("garbage on some drives is left to the orphan sweep", "error", err)
+		r.cfg.Logger.Debug("cannot delete garbage on some drives; leaving it to the orphan sweep", "error", err)
 	}
 	return ids, ctx.Err()
 }
@@ -118,7 +118,7 @@ func (r *Repairer) unread(ctx context.Context, page []*metapb.DataRecord, limit 
 	}
 	read, err := r.cfg.Reading(ctx, recent)
 	if err != nil {
-		r.cfg.Logger.Debug("garbage waits until all nodes say what they read", "error", err)
+		r.cfg.Logger.Debug("cannot list active reads on all nodes; postponing garbage deletion", "error", err)
 		read = recent
 	}
 	return slices.DeleteFunc(garbage, func(d *metapb.DataRecord) bool {

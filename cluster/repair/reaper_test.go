@@ -41,7 +41,7 @@ func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 					}
 				}
 				if took := time.Since(began); took > time.Minute {
-					t.Errorf("the reaper was held up for %s", took)
+					t.Errorf("the reaper was blocked for %s", took)
 				}
 				for i, d := range w.drives {
 					if n := len(w.shards(d)); (n > 0) != (i == 0) {

@@ -253,7 +253,7 @@ func TestAScrubThatMissedSomethingIsRepeatedSoon(t *testing.T) {
 			}
 			begun = append(begun, time.Since(start).Round(time.Second))
 			time.Sleep(time.Minute)
-			return errors.New("it is being healed")
+			return errors.New("drive is being repaired")
 		}
 		w.repair.cfg.Local = func() []node.Drive { return []node.Drive{w.drives[5]} }
 		w.repair.Scrub(false)
@@ -287,7 +287,7 @@ func TestLostDriveIsRebuiltOnAnother(t *testing.T) {
 	w.lose(w.drives[2])
 	w.repair.look(t.Context())
 	if w.repair.Idle() {
-		t.Fatal("idle, although a shard of each data ID has no drive to go to")
+		t.Fatal("idle although each data ID has a shard without a target drive")
 	}
 	w.readAll()
 	w.addDrive()
@@ -297,7 +297,7 @@ func TestLostDriveIsRebuiltOnAnother(t *testing.T) {
 	w.census()
 	w.readAll()
 	if w.named(lost) {
-		t.Fatal("a record still names the lost drive")
+		t.Fatal("a record still references the lost drive")
 	}
 	w.layout.set(lost, func(d *cluster.DriveView) { d.State = metapb.Drive_RETIRED })
 	w.repair.look(t.Context())
@@ -332,11 +332,11 @@ func TestDeletedDataIsReclaimedAfterTheGraceAndNotBefore(t *testing.T) {
 	}
 	w.clock.pass(59 * time.Second)
 	if n := reap(); n != 6*sharded {
-		t.Fatalf("%d shards are left within the grace, want %d", n, 6*sharded)
+		t.Fatalf("%d shards are left within the grace period, want %d", n, 6*sharded)
 	}
 	w.clock.pass(2 * time.Second)
 	if n := reap(); n != 0 {
-		t.Fatalf("%d shards are left after the grace", n)
+		t.Fatalf("%d shards are left after the grace period", n)
 	}
 }
 
@@ -352,18 +352,18 @@ func TestOrphanIsDeletedOnlyWhenAskedTwice(t *testing.T) {
 	must(t, wr.Commit(t.Context()))
 	suspects := w.repair.sweep(t.Context(), nil)
 	if len(suspects) != 1 || len(w.shards(w.drives[3])) != sharded+1 {
-		t.Fatalf("%d suspects, %d shards after the first question", len(suspects), len(w.shards(w.drives[3])))
+		t.Fatalf("%d suspects, %d shards after the first check", len(suspects), len(w.shards(w.drives[3])))
 	}
 	w.meta.Silence(errors.New("no leader"))
 	w.repair.sweep(t.Context(), suspects)
 	if len(w.shards(w.drives[3])) != sharded+1 {
-		t.Fatal("a shard was deleted although its group did not answer")
+		t.Fatal("a shard was deleted although its group did not respond")
 	}
 	w.meta.Silence(nil)
 	w.repair.cfg.Metadata = slow{w.meta, w.clock} // simulate a pause after the response
 	w.repair.sweep(t.Context(), suspects)
 	if len(w.shards(w.drives[3])) != sharded+1 {
-		t.Fatal("a shard was deleted by an answer of long ago")
+		t.Fatal("a shard was deleted based on a stale response")
 	}
 	w.repair.cfg.Metadata = w.meta
 	w.repair.sweep(t.Context(), suspects)
@@ -377,7 +377,7 @@ func TestAWriteThatWaitsInHangingLogsKeepsItsShards(t *testing.T) {
 	w.repair.cfg.Metadata = &stuck{Metadata: w.meta}
 	suspects := w.repair.sweep(t.Context(), nil)
 	if len(suspects) == 0 {
-		t.Fatal("the writes do not seem to be missing")
+		t.Fatal("the sweep found no suspects")
 	}
 	w.repair.sweep(t.Context(), suspects)
 	w.repair.cfg.Metadata = w.meta
@@ -393,7 +393,7 @@ type stuck struct {
 
 func (s *stuck) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
 	if cmd.NowMs == 0 { // Garbage with a zero timestamp would be deleted immediately, even while it is being read.
-		return nil, errors.New("a command without a time")
+		return nil, errors.New("command has no timestamp")
 	}
 	s.goesOn = true
 	return s.Metadata.Apply(ctx, group, cmd)

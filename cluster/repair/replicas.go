@@ -96,7 +96,7 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 		for _, m := range g.Members {
 			why := m.Missing()
 			if why == "" && f.Fate(m.Drive) == upkeep.Lost {
-				why = "the drive was given up"
+				why = "drive was marked as lost"
 			}
 			if m.Voter && why != "" {
 				missing = append(missing, missingReplica{m, g.Group, why})

@@ -176,7 +176,7 @@ func TestLostDriveWithoutSpareReadsNothing(t *testing.T) {
 		w, c := newCrowd(t, 5000)
 		w.lose(w.drives[0])
 		if w.looks(1); c.asked.Load() > 17 {
-			t.Errorf("%d queries in one look", c.asked.Load())
+			t.Errorf("%d queries in one iteration", c.asked.Load())
 		}
 		w.looks(1)
 		if st := w.repair.Stats(); c.read() != 0 || len(c.queue) != 0 || st.Queued != 5000 || w.repair.Idle() {
@@ -203,7 +203,7 @@ func TestStuckDataIsReadPerReport(t *testing.T) {
 			w.clock.pass(maxDelay)
 		}
 		if n, st := other.Calls(nodetest.Verify)-before, w.repair.Stats(); n != 0 || st.Rebuilt != want+1 {
-			t.Fatalf("%d reads in vain, %d shards rebuilt", n, st.Rebuilt)
+			t.Fatalf("%d unnecessary reads, %d shards rebuilt", n, st.Rebuilt)
 		}
 	}
 }
@@ -254,7 +254,7 @@ func TestLongQueueIsWorkedInTurns(t *testing.T) {
 		w.repair.cfg.Groups.(*groups).quiet = true
 		w.looks(1)
 		if left, said := len(c.queue), int(w.repair.Stats().Queued); left < 50 || said < left-5 || said > left+5 {
-			t.Fatalf("%d are left after a look, and %d are said to be", left, said)
+			t.Fatalf("%d entries are left after one iteration, but the estimate is %d", left, said)
 		}
 		must(t, w.repair.keeper().QueueRepair(t.Context(), 1, [][]byte{c.records[0].DataId}))
 		if w.looks(8); len(c.queue) != 0 || c.read() != 101 || !w.repair.Idle() {
@@ -375,7 +375,7 @@ func TestSweepNeedsNoWholePass(t *testing.T) {
 		}
 		for s, at := range d.deleted {
 			if waited := at.Sub(d.listed[s]); waited < sweepInterval {
-				t.Errorf("deleted %s after the first question", waited)
+				t.Errorf("deleted only %s after the first check", waited)
 			}
 		}
 	})

@@ -198,7 +198,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 		at.DueMs, at.Failed = 0, !r.scrubMetadata(ctx)
 		at.Share = r.share()
 	} else {
-		r.cfg.Logger.Info("going on with the scrub that a restart interrupted", "group", at.Group, "deep", at.Deep)
+		r.cfg.Logger.Info("resuming scrub after restart", "group", at.Group, "deep", at.Deep)
 	}
 	for n, group := range at.Share {
 		if group < at.Group {
@@ -215,7 +215,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 			return false
 		} else if err != nil {
 			at.Failed = true
-			r.cfg.Logger.Warn("the scrub of a metadata group failed; it is repeated soon", "group", group, "error", err)
+			r.cfg.Logger.Warn("scrub of a metadata group failed; retrying soon", "group", group, "error", err)
 		}
 	}
 	if ctx.Err() != nil {
@@ -227,7 +227,7 @@ func (r *Repairer) scrubFrom(ctx context.Context, at *scrubPosition) bool {
 	whole := !at.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.count(func(s *Stats) { s.Incomplete = !whole })
 	if !whole {
-		r.cfg.Logger.Warn("scrub ended, but not everything could be read; it is repeated soon", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
+		r.cfg.Logger.Warn("scrub could not read all data; retrying soon", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
 		return false
 	}
 	r.count(func(s *Stats) {
@@ -275,7 +275,7 @@ func (r *Repairer) scrubMetadata(ctx context.Context) (whole bool) {
 		if err := r.cfg.ScrubDrive(ctx, d); err != nil && ctx.Err() == nil {
 			whole = false
 			r.count(func(st *Stats) { st.Damaged++ })
-			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk. The next scrub tries again", "drive", d, "error", err)
+			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk (the next scrub will retry)", "drive", d, "error", err)
 		}
 	}
 	return whole
@@ -384,7 +384,7 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 	)
 	for d != nil {
 		if ref, err = upkeep.RefOf(d); err != nil {
-			r.cfg.Logger.Error("a data record makes no sense", "data", fmt.Sprintf("%x", d.DataId), "error", err)
+			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", d.DataId), "error", err)
 			return true, true
 		}
 		if found, err = r.check(ctx, ref); ctx.Err() != nil {
@@ -426,6 +426,6 @@ func (r *Repairer) scrubData(ctx context.Context, d *metapb.DataRecord) (whole, 
 // reportInconsistent marks data with inconsistent shards as suspect for readers, and logs an error.
 func (r *Repairer) undecided(data id.Data, err error) {
 	r.cfg.Doubt(data)
-	r.cfg.Logger.Error("shards were stored with wrong bytes, and the others are too few to tell which; \"holdfast admin scrub start --deep\", or reading the object with its key, decides",
+	r.cfg.Logger.Error("shards are inconsistent and too few remain to identify the corrupt ones; run \"holdfast admin scrub start --deep\" or read the object with its key",
 		"data", data, "error", err)
 }

@@ -19,7 +19,7 @@ func TestEveryGroupIsScrubbedBySomebody(t *testing.T) {
 			}
 		}
 		if len(seen) != int(w.meta.Groups()) {
-			t.Errorf("node %d knows it late: of %d groups, only %v are scrubbed", late, w.meta.Groups(), seen)
+			t.Errorf("node %d has a stale view: of %d groups, only %v are scrubbed", late, w.meta.Groups(), seen)
 		}
 	}
 }

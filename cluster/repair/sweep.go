@@ -73,14 +73,14 @@ func (r *Repairer) sweep(ctx context.Context, before map[suspect]struct{}) map[s
 			}
 		}
 		if err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("orphans wait for the next round of the sweep", "drive", key.drive, "group", key.group, "error", err)
+			r.cfg.Logger.Debug("cannot delete orphan shards; retrying in the next sweep round", "drive", key.drive, "group", key.group, "error", err)
 		}
 	}
 	local := r.cfg.Local()
 	for _, drive := range local {
 		d := drive.Status().ID
 		if err := r.walk(ctx, d, sweepRound/time.Duration(len(local)), found); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("the orphan sweep of a drive goes on in the next round", "drive", d, "error", err)
+			r.cfg.Logger.Debug("orphan sweep of a drive failed; resuming in the next round", "drive", d, "error", err)
 		}
 	}
 	return found

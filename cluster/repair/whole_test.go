@@ -17,7 +17,7 @@ func TestADeepScrubThatCouldNotReadObjectsIsIncomplete(t *testing.T) {
 		return Objects{Unread: 1}, nil
 	}
 	if whole := w.repair.scrub(t.Context(), true); whole || !w.repair.Stats().Incomplete {
-		t.Errorf("it says that it was complete: %+v", w.repair.Stats())
+		t.Errorf("scrub was reported as complete: %+v", w.repair.Stats())
 	}
 }
 
@@ -35,6 +35,6 @@ func TestAShardThatWasNotComparedIsNotCalledRead(t *testing.T) {
 	w.routes.Add(older{w.drives[5]})
 	w.repair.scrub(t.Context(), false)
 	if st := w.repair.Stats(); st.Wrong == 0 && st.Unread == 0 {
-		t.Errorf("a complete scrub without a finding: %+v", st)
+		t.Errorf("scrub completed without findings: %+v", st)
 	}
 }

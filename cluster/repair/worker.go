@@ -37,7 +37,7 @@ func (r *Repairer) workLoop(ctx context.Context) {
 func (r *Repairer) look(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
-			r.cfg.Logger.Debug("queueing damaged shards failed and is tried again", "group", g, "error", err)
+			r.cfg.Logger.Debug("cannot queue corrupt shards for repair; retrying", "group", g, "error", err)
 		}
 	}
 	r.recall()
@@ -46,7 +46,7 @@ func (r *Repairer) look(ctx context.Context) {
 	for _, g := range r.led() {
 		n, err := r.nothing.look(r.cfg.Groups, g, func() (int64, error) { return r.work(ctx, g) })
 		if err != nil {
-			r.cfg.Logger.Debug("the repair queue of a group waits", "group", g, "error", err)
+			r.cfg.Logger.Debug("cannot process the repair queue of a group; retrying", "group", g, "error", err)
 		} else {
 			looked = append(looked, g)
 		}
@@ -82,8 +82,8 @@ func (r *Repairer) queueReports(ctx context.Context, group uint32) error {
 }
 
 var (
-	errNotLed   = errors.New("repair: the group is led elsewhere by now")
-	errTurnOver = errors.New("repair: the turn of the group is over")
+	errNotLed   = errors.New("repair: this node no longer leads the group")
+	errTurnOver = errors.New("repair: batch limit reached")
 )
 
 const (
@@ -245,15 +245,15 @@ func (r *Repairer) workOn(ctx context.Context, d *metapb.DataRecord) bool {
 }
 
 // errDataLost indicates that too few shards remain, and that no offline drive can supply more.
-var errLost = errors.New("repair: the data is lost")
+var errLost = errors.New("repair: data is lost")
 
 // errNoTargetDrive indicates that no drive can receive the missing shards. All other shards are
 // intact.
-var errStuck = errors.New("repair: the data waits for a drive")
+var errStuck = errors.New("repair: no drive is available for the missing shards")
 
 // errAwaitingVerification indicates that a rebuild could not be verified, and is waiting for a
 // drive that has another shard.
-var errAwaited = errors.New("repair: the data waits for a comparison")
+var errAwaited = errors.New("repair: waiting for another shard to verify the rebuild")
 
 // shardsWithoutDrive returns the indexes of the shards that have no drive or are on a lost drive.
 func (r *Repairer) lacking(ref fanout.Ref) (shards []int) {
@@ -322,7 +322,7 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 		return false, errLost
 	}
 	if r.outvoted(ref.Data, found.wrong) {
-		return false, fmt.Errorf("repair: %s has shards that were rebuilt unverified, and contradict those that were away: %w", ref.Data, erasure.ErrContradiction)
+		return false, fmt.Errorf("repair: %s has unverified rebuilt shards that are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrContradiction)
 	}
 	missing, to := r.destinations(ref, r.atOnce(ctx, ref, found.bad, len(found.silent)))
 	if len(missing) == 0 {
@@ -347,7 +347,7 @@ func (r *Repairer) repair(ctx context.Context, d *metapb.DataRecord) (whole bool
 		return false, err
 	}
 	if len(found.wrong) > 0 {
-		r.cfg.Logger.Error("rebuilt shards that had been stored with wrong bytes: they contradicted the others of their object", "data", ref.Data, "shards", found.wrong)
+		r.cfg.Logger.Error("rebuilt silently corrupted shards that were inconsistent with the rest of their object", "data", ref.Data, "shards", found.wrong)
 	}
 	r.count(func(s *Stats) { s.Rebuilt += int64(len(missing)) })
 	return len(missing) == len(found.bad) && len(found.silent) == 0, nil

@@ -71,7 +71,7 @@ func TestWrongBytesAreNoCompleteAnswer(t *testing.T) {
 			_, err = r.WriteTo(t.Context(), &out)
 			r.Close()
 			if err == nil && !bytes.Equal(out.Bytes(), body) {
-				t.Fatalf("%s: a complete answer with wrong bytes", key)
+				t.Fatalf("%s: read completed with corrupt data", key)
 			}
 			if err == nil {
 				break
@@ -135,7 +135,7 @@ func TestReaderWithItsKeyFindsTheRightShards(t *testing.T) {
 	must(t, err)
 	var out bytes.Buffer
 	if _, err := r.WriteTo(t.Context(), &out); !kind.Is(err, kind.Damaged) || !bytes.HasPrefix(body, out.Bytes()) {
-		t.Errorf("three wrong shards: %d bytes, %v", out.Len(), err)
+		t.Errorf("three corrupt shards: read %d bytes, err = %v", out.Len(), err)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestUndecidedDataIsNotForgotten(t *testing.T) {
 	w.forge(0, 2, 3)
 	w.repair.scrub(t.Context(), true)
 	if st := w.repair.Stats(); st.Undecided == 0 && st.Scrubs > 0 {
-		t.Errorf("a complete scrub without doubts, of objects %+v; %d shards unread", st.Objects, st.Unread)
+		t.Errorf("scrub completed without undecided data: objects %+v, %d shards unread", st.Objects, st.Unread)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestScrubThatRunsIsNotStartedAgain(t *testing.T) {
 	<-begun
 	w.repair.Scrub(false)
 	if w.repair.scrubs.wanted || len(w.repair.scrb) > 0 {
-		t.Error("a second scrub is wanted")
+		t.Error("a second scrub was scheduled")
 	}
 	close(goOn)
 	cancel()
@@ -193,7 +193,7 @@ func TestDeepScrubKeepsTheLimit(t *testing.T) {
 		}
 		shards, all := took(false), took(true)
 		if least := 4 * time.Second; all-shards < least || all-shards > 2*least {
-			t.Errorf("six drives at 1 MiB/s gave 30 MiB of objects in %s beside the %s for shards", all-shards, shards)
+			t.Errorf("reading 30 MiB of objects from six drives at 1 MiB/s took %s, plus %s for the shards", all-shards, shards)
 		}
 	})
 }

@@ -38,7 +38,7 @@ func TestSetStateFollowsTheTable(t *testing.T) {
 		}
 	}
 	if refused != 2 { // lost and retired drives cannot be drained
-		t.Errorf("%d changes are refused", refused)
+		t.Errorf("%d transitions were rejected, want 2", refused)
 	}
 }
 

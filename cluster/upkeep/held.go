@@ -74,7 +74,7 @@ func (h *Held) Do(ctx context.Context, on func() []id.Drive, work func(context.C
 		<-ended
 		h.count(drives, -1)
 	})
-	return kind.Wrap(kind.Timeout, ctx.Err(), "upkeep: held by %s", drives)
+	return kind.Wrap(kind.Timeout, ctx.Err(), "shardmove: operation is blocked on drives %s", drives)
 }
 
 func (h *Held) count(drives []id.Drive, n int) {
@@ -94,7 +94,7 @@ func (h *Held) count(drives []id.Drive, n int) {
 // drive is hung.
 func (h *Held) Call(ctx context.Context, d id.Drive, limit time.Duration, work func(context.Context) error) error {
 	if h.By(d) {
-		return kind.New(kind.Unavailable, "upkeep: drive %s holds what it was asked before", d)
+		return kind.New(kind.Unavailable, "shardmove: drive %s is still blocked on an earlier operation", d)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

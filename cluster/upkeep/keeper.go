@@ -58,7 +58,7 @@ func (k Keeper) QueueRepair(ctx context.Context, group uint32, ids [][]byte) err
 func (k Keeper) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, error) {
 	drive, ok := k.Drives.Drive(d)
 	if !ok {
-		return node.Spec{}, kind.New(kind.Unavailable, "upkeep: drive %s is unreachable", d)
+		return node.Spec{}, kind.New(kind.Unavailable, "shardmove: drive %s is unreachable", d)
 	}
 	var have node.Spec
 	err := k.Held.Call(ctx, d, Patience(0), func(ctx context.Context) (err error) {
@@ -75,7 +75,7 @@ func (k Keeper) Stat(ctx context.Context, d id.Drive, s node.Shard) (node.Spec, 
 // queriedAt.
 func (k Keeper) Delete(ctx context.Context, group uint32, asked time.Time, shards map[id.Drive][]node.Shard) error {
 	if k.Now().Sub(asked) > staleAnswer {
-		return kind.New(kind.Timeout, "upkeep: the answer of group %d is too old to delete by", group)
+		return kind.New(kind.Timeout, "shardmove: response from group %d is too old to delete shards safely", group)
 	}
 	err := k.Held.DeleteShards(ctx, k.Drives, shards)
 	for on, deleted := range shards {
@@ -100,7 +100,7 @@ func (k Keeper) recheck(ctx context.Context, group uint32, on id.Drive, deleted 
 		}
 	}
 	if len(missing) > 0 {
-		k.Logger.Warn("shards were moved back to a drive while they were deleted there; rebuilding them", "group", group, "drive", on, "shards", len(missing))
+		k.Logger.Warn("shards were moved back to a drive during their deletion; rebuilding them", "group", group, "drive", on, "shards", len(missing))
 	}
 	return k.QueueRepair(ctx, group, missing)
 }
@@ -130,7 +130,7 @@ func (k Keeper) SwapIn(ctx context.Context, ref fanout.Ref, moves []Move) (swapp
 	case !kind.Is(err, kind.Conflict): // the swap may have been applied
 		err = errors.Join(err, k.arrived(ctx, ref.Data, made))
 	}
-	return false, fmt.Errorf("upkeep: swap shards of %s: %w", ref.Data, err)
+	return false, fmt.Errorf("shardmove: swap shards of %s: %w", ref.Data, err)
 }
 
 // recheckSwapped checks that the shards just swapped in, one per drive, exist on the reachable

@@ -113,7 +113,7 @@ func RecordsOf(ctx context.Context, m Metadata, group uint32, shards []node.Shar
 		return nil, err
 	}
 	if len(a.Data) != len(ids) {
-		return nil, kind.New(kind.Damaged, "upkeep: group %d answered for %d data IDs of %d", group, len(a.Data), len(ids))
+		return nil, kind.New(kind.Damaged, "shardmove: group %d returned %d records for %d data IDs", group, len(a.Data), len(ids))
 	}
 	return a.Data, nil
 }
@@ -122,7 +122,7 @@ func RecordsOf(ctx context.Context, m Metadata, group uint32, shards []node.Shar
 func RefOf(d *metapb.DataRecord) (fanout.Ref, error) {
 	data, err := id.FromBytes[id.Data](d.DataId)
 	if err != nil {
-		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "a data record")
+		return fanout.Ref{}, kind.Wrap(kind.Damaged, err, "invalid data record")
 	}
 	return fanout.NewRef(data, d.Placement)
 }
@@ -134,7 +134,7 @@ func Named(ctx context.Context, m Metadata, group uint32, d id.Drive) (bool, err
 		q.GetScanData().Limit = 1
 		return q
 	}
-	found := errors.New("upkeep: a record names the drive") // stops the scan
+	found := errors.New("shardmove: drive is referenced by a record") // stops the scan
 	err := EachPage(ctx, m, group, one, func([]*metapb.DataRecord) error { return found })
 	if errors.Is(err, found) {
 		return true, nil

@@ -24,7 +24,7 @@ type asked struct {
 func (m *asked) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	m.n++
 	if s := q.GetScanData(); s.GetLook() == 0 || s.Look > lookSize {
-		return nil, fmt.Errorf("a query may look at %d records", s.GetLook())
+		return nil, fmt.Errorf("invalid limit on examined records: %d", s.GetLook())
 	}
 	if m.old {
 		q = proto.CloneOf(q)
@@ -61,11 +61,11 @@ func TestOneRecordAmongManyKeepsADrive(t *testing.T) {
 		m := &asked{Metadata: groups, old: row.old}
 		named, err := NamedAnywhere(t.Context(), m, row.drive, map[id.Drive]uint32{})
 		if err != nil || named != row.named || m.n != row.queries {
-			t.Errorf("drive %s, old leader %v: named is %v after %d queries, %v", row.drive, row.old, named, m.n, err)
+			t.Errorf("drive %s, old leader %v: referenced = %v after %d queries, err = %v", row.drive, row.old, named, m.n, err)
 		}
 	}
 	n, err := Each(t.Context(), &asked{Metadata: groups}, 2, ScanData(last), func(*metapb.DataRecord) error { return nil })
 	if n != 1 || err != nil {
-		t.Errorf("a walk finds %d records of the drive, %v", n, err)
+		t.Errorf("scan found %d records for the drive, want 1; err = %v", n, err)
 	}
 }

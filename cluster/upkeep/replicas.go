@@ -75,7 +75,7 @@ func MembersOf(groups []replica.GroupStatus) map[uint32][]id.Drive {
 func HasReplica(members map[uint32][]id.Drive, groups uint32, d id.Drive) (bool, error) {
 	for g := range groups + 1 {
 		if len(members[g]) == 0 {
-			return false, kind.New(kind.Unavailable, "group %d does not list its members", g)
+			return false, kind.New(kind.Unavailable, "members of group %d are unknown", g)
 		}
 		if slices.Contains(members[g], d) {
 			return true, nil

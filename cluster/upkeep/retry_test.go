@@ -34,10 +34,10 @@ func TestWalkRetriesFailedPages(t *testing.T) {
 		deadline, waits bool
 		records         int64
 	}{
-		"twice each": {flaky{first: 1, times: 2}, false, true, 5},
-		"for good":   {flaky{first: 2, times: 100}, false, true, 2},
-		"at once":    {flaky{times: 1}, false, false, 0},
-		"in a hurry": {flaky{first: 2, times: 1}, true, false, 2},
+		"each page fails twice": {flaky{first: 1, times: 2}, false, true, 5},
+		"permanent failure":     {flaky{first: 2, times: 100}, false, true, 2},
+		"first page fails":      {flaky{times: 1}, false, false, 0},
+		"with deadline":         {flaky{first: 2, times: 1}, true, false, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, begin := t.Context(), time.Now()

@@ -35,19 +35,19 @@ func TestWhatIsReadAgainIsFetchedOnce(t *testing.T) {
 	}
 	before := r.reads()
 	if got, err := r.get(ref, tiny/2, tiny/4); err != nil || !bytes.Equal(got, data[tiny/2:tiny/2+tiny/4]) || !slices.Equal(r.reads(), before) {
-		t.Errorf("a range of what is kept: error %v, or wrong, or fetched", err)
+		t.Errorf("range read of cached data failed, returned wrong bytes or accessed a drive: %v", err)
 	}
 	if !r.drive(ref.Drives[0]).Flip(shardOf(ref, 0), 1, 7) {
-		t.Fatal("no flip")
+		t.Fatal("cannot flip a byte")
 	}
 	before = r.reads()
 	if bad, err := r.f.Check(t.Context(), ref, true); err != nil || len(bad) != 1 || bad[0] != 0 {
-		t.Errorf("a damaged shard whose blocks are kept: found %v, %v", bad, err)
+		t.Errorf("check of a cached corrupt shard: found %v, %v", bad, err)
 	}
 	if err := r.f.Rebuild(t.Context(), ref, []int{5}, []id.Drive{ref.Drives[5]}); err != nil {
 		t.Error(err)
 	}
 	if now := r.reads(); now[2] != before[2]+3 {
-		t.Errorf("a rebuild read %d of 3 blocks from a drive elsewhere", now[2]-before[2])
+		t.Errorf("the rebuild read %d of 3 blocks from a remote drive", now[2]-before[2])
 	}
 }

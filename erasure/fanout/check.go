@@ -25,11 +25,11 @@ func Sketches(ref Ref, compare bool) []*sketch.Sketch {
 func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) error {
 	name := ref.Drives[i]
 	if name.IsZero() {
-		return kind.New(kind.NotFound, "never written")
+		return kind.New(kind.NotFound, "shard was never written")
 	}
 	drive, ok := f.cfg.Drives.Drive(name)
 	if !ok {
-		return kind.New(kind.Unavailable, "no way to the drive")
+		return kind.New(kind.Unavailable, "drive is unreachable")
 	}
 	want := ref.Layout.Spec(ref.Data, i)
 	have, err := drive.Stat(ctx, want.Shard)
@@ -37,7 +37,7 @@ func (f *Fanout) Look(ctx context.Context, ref Ref, i int, to *sketch.Sketch) er
 		return err
 	}
 	if have != want {
-		return kind.New(kind.Damaged, "its geometry is another")
+		return kind.New(kind.Damaged, "shard geometry mismatch: got %+v, want %+v", have, want)
 	}
 	if to == nil {
 		return nil

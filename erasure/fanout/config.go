@@ -90,7 +90,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Drives == nil {
-		return fmt.Errorf("fanout: Config needs Drives")
+		return fmt.Errorf("fanout: Config.Drives is required")
 	}
 	c.maxPutBytes = cmp.Or(c.maxPutBytes, 512<<20)
 	c.maxGetBytes = cmp.Or(c.maxGetBytes, 512<<20)
@@ -152,7 +152,7 @@ type Ref struct {
 func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 	layout, err := erasure.FromProto(p.GetLayout())
 	if err != nil {
-		return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: the placement of %s", data)
+		return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: invalid placement for %s", data)
 	}
 	ref := Ref{Data: data, Layout: layout, Drives: make([]id.Drive, len(p.GetDrives()))}
 	for i, b := range p.GetDrives() {
@@ -160,7 +160,7 @@ func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 			continue
 		}
 		if ref.Drives[i], err = id.FromBytes[id.Drive](b); err != nil {
-			return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: drive %d of %s", i, data)
+			return Ref{}, kind.Wrap(kind.Damaged, err, "fanout: invalid drive ID for shard %d of %s", i, data)
 		}
 	}
 	return ref, ref.validate()
@@ -168,10 +168,10 @@ func NewRef(data id.Data, p *metapb.Placement) (Ref, error) {
 
 func (r *Ref) validate() error {
 	if err := r.Layout.Validate(); err != nil {
-		return kind.Wrap(kind.Damaged, err, "fanout: the placement of %s", r.Data)
+		return kind.Wrap(kind.Damaged, err, "fanout: invalid placement for %s", r.Data)
 	}
 	if len(r.Drives) != r.Layout.Shards() {
-		return kind.New(kind.Damaged, "fanout: the placement of %s names %d drives for %s", r.Data, len(r.Drives), r.Layout.Scheme)
+		return kind.New(kind.Damaged, "fanout: placement for %s has %d drives, which does not match scheme %s", r.Data, len(r.Drives), r.Layout.Scheme)
 	}
 	return nil
 }

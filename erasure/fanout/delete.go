@@ -29,7 +29,7 @@ func (f *Fanout) Discard(ctx context.Context, data id.Data, drives []id.Drive) {
 
 func (f *Fanout) discard(ctx context.Context, data id.Data, drives []id.Drive) {
 	if err := f.Delete(ctx, data, drives); err != nil {
-		f.cfg.Logger.Warn("shards of a failed write were not all deleted; the orphan sweep will", "data", data, "error", err)
+		f.cfg.Logger.Warn("cannot delete all shards of a failed write; leaving them to the orphan sweep", "data", data, "error", err)
 	}
 }
 
@@ -63,7 +63,7 @@ func (f *Fanout) Delete(ctx context.Context, data id.Data, drives []id.Drive) er
 		}
 		drive, ok := f.cfg.Drives.Drive(name)
 		if !ok {
-			errs[i] = kind.New(kind.Unavailable, "drive %s: no way to it", name)
+			errs[i] = kind.New(kind.Unavailable, "drive %s is unreachable", name)
 			continue
 		}
 		wg.Go(func() {

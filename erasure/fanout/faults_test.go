@@ -37,7 +37,7 @@ var errEIO = errors.New("input/output error")
 func shardHarm(name string, f func(d *nodetest.Drive, s node.Shard) bool) harm {
 	return harm{name, func(r *rig, ref Ref, i int) {
 		if !f(r.drive(ref.Drives[i]), shardOf(ref, i)) {
-			r.t.Fatalf("%s did nothing to shard %d", name, i)
+			r.t.Fatalf("fault %s had no effect on shard %d", name, i)
 		}
 	}, true, true}
 }
@@ -81,7 +81,7 @@ func (r *rig) small(s erasure.Scheme, length int) PutSpec {
 func TestAnyMFaultsAreSurvived(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
-		t.Skip("many cases of what other tests do, too")
+		t.Skip("skipping exhaustive test in short mode")
 	}
 	scheme := erasure.Scheme{K: 4, M: 2}
 	stripe := tiny * scheme.K
@@ -108,7 +108,7 @@ func TestAnyMFaultsAreSurvived(t *testing.T) {
 func TestAnyMFaultsOfLargerSchemesAreSurvived(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
-		t.Skip("many cases of what other tests do, too")
+		t.Skip("skipping exhaustive test in short mode")
 	}
 	for _, scheme := range []erasure.Scheme{{K: 1, M: 2}, {K: 8, M: 3}, {K: 8, M: 4}, {K: 12, M: 4}} {
 		t.Run(scheme.String(), func(t *testing.T) {
@@ -167,7 +167,7 @@ func (r *rig) heal(what string, ref Ref, lasting map[int]bool, data []byte) {
 	var to []id.Drive
 	for _, i := range bad {
 		if !lasting[i] {
-			r.t.Fatalf("%s: Check blames shard %d", what, i)
+			r.t.Fatalf("%s: Check wrongly reported shard %d", what, i)
 		}
 		delete(lasting, i)
 		to = append(to, ref.Drives[i])
@@ -267,7 +267,7 @@ func TestADamagedBlockDoesNotCondemnItsShard(t *testing.T) {
 		r.drive(ref.Drives[5]).SetOut(true)
 		for n := range 6 {
 			if i := n % 5; !r.drive(ref.Drives[i]).Flip(shardOf(ref, i), n, n) {
-				t.Fatal("no flip")
+				t.Fatal("cannot flip a byte")
 			}
 		}
 		r.mustGet(ref, data)
@@ -283,7 +283,7 @@ func TestEveryFlippedByteIsSeen(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("many cases of what other tests do, too")
+		t.Skip("skipping exhaustive test in short mode")
 	}
 	scheme := erasure.Scheme{K: 4, M: 2}
 	r := newRig(t, 6, nil)
@@ -296,7 +296,7 @@ func TestEveryFlippedByteIsSeen(t *testing.T) {
 		for b := range ref.Layout.Stripes() {
 			for off := range 512 {
 				if !d.Flip(shardOf(ref, i), b, off) {
-					t.Fatal("no flip")
+					t.Fatal("cannot flip a byte")
 				}
 				r.mustGet(ref, data)
 				if bad, err := r.f.Check(context.Background(), ref, true); err != nil || len(bad) != 1 || bad[0] != i {

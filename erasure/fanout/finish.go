@@ -187,6 +187,6 @@ func (f *Fanout) withdraw(ctx context.Context, drive node.Drive, s node.Shard) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if err := drive.Delete(ctx, []node.Shard{s}); err != nil {
-		f.cfg.Logger.Warn("a shard of no use was not deleted; the orphan sweep will", "shard", s, "error", err)
+		f.cfg.Logger.Warn("cannot delete an unused shard; leaving it to the orphan sweep", "shard", s, "error", err)
 	}
 }

@@ -365,7 +365,7 @@ func (st *gather) decode(blocks [][]byte, missing []bool) error {
 		}
 	}
 	if err := g.codec.Reconstruct(blocks, missing); err != nil {
-		return kind.Wrap(kind.Damaged, err, "fanout: stripe %d of %s", st.n, g.ref.Data)
+		return kind.Wrap(kind.Damaged, err, "fanout: decode stripe %d of %s", st.n, g.ref.Data)
 	}
 	for i := range missing {
 		if missing[i] {

@@ -46,7 +46,7 @@ func (f *Fanout) Get(ctx context.Context, ref Ref, off, n int64, sink func(b []b
 		return err
 	}
 	if off < 0 || n < 0 || off > ref.Layout.Length-n {
-		return kind.New(kind.InvalidRange, "fanout: read %s: no bytes [%d, %d+%d) in %d", ref.Data, off, off, n, ref.Layout.Length)
+		return kind.New(kind.InvalidRange, "fanout: read %s: range [%d, %d+%d) is invalid for length %d", ref.Data, off, off, n, ref.Layout.Length)
 	}
 	if n == 0 {
 		return nil

@@ -154,7 +154,7 @@ func TestASlowDriveIsHedged(t *testing.T) {
 			t.Errorf("the worst read took %v, a healthy one %v", worst, healthy)
 		}
 		if s := r.f.Stats(); s.Hedged > 30 {
-			t.Errorf("a drive known to be slow was waited for again and again: %+v", s)
+			t.Errorf("too many hedged reads for a drive known to be slow: %+v", s)
 		}
 		r.drives[1].Slow(nodetest.Read, time.Millisecond)
 		for range 800 {
@@ -163,7 +163,7 @@ func TestASlowDriveIsHedged(t *testing.T) {
 		before := r.reads()[1]
 		r.mustGet(ref, data)
 		if n := r.reads()[1] - before; n != 20 {
-			t.Errorf("a drive that recovered is asked for %d of 20 blocks", n)
+			t.Errorf("a recovered drive served %d of 20 blocks", n)
 		}
 		r.f.Close()
 	})

@@ -79,7 +79,7 @@ func TestADriveKnownAsSlowCostsNothing(t *testing.T) {
 			}
 		}
 		if n := r.reads()[1] - before; n != 3 {
-			t.Errorf("the slow drive was looked at %d times", n)
+			t.Errorf("the slow drive was probed %d times, want 3", n)
 		}
 		r.f.Close()
 	})
@@ -104,7 +104,7 @@ func TestAReadIsLateBesideQuickOnes(t *testing.T) {
 		all(time.Millisecond)
 		r.drives[2].Slow(nodetest.Read, 10*time.Second)
 		if took := r.timed(func() { r.mustGet(ref, data) }); took > 15*time.Millisecond {
-			t.Errorf("one drive of six hangs, the others take a millisecond, a read %v", took)
+			t.Errorf("with one hung drive and five at 1 ms, a read took %v", took)
 		}
 		r.f.Close()
 	})

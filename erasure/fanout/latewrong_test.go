@@ -14,7 +14,7 @@ import (
 // is back during the repair. Using it as a source would produce consistent corrupt shards that
 // outvote an intact one.
 func TestMendUsesOnlyVerifiedShards(t *testing.T) {
-	for what, gone := range map[string][]int{"all right ones can be read": nil, "a right one is away meanwhile": {3}} {
+	for what, gone := range map[string][]int{"all intact shards are readable": nil, "an intact shard is offline": {3}} {
 		r := newRig(t, 4, nil)
 		data := randomBytes(2*tiny, 1)
 		ref := r.put(r.small(erasure.Scheme{K: 2, M: 2}, len(data)), data)
@@ -37,7 +37,7 @@ func TestMendUsesOnlyVerifiedShards(t *testing.T) {
 
 		bad, err := r.f.Check(t.Context(), ref, true)
 		if want := []int{0}; len(gone) == 0 && !slices.Equal(bad, want) {
-			t.Errorf("%s: the comparison accuses %v, error %v, want %v", what, bad, err, want)
+			t.Errorf("%s: Check reported %v, error %v, want %v", what, bad, err, want)
 		}
 		if len(bad) > 0 { // as the repair worker would
 			if err := r.f.Rebuild(t.Context(), ref, bad, ref.Drives[bad[0]:bad[0]+1]); err != nil {
@@ -61,6 +61,6 @@ func (r *rig) verdict(ref Ref, data []byte) Verdict {
 			return v
 		}
 	}
-	r.t.Fatal("no combination of shards has the data any more")
+	r.t.Fatal("no combination of shards decodes to the original data")
 	return Verdict{}
 }

@@ -27,7 +27,7 @@ func TestEveryBlockSizeHasABuffer(t *testing.T) {
 		b := p.get(size)
 		buf := (*b)[:size]
 		if !node.Aligned(buf) {
-			t.Errorf("%d bytes: not aligned, or no room for a trailer", size)
+			t.Errorf("%d bytes: buffer is not aligned or has no space for a trailer", size)
 		}
 		if int64(cap(buf)) != blockBytes(size) {
 			t.Errorf("%d bytes: %d are charged for %d", size, blockBytes(size), cap(buf))
@@ -50,13 +50,13 @@ func TestBlocksAreLongWhileFewWrite(t *testing.T) {
 	r := newRig(t, 6, func(c *Config) { c.aheadBytes = 3 * each })
 	for n, want := range []int{long, long, long, short, short} {
 		if got := r.f.BlockLen(scheme42); got != want {
-			t.Errorf("%d writes are under way: blocks of %d bytes, want %d", n, got, want)
+			t.Errorf("%d writes in progress: blocks of %d bytes, want %d", n, got, want)
 		}
 		r.f.puts.Force(each)
 	}
 	r.f.puts.Release(5 * each)
 	if got := r.f.BlockLen(scheme42); got != long {
-		t.Errorf("all have ended: blocks of %d bytes, want %d", got, long)
+		t.Errorf("no writes in progress: blocks of %d bytes, want %d", got, long)
 	}
 }
 

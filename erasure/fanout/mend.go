@@ -55,7 +55,7 @@ func (f *Fanout) Mend(ref Ref, stripes map[int]Verdict) {
 		slices.Sort(wrong)
 		for _, i := range slices.Compact(wrong) {
 			if err := f.mendShard(ref, i, stripes); err != nil {
-				f.cfg.Logger.Warn("a shard with wrong bytes could not be put right; the next reader tries again", "data", ref.Data, "shard", i, "error", err)
+				f.cfg.Logger.Warn("cannot repair a silently corrupted shard; the next read will retry", "data", ref.Data, "shard", i, "error", err)
 			}
 		}
 	})
@@ -74,7 +74,7 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 			// makes the repair worker compare the shards again
 			f.cfg.OnDamage(ref.Layout.Spec(ref.Data, i).Shard, ref.Drives[i], ErrMended)
 			f.stats.mended.Add(1)
-			f.cfg.Logger.Info("put a shard right that was stored with wrong bytes", "data", ref.Data, "shard", i)
+			f.cfg.Logger.Info("repaired a silently corrupted shard", "data", ref.Data, "shard", i)
 		}
 		ended <- err
 	})
@@ -94,23 +94,23 @@ func (f *Fanout) mendShard(ref Ref, i int, stripes map[int]Verdict) error {
 	stuck.Add(1)
 	f.background.Go(func() {
 		if err := <-ended; err != nil {
-			f.cfg.Logger.Debug("a drive that hung has refused a shard that was to be put right", "data", ref.Data, "shard", i, "error", err)
+			f.cfg.Logger.Debug("read repair failed on a drive that was hung", "data", ref.Data, "shard", i, "error", err)
 		}
 		stuck.Add(-1)
 	})
-	return kind.New(kind.Timeout, "fanout: drive %s hangs", ref.Drives[i])
+	return kind.New(kind.Timeout, "fanout: drive %s is not responding", ref.Drives[i])
 }
 
 // ErrReadRepaired is passed to Config.OnDamage after a read repair, so that the data is checked
 // again.
-var ErrMended = errors.New("it was stored with wrong bytes, and has just been put right")
+var ErrMended = errors.New("shard was silently corrupted and has just been repaired")
 
 // rewriteShard rewrites shard i, replacing the blocks that are marked as corrupt in stripes or that
 // fail their checksum.
 func (f *Fanout) correct(ctx context.Context, ref Ref, i int, stripes map[int]Verdict) error {
 	drive, ok := f.cfg.Drives.Drive(ref.Drives[i])
 	if !ok || f.health.of(ref.Drives[i]).stuck.Load() > 0 {
-		return kind.New(kind.Unavailable, "fanout: drive %s cannot be reached", ref.Drives[i])
+		return kind.New(kind.Unavailable, "fanout: drive %s is unreachable", ref.Drives[i])
 	}
 	spec := ref.Layout.Spec(ref.Data, i)
 	w, err := drive.Create(ctx, spec)
@@ -158,7 +158,7 @@ func (f *Fanout) right(ctx context.Context, ref Ref, n, i int, right []int) ([]b
 	want := make([]bool, len(s.blocks))
 	want[i] = true
 	if err := s.codec.Reconstruct(s.blocks, want); err != nil {
-		return nil, kind.Wrap(kind.Unavailable, err, "fanout: stripe %d of %s", n, ref.Data)
+		return nil, kind.Wrap(kind.Unavailable, err, "fanout: decode stripe %d of %s", n, ref.Data)
 	}
 	return append(node.AllocBlock(0), s.blocks[i]...), nil
 }

@@ -40,10 +40,10 @@ func (s *PutSpec) validate() (erasure.Layout, error) {
 		return l, fmt.Errorf("fanout: put: %w", err)
 	}
 	if len(s.Drives) != s.Scheme.Shards() {
-		return l, fmt.Errorf("fanout: put: %d drives for %s", len(s.Drives), s.Scheme)
+		return l, fmt.Errorf("fanout: put: %d drives do not match scheme %s", len(s.Drives), s.Scheme)
 	}
 	if s.Margin < min(1, s.Scheme.M) || s.Margin > s.Scheme.M {
-		return l, fmt.Errorf("fanout: put: a margin of %d for %s", s.Margin, s.Scheme)
+		return l, fmt.Errorf("fanout: put: invalid margin %d for scheme %s", s.Margin, s.Scheme)
 	}
 	return l, nil
 }
@@ -200,7 +200,7 @@ func (p *put) stream(ctx context.Context, src io.Reader) error {
 	return nil
 }
 
-func bodyError(err error) error { return fmt.Errorf("fanout: read the data: %w", err) }
+func bodyError(err error) error { return fmt.Errorf("fanout: read source data: %w", err) }
 
 func (p *put) startShards() {
 	p.f.background.Add(len(p.shards))
@@ -282,7 +282,7 @@ func (p *put) find(n int) *stripe {
 			return st
 		}
 	}
-	panic("fanout: a stripe was taken back while it was needed")
+	panic("fanout: stripe was reused while still in use")
 }
 
 func (p *put) notify() {

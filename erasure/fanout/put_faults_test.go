@@ -80,11 +80,11 @@ func checkOutcome(t *testing.T, r *rig, what string, spec PutSpec, data []byte, 
 		if name.IsZero() {
 			zero++
 		} else if _, err := r.drive(name).Stat(context.Background(), node.Shard{Data: spec.Data, Index: uint8(i)}); err != nil {
-			t.Fatalf("%s: shard %d is said to be on %s: %v", what, i, name, err)
+			t.Fatalf("%s: shard %d was reported on drive %s: %v", what, i, name, err)
 		}
 	}
 	if zero != missing || r.census() != spec.Scheme.Shards()-missing {
-		t.Fatalf("%s: %d shards are said to be missing, %d are there", what, zero, r.census())
+		t.Fatalf("%s: %d shards were reported missing, %d exist", what, zero, r.census())
 	}
 	r.mustGet(spec.ref(drives), data)
 }
@@ -120,7 +120,7 @@ func TestAPutIsDurableBeforeItReturns(t *testing.T) {
 			}
 			r.f.Close()
 			if n := r.census(); n != durable {
-				t.Errorf("%d shards on the drives, %d were named", n, durable)
+				t.Errorf("%d shards on the drives, %d were reported", n, durable)
 			}
 		})
 	}
@@ -203,7 +203,7 @@ func TestAFailedPutDoesNotWaitForADriveThatHangs(t *testing.T) {
 			t.Errorf("it took %v", took)
 		}
 		if n := r.census(); n != 1 {
-			t.Errorf("%d shards are left, one is held", n)
+			t.Errorf("%d shards are left, want only the one on the hung drive", n)
 		}
 		release()
 		r.f.Close()
@@ -284,7 +284,7 @@ func TestASlowDriveIsLeftBehind(t *testing.T) {
 					t.Errorf("op %d: took %v", op, took)
 				}
 				if !drives[1].IsZero() {
-					t.Errorf("op %d: shard 1 is said to be durable", op)
+					t.Errorf("op %d: shard 1 was reported as durable", op)
 				}
 				if !bytes.Equal(seen.Bytes(), data) {
 					t.Errorf("op %d: Inspect saw other bytes", op)
@@ -335,7 +335,7 @@ func TestAShardThatComesLateDoesNotTakeARepairedOneAway(t *testing.T) {
 		r.f.Close()
 		ref.Drives[1] = r.names[1]
 		if bad, err := other.Check(context.Background(), ref, false); len(bad) != 0 || err != nil {
-			t.Errorf("shards %v are not where the record says: %v", bad, err)
+			t.Errorf("shards %v are missing from their recorded drives: %v", bad, err)
 		}
 		other.Close()
 	})
@@ -402,7 +402,7 @@ func TestADriveThatHoldsWritesIsPassedOver(t *testing.T) {
 		}
 		drives, err := r.f.Put(context.Background(), r.small(scheme42, 100), bytes.NewReader(make([]byte, 100)))
 		if err != nil || drives[1] != r.names[1] {
-			t.Errorf("after it answered again: %v, %v", drives, err)
+			t.Errorf("after the drive recovered: %v, %v", drives, err)
 		}
 	})
 }
@@ -425,7 +425,7 @@ func TestASlowDriveDoesNotSetThePace(t *testing.T) {
 			t.Errorf("took %v", took)
 		}
 		if !ref.Drives[4].IsZero() {
-			t.Error("the slow drive's shard is said to be durable")
+			t.Error("the slow drive's shard was reported as durable")
 		}
 		r.f.Close()
 		r.mustGet(ref, data)
@@ -444,7 +444,7 @@ func TestAnEvenlySlowSystemLosesNoShard(t *testing.T) {
 		ref := r.put(r.small(scheme42, len(data)), data)
 		for i, d := range ref.Drives {
 			if d.IsZero() {
-				t.Errorf("shard %d was given up", i)
+				t.Errorf("shard %d was abandoned", i)
 			}
 		}
 	})

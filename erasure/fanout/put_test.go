@@ -11,7 +11,7 @@ import (
 func TestWhatWasPutIsGot(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("many cases of what other tests do, too")
+		t.Skip("skipping exhaustive test in short mode")
 	}
 	for _, s := range []erasure.Scheme{{K: 1}, {K: 1, M: 2}, {K: 4, M: 2}, {K: 3, M: 2}, {K: 8, M: 4}, {K: 16, M: 16}} {
 		r := newRig(t, s.Shards(), nil)

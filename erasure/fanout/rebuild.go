@@ -37,7 +37,7 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 		return err
 	}
 	if len(missing) != len(to) || len(missing) > ref.Layout.M {
-		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: %d shards of %s on %d drives", ref.Data, len(missing), ref.Layout.Scheme, len(to))
+		return kind.New(kind.InvalidArgument, "fanout: rebuild %s: invalid request for %d shards of scheme %s with %d target drives", ref.Data, len(missing), ref.Layout.Scheme, len(to))
 	}
 	if len(missing) == 0 {
 		return nil
@@ -50,7 +50,7 @@ func (f *Fanout) rebuild(ctx context.Context, ref Ref, missing []int, to []id.Dr
 	b := &rebuild{g: g, missing: missing, want: make([]bool, len(g.shards)), compared: compared}
 	for _, i := range missing {
 		if i < 0 || i >= len(g.shards) || b.want[i] {
-			return kind.New(kind.InvalidArgument, "fanout: rebuild %s: no shard %d, or twice", ref.Data, i)
+			return kind.New(kind.InvalidArgument, "fanout: rebuild %s: shard index %d is out of range or duplicated", ref.Data, i)
 		}
 		b.want[i] = true
 		if s := &g.shards[i]; !s.dead && !s.drive.Status().Out {
@@ -88,7 +88,7 @@ func (b *rebuild) create(ctx context.Context, to []id.Drive) error {
 	for j, i := range b.missing {
 		drive, ok := f.cfg.Drives.Drive(to[j])
 		if !ok || f.health.of(to[j]).stuck.Load() > 0 {
-			return kind.New(kind.Unavailable, "fanout: rebuild %s: drive %s cannot be reached", b.g.ref.Data, to[j])
+			return kind.New(kind.Unavailable, "fanout: rebuild %s: drive %s is unreachable", b.g.ref.Data, to[j])
 		}
 		w, err := drive.Create(ctx, b.g.shards[i].spec)
 		if err != nil {
@@ -142,7 +142,7 @@ func (b *rebuild) stripe(ctx context.Context, st *gather) error {
 	var err error
 	switch {
 	case check < 0 && b.compared:
-		err = kind.New(kind.Unavailable, "too few shards can be read to compare them")
+		err = kind.New(kind.Unavailable, "too few shards are readable to verify the rebuild")
 	case check < 0:
 		err = b.compareRemains(ctx, st, blocks)
 	case !bytes.Equal(blocks[check], checkBlock):
@@ -168,7 +168,7 @@ func (b *rebuild) compareRemains(ctx context.Context, st *gather, made [][]byte)
 		s, old := &b.g.shards[i], b.old[:st.size]
 		switch _, err := s.drive.ReadBlock(ctx, s.spec, st.n, 0, old); {
 		case err == nil && !bytes.Equal(old, made[i]):
-			return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "shard %d has another block than the others give", i)
+			return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "existing block of shard %d differs from the decoded block", i)
 		case err != nil && !kind.Is(err, kind.Damaged):
 			b.remains = slices.DeleteFunc(b.remains, func(j int) bool { return j == i })
 		}
@@ -202,11 +202,11 @@ func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 	}
 	g.mu.Unlock()
 	if have <= g.layout.K { // The blocks were inconsistent, and too few are readable now to identify the corrupt one.
-		return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "%d of %d blocks can be read", have, len(blocks))
+		return kind.Wrap(kind.Damaged, erasure.ErrContradiction, "only %d of %d blocks are readable", have, len(blocks))
 	}
 	wrong, err := g.codec.Judge(blocks)
 	if err != nil {
-		return kind.Wrap(kind.Damaged, err, "%d of %d blocks can be read", st.quota, len(blocks))
+		return kind.Wrap(kind.Damaged, err, "cannot identify the corrupt block with %d of %d blocks readable", st.quota, len(blocks))
 	}
 	for _, i := range wrong {
 		blocks[i] = nil
@@ -223,7 +223,7 @@ func (b *rebuild) dispute(ctx context.Context, n int, made [][]byte) error {
 
 // errInconsistentShard is reported for a shard that has valid checksums but is outvoted by the
 // other shards.
-var errOutvoted = errors.New("it was stored with wrong bytes: it contradicts the other shards")
+var errOutvoted = errors.New("silent corruption: shard is inconsistent with the other shards")
 
 func (b *rebuild) commit(ctx context.Context) error {
 	return b.all(func(j int) error { return b.writers[j].Commit(ctx) })

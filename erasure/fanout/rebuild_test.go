@@ -169,7 +169,7 @@ func TestImpossibleRebuildsAreRefused(t *testing.T) {
 		{[]int{0, 1, 2}, r.names[6:9]}, {[]int{1}, []id.Drive{{}}},
 	} {
 		if err := r.f.Rebuild(context.Background(), ref, c.missing, c.to); err == nil {
-			t.Errorf("%v onto %v was done", c.missing, c.to)
+			t.Errorf("rebuild of %v onto %v succeeded, want an error", c.missing, c.to)
 		}
 	}
 	if n := r.census(); n != 6 {

@@ -75,9 +75,9 @@ func (p *put) pick(s *shard) node.Drive {
 		drive, ok := p.f.cfg.Drives.Drive(want)
 		switch {
 		case !ok:
-			s.err = kind.New(kind.Unavailable, "drive %s: no way to it", want)
+			s.err = kind.New(kind.Unavailable, "drive %s is unreachable", want)
 		case int(health.stuck.Load()) >= maxStuck:
-			s.err = kind.New(kind.Unavailable, "drive %s: does not answer", want)
+			s.err = kind.New(kind.Unavailable, "drive %s is not responding", want)
 		default:
 			s.drive, s.health, s.pos, s.tried = want, health, 0, false
 			return drive
@@ -126,7 +126,7 @@ func (p *put) serve(i int, drive node.Drive) error {
 
 // errWriteFinished stops a shard goroutine after its write has finished. It is never returned to
 // the caller.
-var errOver = fmt.Errorf("fanout: the write is over")
+var errOver = fmt.Errorf("fanout: write has already finished")
 
 // borrowBlock waits until stripe n is encoded, and returns the block for shard i. It returns nil if
 // the shard should no longer be written. It does not return the stripe, which may be reused as soon
@@ -215,7 +215,7 @@ func (p *put) settle(i int, drive node.Drive, err error) bool {
 		return true
 	}
 	s.err = fmt.Errorf("drive %s: %w", s.drive, err)
-	p.f.cfg.Logger.Warn("a drive failed while a shard was written", "shard", p.shardName(i), "drive", s.drive, "error", err)
+	p.f.cfg.Logger.Warn("shard write failed on a drive", "shard", p.shardName(i), "drive", s.drive, "error", err)
 	if s.tried {
 		p.doubtful = append(p.doubtful, doubt{drive: drive, shard: p.shardName(i)})
 	}
@@ -287,12 +287,12 @@ func (p *put) abandon(match func(*shard) bool) {
 			continue
 		}
 		s.state = abandoned
-		s.err = kind.New(kind.Timeout, "drive %s: too slow", s.drive)
+		s.err = kind.New(kind.Timeout, "drive %s is too slow", s.drive)
 		p.f.stats.abandoned.Add(1)
 		if s.health != nil {
 			s.health.stuck.Add(1)
 		}
-		p.f.cfg.Logger.Warn("a slow drive was left behind", "shard", p.shardName(i), "drive", s.drive)
+		p.f.cfg.Logger.Warn("abandoned a shard write on a slow drive", "shard", p.shardName(i), "drive", s.drive)
 	}
 	p.work.Broadcast()
 }

@@ -185,7 +185,7 @@ func (g *get) shortage(stripe, have int) error {
 		}
 	}
 	if hope >= g.layout.K {
-		return kind.New(kind.Unavailable, "fanout: stripe %d of %s: %d of %d blocks can be reached", stripe, g.ref.Data, have, g.layout.K)
+		return kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", stripe, g.ref.Data, have, g.layout.K)
 	}
-	return kind.New(kind.Damaged, "fanout: stripe %d of %s: only %d of %d blocks are left", stripe, g.ref.Data, have, g.layout.K)
+	return kind.New(kind.Damaged, "fanout: stripe %d of %s: only %d of %d required blocks are intact", stripe, g.ref.Data, have, g.layout.K)
 }

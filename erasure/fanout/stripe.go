@@ -102,7 +102,7 @@ func readFull(src io.Reader, p []byte) error {
 	for len(p) > 0 {
 		n, err := src.Read(p)
 		if n < 0 || n > len(p) {
-			panic("fanout: a reader returned an impossible count")
+			panic("fanout: reader returned an invalid byte count")
 		}
 		p = p[n:]
 		switch {

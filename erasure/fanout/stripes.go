@@ -97,7 +97,7 @@ func (f *Fanout) ReadStripe(ctx context.Context, ref Ref, n int) (*Stripe, error
 		break
 	}
 	if here := bits.OnesCount32(s.here()); here < ref.Layout.K {
-		return nil, kind.New(kind.Unavailable, "fanout: stripe %d of %s: %d of %d blocks can be reached", n, ref.Data, here, ref.Layout.K)
+		return nil, kind.New(kind.Unavailable, "fanout: stripe %d of %s: only %d of %d required blocks are reachable", n, ref.Data, here, ref.Layout.K)
 	}
 	read = true
 	return s, nil

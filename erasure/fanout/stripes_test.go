@@ -74,7 +74,7 @@ func TestReadStripeCountsAsRead(t *testing.T) {
 		}()
 		time.Sleep(time.Hour)
 		if len(second) > 0 || r.f.Stats().GetBytes == 0 {
-			t.Errorf("two stripes are held in memory for one: %+v", r.f.Stats())
+			t.Errorf("two stripes are held although the budget allows one: %+v", r.f.Stats())
 		}
 		first.Lend()
 		if err := <-second; err != nil { // the first client never reads its data
@@ -85,7 +85,7 @@ func TestReadStripeCountsAsRead(t *testing.T) {
 		}
 		first.Close()
 		if st := r.f.Stats(); st.GetBytes != 0 || st.SlowBytes != 0 {
-			t.Errorf("memory is left: %+v", st)
+			t.Errorf("memory is still charged: %+v", st)
 		}
 	})
 }

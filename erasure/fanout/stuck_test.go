@@ -70,7 +70,7 @@ func TestReadsGoOnWhileADriveHangs(t *testing.T) {
 			r.mustGet(ref, data)
 		}
 		if r.drives[0].Calls(nodetest.Read) == before {
-			t.Error("the drive answers and is not read any more")
+			t.Error("the drive has recovered but is not being read")
 		}
 	})
 }
@@ -116,7 +116,7 @@ func TestADriveThatAnswersLateIsUsedAgain(t *testing.T) {
 			d.Fail(nodetest.Commit, nil, 0)
 		}
 		if ref := r.put(r.small(scheme42, len(data)), data); ref.Drives[0].IsZero() {
-			t.Error("a healthy drive is passed over")
+			t.Error("a healthy drive was skipped")
 		}
 	})
 }
