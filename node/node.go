@@ -1,8 +1,9 @@
-// Package node holds the words that everything which keeps or moves shards shares: what a shard
-// is, what a drive can do with it. The packages below it implement them: node/drive on a disk,
-// node/client and node/server across machines.
+// Package node defines shards and the Drive interface, which are shared by all code that stores or
+// transfers shards. Package node/drive implements the interface on a local disk, and node/client
+// and node/server expose it over the network.
 //
-// A node never sees plaintext, a bucket or a key: a shard is named by a data ID and an index.
+// A drive never sees plaintext, bucket names or keys. A shard is identified only by a data ID and
+// an index.
 package node
 
 import (
@@ -18,21 +19,22 @@ import (
 	"holdfast/node/sketch"
 )
 
-// Limits of a shard, asserted by every drive.
+// Shard limits, enforced by every drive.
 const (
-	// MaxShards is the largest k+m.
+	// MaxShards is the maximum number of shards (k+m) per data ID.
 	MaxShards = 32
-	// MaxBlockLen is the largest block of a shard in bytes: sixteen sealed chunks and some room.
+	// MaxBlockLen is the maximum block size in bytes. It fits 16 encrypted chunks with space to
+	// spare.
 	MaxBlockLen = 2 << 20
-	// BlockAlign is the alignment of address and capacity (bytes) with which a block can go to
-	// disk without being copied (O_DIRECT).
+	// BlockAlign is the address and capacity alignment, in bytes, that a buffer needs to be written
+	// with O_DIRECT without a copy.
 	BlockAlign = buffer.Align
-	// BlockTrailer is the room in bytes behind a block's payload that a drive fills with the
-	// block's number, its shard's name and the payload's checksum.
+	// BlockTrailer is the number of bytes reserved after a block's payload. The drive fills them
+	// with the block number, the shard ID and the payload checksum.
 	BlockTrailer = 64
 )
 
-// Shard names one of the k+m pieces of a data ID.
+// Shard identifies one of the k+m erasure-coded pieces of a data ID.
 type Shard struct {
 	Data  id.Data
 	Index uint8
@@ -40,16 +42,16 @@ type Shard struct {
 
 func (s Shard) String() string { return fmt.Sprintf("%s.%d", s.Data, s.Index) }
 
-// Spec is what a drive knows of a shard: its name and its geometry. A shard is a row of blocks;
-// each holds BlockLen bytes but the last, which may be shorter.
+// Spec describes the identity and geometry of a shard. A shard is a sequence of blocks of BlockLen
+// bytes each, except that the last block may be shorter.
 type Spec struct {
 	Shard
 	K, M     uint8
-	BlockLen uint32 // bytes of a full block
-	Length   uint64 // bytes of the whole shard: all blocks, without headers
+	BlockLen uint32 // size of a full block in bytes
+	Length   uint64 // total payload size in bytes, excluding headers
 }
 
-// Blocks is the number of blocks of the shard.
+// Blocks returns the number of blocks in the shard.
 func (s Spec) Blocks() int {
 	if s.Length == 0 {
 		return 0
@@ -57,7 +59,7 @@ func (s Spec) Blocks() int {
 	return int((s.Length + uint64(s.BlockLen) - 1) / uint64(s.BlockLen))
 }
 
-// BlockSize is the payload length of block n in bytes.
+// BlockSize returns the payload length of block n in bytes.
 func (s Spec) BlockSize(n int) int {
 	if n == s.Blocks()-1 {
 		return int(s.Length - uint64(n)*uint64(s.BlockLen))
@@ -65,67 +67,75 @@ func (s Spec) BlockSize(n int) int {
 	return int(s.BlockLen)
 }
 
-// Writer takes the blocks of one shard in order. It is used by one goroutine. Exactly one of
-// Commit and Abort ends it; Abort after Commit is a no-op.
+// Writer writes the blocks of one shard in order. It is not safe for concurrent use. The caller
+// must finish with Commit or Abort. Calling Abort after Commit is a no-op.
 type Writer interface {
-	// WriteBlock appends the next block. sum is its checksum (SumOf), made where the block was made: a drive refuses other bytes,
-	// and keeps the sum beside those that it takes. block belongs to the drive until the call returns; the BlockTrailer bytes behind
-	// len(block), if cap allows, are overwritten.
+	// WriteBlock appends the next block. sum must be the block's Checksum, computed when the block
+	// was encoded. The drive rejects a block that does not match sum, and stores sum with the
+	// block. The caller must not access block during the call. If its capacity allows, the
+	// BlockTrailer bytes after len(block) are overwritten.
 	WriteBlock(ctx context.Context, block []byte, sum uint64) error
-	// Commit makes the shard durable (fdatasync, directories included) and visible. A shard of
-	// the same name is replaced. If ctx ends first, the shard may still land: if no record names it, Delete or the sweep removes it.
+	// Commit makes the shard durable, including its directory entry, and then visible. It replaces
+	// any existing shard with the same ID. If ctx is done first, the shard may still be committed.
+	// An unreferenced shard is later removed by Delete or by the orphan sweep.
 	Commit(ctx context.Context) error
-	// Abort drops what was written.
+	// Abort discards the blocks written so far.
 	Abort()
 }
 
-// Drive keeps shards. Errors carry kind.NotFound (no such shard), kind.Damaged (a checksum is
-// wrong), kind.Full (reserve reached: reads and deletes go on) or kind.Unavailable (the drive is
-// out). Safe for concurrent use.
+// Drive stores shards. Implementations are safe for concurrent use. Errors have one of these kinds:
+//
+//   - kind.NotFound: the shard does not exist.
+//   - kind.Damaged: a checksum does not match.
+//   - kind.Full: only reserved space is left. Reads and deletes still work.
+//   - kind.Unavailable: the drive is offline.
 type Drive interface {
 	Create(ctx context.Context, spec Spec) (Writer, error)
-	// ReadBlock reads bytes [off, off+len(dst)) of block n into dst. The drive verifies the
-	// whole block's checksum before it answers. want is checked against what is stored, so that a
-	// stale or swapped shard is Damaged. sum is that of dst: of a whole block, it is the one that came with WriteBlock.
+	// ReadBlock reads bytes [off, off+len(dst)) of block n into dst, after verifying the checksum
+	// of the entire block. It returns kind.Damaged if the stored spec differs from want, which
+	// catches stale or swapped shards. sum is the checksum of dst. For a full block, it is the
+	// checksum that was passed to WriteBlock.
 	ReadBlock(ctx context.Context, want Spec, n, off int, dst []byte) (sum uint64, err error)
 	Stat(ctx context.Context, s Shard) (Spec, error)
-	// Verify reads the whole shard, checks everything, and sums it up in to, which may be nil.
+	// Verify reads the entire shard and verifies all of its checksums. If to is not nil, the
+	// shard's contents are added to that sketch.
 	Verify(ctx context.Context, s Shard, to *sketch.Sketch) error
-	// Delete removes shards; those which are not there are no error. Durable before it returns.
+	// Delete durably removes the given shards. Shards that do not exist are ignored.
 	Delete(ctx context.Context, shards []Shard) error
-	// List returns up to limit shards in ascending order after one.
+	// List returns up to limit shards that sort after the given shard, in ascending order.
 	List(ctx context.Context, after Shard, limit int) ([]Spec, error)
 	Status() Status
 }
 
-// Status is what a drive says of itself.
+// Status describes the health and capacity of a drive.
 type Status struct {
 	ID         id.Drive
 	Path       string
-	Out        bool   // an I/O error took it out, until the process starts again; or its disk hangs, until that goes on
-	Reason     string // why it is out or read-only
-	ReadOnly   bool   // the reserve is reached
+	Out        bool   // offline after an I/O error (until restart) or while the disk is hung
+	Reason     string // why the drive is offline or read-only
+	ReadOnly   bool   // only reserved space is left
 	TotalBytes int64
 	FreeBytes  int64
-	FileSystem uint64 // drives of a node with the same one share these bytes; 0 if that is not known
+	FileSystem uint64 // equal for drives on a node that share free space; 0 if unknown
 	// ReserveBytes is the part of FreeBytes that shards may not use; 0 if it is unknown.
 	ReserveBytes int64
-	Shards       int64 // number of shards in the index (approximate)
+	Shards       int64 // approximate number of shards in the index
 }
 
-// SumOf is the checksum that travels with a block, from where it was encoded to the drive and back to a reader.
+// Checksum returns the end-to-end checksum of a block, which accompanies it from the encoder to the
+// drive and back to the reader.
 func SumOf(block []byte) uint64 {
 	touch.Reads(block)
 	return xxh3.Hash(block)
 }
 
-// AllocBlock returns a buffer with len n whose address is a multiple of BlockAlign and whose
-// capacity is a multiple of it with at least BlockTrailer bytes behind n.
+// AllocBlock returns a buffer of length n whose address and capacity are multiples of BlockAlign.
+// It has at least BlockTrailer bytes of spare capacity.
 func AllocBlock(n int) []byte {
 	return buffer.New(n + BlockTrailer)[:n]
 }
 
-// Aligned reports whether block can go to disk without being copied.
+// IsAligned reports whether block can be written to disk without being copied.
 func Aligned(block []byte) bool {
 	full := block[:cap(block)]
 	return len(full) > 0 && uintptr(unsafe.Pointer(&full[0]))%BlockAlign == 0 &&

@@ -26,9 +26,9 @@ func shard(n int) node.Shard {
 	return s
 }
 
-// content is the bytes of block n, which no other block has.
+// content returns test data that is unique to block n.
 func content(n, size int) []byte {
-	row := make([]byte, 251) // a prime, so that rows and blocks do not line up
+	row := make([]byte, 251) // a prime length, so that the pattern does not align with blocks
 	for i := range row {
 		row[i] = byte(i*7) ^ byte(n) ^ byte(n>>8)*3
 	}
@@ -62,7 +62,7 @@ func TestABlockIsKeptFromItsSecondReadOn(t *testing.T) {
 	}
 }
 
-// TestTheLongestPieceIsKept: the last block of an object is read with its padding or without.
+// The last block of an object may be read with or without its padding.
 func TestTheLongestPieceIsKept(t *testing.T) {
 	c := newCache(t, MinBytes)
 	block, dst := content(1, 3000), make([]byte, 3000)
@@ -72,7 +72,7 @@ func TestTheLongestPieceIsKept(t *testing.T) {
 	if !c.Read(id.Drive{}, shard(1), 0, 0, dst) || !bytes.Equal(dst, block) || c.Stats().Bytes != 3000 {
 		t.Errorf("not all that was seen is kept: %+v", c.Stats())
 	}
-	for n := range 3 * MinBytes / node.MaxBlockLen { // and nothing is left of either
+	for n := range 3 * MinBytes / node.MaxBlockLen { // evict both prefixes
 		c.Offer(id.Drive{}, shard(2+n), 0, make([]byte, node.MaxBlockLen))
 		c.Offer(id.Drive{}, shard(2+n), 0, make([]byte, node.MaxBlockLen))
 	}
@@ -81,7 +81,8 @@ func TestTheLongestPieceIsKept(t *testing.T) {
 	}
 }
 
-// TestTheOldestBlocksMakeRoom reads several times what fits, twice each: the last ones are there, and never more than fit.
+// After offering several times the capacity, the newest blocks must be cached and the size limit
+// must hold.
 func TestTheOldestBlocksMakeRoom(t *testing.T) {
 	const size, count = 100_000, 5 * MinBytes / 100_000
 	c := newCache(t, MinBytes)
@@ -119,7 +120,7 @@ func TestSmallBlocksAreBoundedInNumber(t *testing.T) {
 	}
 }
 
-// TestReadersNeverSeeAnotherBlock has more blocks than fit read and offered at once.
+// The working set exceeds the capacity, so reads race with evictions.
 func TestReadersNeverSeeAnotherBlock(t *testing.T) {
 	const size, blocks = 200_000, 3 * MinBytes / 200_000
 	c := newCache(t, MinBytes)

@@ -1,4 +1,5 @@
-// Package cache keeps blocks of other nodes' shards in memory, so that an object which is read again and again is
-// fetched once. What belongs to a data ID never changes, so nothing here is ever stale: whether an object still
-// exists, and who may read it, is asked of its records each time. Of sealed objects it holds the ciphertext.
+// Package cache caches shard blocks from remote drives in memory, so that frequently read objects
+// are not fetched repeatedly. The content of a data ID is immutable, so entries never become stale.
+// Existence and permissions are still checked against the metadata on every request. Encrypted
+// objects are cached as ciphertext.
 package cache

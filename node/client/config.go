@@ -8,23 +8,23 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// Config says which drive a Remote is, and how long its calls may take.
+// Config identifies a remote drive and sets the timeouts and concurrency limits for calls to it.
 type Config struct {
-	// Pool has the connections, Address is where the drive's node listens (host:port).
+	// Pool provides the connections. Address is the host:port of the drive's node.
 	Pool    *rpc.Pool
 	Address string
 	Drive   id.Drive
 
-	// BlockTimeout is for one block, written or read. Default 5 s.
+	// BlockTimeout is the timeout for reading or writing one block. The default is 5s.
 	BlockTimeout time.Duration
-	// CallTimeout is for Commit, Stat, and a page of Delete and List. Default 6 s, in which a disk
-	// that is alive syncs; a request should not hang for ten.
+	// CallTimeout is the timeout for Commit, Stat, and each page of Delete and List. The default is
+	// 6s, which is long enough for a healthy disk to sync but keeps a request from hanging for 10s.
 	CallTimeout time.Duration
-	// VerifyTimeout is for reading a whole shard there. Default 10 min.
+	// VerifyTimeout is the timeout for verifying an entire shard. The default is 10 minutes.
 	VerifyTimeout time.Duration
-	// MaxReads and MaxWrites are how many blocks may be on their way from and to the drive; further
-	// calls wait. They bound memory on both sides when the drive or its node is slow. Defaults 64
-	// and 32.
+	// MaxReads and MaxWrites limit the number of block reads and writes in flight. Further calls
+	// wait, which bounds memory use on both sides when the drive or its node is slow. The defaults
+	// are 64 and 32.
 	MaxReads, MaxWrites int
 }
 

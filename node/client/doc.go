@@ -1,18 +1,19 @@
-// Package client finds the drive behind a drive ID. Drives of this process are called directly: no copy
-// and no marshalling lies between a node and its own disks. A drive of another node is a Remote, which
-// speaks with package node/server there.
+// Package client resolves drive IDs to drives. Local drives are called directly, without copying or
+// marshaling. A drive on another node is represented by a Remote, which talks to package
+// node/server on that node.
 //
-//	Drives   routes by drive ID
-//	Remote   a drive of another node
-//	writer   a shard of several blocks on its way to a Remote: a message each
-//	single   a shard of at most one block: kept until Commit, then one message
+//	Drives              routes calls by drive ID
+//	Remote              a drive on another node
+//	streamWriter        sends a multi-block shard, one message per block
+//	singleBlockWriter   buffers a shard of up to one block and sends it on Commit
 //
-// What holds of a Remote beside what holds of every drive:
+// In addition to the node.Drive contract, a Remote behaves as follows:
 //
-//   - No call takes longer than its time in Config, whatever the peer does. A drive whose status says Out is
-//     not asked at all.
-//   - The first block of a writer returns when the drive has taken it: a drive that is full, out or gone
-//     says so while the shard can still go elsewhere. Later blocks return when they are encrypted for the socket,
-//     without a copy in between; what goes wrong with them surfaces at a later call, at the latest at Commit.
-//   - A Commit that fails with kind.Timeout or kind.Unavailable may have happened.
+//   - No call exceeds its timeout in Config, regardless of what the peer does. Calls to a drive
+//     that is reported offline fail without contacting the peer.
+//   - Writing the first block waits until the drive has accepted it, so a full, offline or missing
+//     drive is detected while the shard can still be placed elsewhere. Later writes return as soon
+//     as the block has been encrypted for the socket, without an intermediate copy. Their errors
+//     are reported by a later call, at the latest by Commit.
+//   - A Commit that fails with kind.Timeout or kind.Unavailable may still have succeeded.
 package client

@@ -8,14 +8,14 @@ import (
 	"holdfast/node"
 )
 
-// Drives routes by drive ID. Safe for concurrent use: look-ups take no lock, for each request
-// makes several, while drives come and go a few times a day.
+// Drives routes calls by drive ID. It is safe for concurrent use. Lookups are lock-free, because
+// every request performs several while drives are rarely added or removed.
 type Drives struct {
-	mu     sync.Mutex // serialises changes
+	mu     sync.Mutex // serializes updates
 	routes atomic.Pointer[map[id.Drive]node.Drive]
 }
 
-// NewDrives makes a router over the given drives.
+// NewDrives creates a router for the given drives.
 func NewDrives(drives ...node.Drive) *Drives {
 	d := &Drives{}
 	d.routes.Store(&map[id.Drive]node.Drive{})
@@ -25,24 +25,24 @@ func NewDrives(drives ...node.Drive) *Drives {
 	return d
 }
 
-// Drive finds a drive; false means that no way leads to it now.
+// Drive returns the drive with the given ID, or false if there is currently no route to it.
 func (d *Drives) Drive(want id.Drive) (node.Drive, bool) {
 	drive, ok := (*d.routes.Load())[want]
 	return drive, ok
 }
 
-// Add routes to a drive, in place of what had its ID before.
+// Add registers a drive, replacing any previous drive with the same ID.
 func (d *Drives) Add(drive node.Drive) {
 	name := drive.Status().ID
 	d.change(func(m map[id.Drive]node.Drive) { m[name] = drive })
 }
 
-// Remove forgets a drive. Calls under way end on their own.
+// Remove unregisters a drive. Calls in flight are not interrupted.
 func (d *Drives) Remove(name id.Drive) {
 	d.change(func(m map[id.Drive]node.Drive) { delete(m, name) })
 }
 
-// All is every drive there is a way to, in no order.
+// All returns all registered drives in no particular order.
 func (d *Drives) All() []node.Drive {
 	m := *d.routes.Load()
 	all := make([]node.Drive, 0, len(m))
@@ -52,7 +52,7 @@ func (d *Drives) All() []node.Drive {
 	return all
 }
 
-// Routes is all routes by drive ID. Nobody changes the map.
+// Routes returns all registered drives by ID. The caller must not modify the map.
 func (d *Drives) Routes() map[id.Drive]node.Drive { return *d.routes.Load() }
 
 func (d *Drives) change(edit func(map[id.Drive]node.Drive)) {

@@ -33,7 +33,7 @@ func TestDrivesAreFoundByTheirID(t *testing.T) {
 	}
 }
 
-// TestDrivesComeAndGoWhileOthersAreUsed: a change loses no other route.
+// Concurrent updates must not drop the routes to other drives.
 func TestDrivesComeAndGoWhileOthersAreUsed(t *testing.T) {
 	d := NewDrives(nodetest.NewDrive(id.Drive{0xFF}))
 	var wg sync.WaitGroup

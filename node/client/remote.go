@@ -17,20 +17,20 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// Remote is a drive of another node. Safe for concurrent use.
+// Remote is a client for a drive on another node. It is safe for concurrent use.
 type Remote struct {
 	cfg    Config
-	calls  grpc.ClientConnInterface // for all but the bytes of shards
+	calls  grpc.ClientConnInterface // used for all calls except block transfers
 	reads  chan struct{}
 	writes chan struct{}
 	status atomic.Pointer[node.Status]
-	heard  atomic.Bool // a status was set
+	heard  atomic.Bool // whether SetStatus has been called
 }
 
 var _ node.Drive = (*Remote)(nil)
 
-// NewRemote makes the way to a drive of another node. It does not connect. Until SetStatus is called the
-// drive counts as out for those who ask Status, but its calls are tried.
+// NewRemote creates a client for a drive on another node, without connecting to it. Until SetStatus
+// is called, Status reports the drive as offline, but calls are still attempted.
 func NewRemote(cfg Config) (*Remote, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -43,17 +43,17 @@ func NewRemote(cfg Config) (*Remote, error) {
 	return r, nil
 }
 
-// Status implements node.Drive: the last one that was set.
+// Status implements node.Drive. It returns the status most recently passed to SetStatus.
 func (r *Remote) Status() node.Status { return *r.status.Load() }
 
-// SetStatus takes in what the drive's node says of it.
+// SetStatus records the status reported by the drive's node.
 func (r *Remote) SetStatus(s node.Status) {
 	s.ID = r.cfg.Drive
 	r.status.Store(&s)
 	r.heard.Store(true)
 }
 
-// admit refuses what a drive that is out would only fail.
+// checkOnline returns an error if the drive is known to be offline, so that calls fail fast.
 func (r *Remote) admit() error {
 	if s := r.status.Load(); s.Out && r.heard.Load() {
 		return kind.New(kind.Unavailable, "client: drive %s at %s is out: %s", r.cfg.Drive, r.cfg.Address, s.Reason)
@@ -61,7 +61,7 @@ func (r *Remote) admit() error {
 	return nil
 }
 
-// call makes a unary call of the service.
+// callUnary calls a unary method of the shard service with a timeout.
 func call[A any](ctx context.Context, r *Remote, limit time.Duration, name string, q any) (*A, error) {
 	if err := r.admit(); err != nil {
 		return nil, err
@@ -84,7 +84,8 @@ func (r *Remote) request(s node.Shard) *nodepb.ShardRequest {
 	return &nodepb.ShardRequest{Drive: r.cfg.Drive[:], Shard: messages.FromShard(s)}
 }
 
-// spec takes in a geometry that the peer answered. Its mistakes are not the caller's.
+// decodeSpec converts a spec received from the peer. An invalid spec is the peer's fault, so it is
+// reported as kind.Unavailable.
 func (r *Remote) spec(m *nodepb.Spec) (node.Spec, error) {
 	s, err := messages.ToSpec(m)
 	if err != nil {
@@ -106,7 +107,7 @@ func (r *Remote) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) er
 	return to.Take(a.GetSketch())
 }
 
-// Delete implements node.Drive. More than a page of shards takes several calls.
+// Delete implements node.Drive. Long lists are split into several calls.
 func (r *Remote) Delete(ctx context.Context, shards []node.Shard) error {
 	for len(shards) > 0 {
 		page := shards[:min(len(shards), messages.MaxPage)]
@@ -122,7 +123,7 @@ func (r *Remote) Delete(ctx context.Context, shards []node.Shard) error {
 	return nil
 }
 
-// List implements node.Drive. More than a page takes several calls.
+// List implements node.Drive. It makes one call per page of results.
 func (r *Remote) List(ctx context.Context, after node.Shard, limit int) ([]node.Spec, error) {
 	var specs []node.Spec
 	for len(specs) < limit {
@@ -150,7 +151,8 @@ func (r *Remote) List(ctx context.Context, after node.Shard, limit int) ([]node.
 	return specs, nil
 }
 
-// ReadBlock implements node.Drive. What arrives is held against the checksum that the drive read with it.
+// ReadBlock implements node.Drive. It verifies the received data against the checksum sent by the
+// drive.
 func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst []byte) (sum uint64, err error) {
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, kind.New(kind.InvalidArgument, "client: bytes %d to %d of block %d of %s: out of range", off, off+len(dst), n, want.Shard)
@@ -190,7 +192,7 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	return sum, nil
 }
 
-// enter waits for a slot.
+// acquireSlot waits until a concurrency slot is free or ctx is done.
 func (r *Remote) enter(ctx context.Context, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:
@@ -200,7 +202,7 @@ func (r *Remote) enter(ctx context.Context, slots chan struct{}) error {
 	}
 }
 
-// ended is the error of a context that is over.
+// contextError wraps ctx.Err as kind.Timeout or kind.Canceled.
 func ended(ctx context.Context, format string, args ...any) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -209,13 +211,13 @@ func ended(ctx context.Context, format string, args ...any) error {
 	return kind.Wrap(k, ctx.Err(), format, args...)
 }
 
-// Report is what a node says of itself.
+// Report holds the drive statuses and current time reported by a node.
 type Report struct {
 	Drives []node.Status
-	Clock  time.Time // what its clock shows; zero from a version that does not say
+	Clock  time.Time // the node's current time; zero if its version does not report it
 }
 
-// Ask asks a node how it is.
+// FetchReport queries a node for the status of its drives and its current time.
 func Ask(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	a, err := rpc.Call[nodepb.Statuses](ctx, conn, messages.Method(messages.Drives), &nodepb.Empty{})
 	if err != nil {

@@ -23,54 +23,62 @@ import (
 )
 
 const (
-	// defaultMemTable and minMemTable are bytes. A transaction may hold 15 % of a memtable.
+	// defaultMemTable and minMemTable are memtable sizes in bytes. A transaction is limited to 15%
+	// of a memtable.
 	defaultMemTable, minMemTable = 16 << 20, 2 << 20
-	// memTableSteps, each a 32nd, come on top, by the drive's ID: drives of a group fill at the same
-	// pace, and would all flush at the same moment, with twice the memory and a stall for everybody.
+	// The memtable size is increased by fewer than memTableSteps steps of 1/32, chosen by drive ID.
+	// The drives of a group fill at the same rate, so they would otherwise all flush together,
+	// doubling memory use and stalling every replica.
 	memTableSteps, memTableStep = 8, 32
-	// tableBytes is the size of a table in the first of the lower levels, and levelBytes that of the level. Badger makes a table in a
-	// buffer of twice its size, rounded up to a power of two, adds larger ones as it must, and keeps up to eight such sets per drive.
-	// So the first two levels take 8 and 16 MiB, and the table of a memtable fits into the first two buffers, 24 MiB.
+	// tableBytes is the table size in the base level, and levelBytes is the size of that level.
+	// Badger builds a table in a buffer of twice its size, rounded up to a power of two. It adds
+	// larger buffers as needed and retains up to eight such sets per drive. With this size, the
+	// first two levels use buffers of 8 and 16 MiB, and a memtable flush fits in the first two
+	// buffers (24 MiB).
 	tableBytes = 2560 << 10
 	levelBytes = 64 << 20
-	// tableGrowth is how many times larger the tables of each further level are. Each table takes a file descriptor and two
-	// mappings, and Linux may allow a process no more than 65,530 mappings: 600 GB are some 4,000 tables.
+	// tableGrowth is the factor by which the table size grows per level. Each table uses a file
+	// descriptor and two memory mappings, and Linux may limit a process to 65,530 mappings. With
+	// this factor, 600 GB takes about 4,000 tables.
 	tableGrowth = 3
-	// blockBytes is the size of the blocks of a table. A record with 8 KiB of inlined data fits into one. For a record that does not,
-	// Badger allocates the block again, twice as large, and keeps both. Larger blocks cost CPU: each read verifies a whole one.
+	// blockBytes is the table block size, chosen to fit a record with 8 KiB of inline data. If a
+	// record does not fit, Badger allocates a second block of twice the size and retains both.
+	// Larger blocks cost CPU, because every read verifies an entire block.
 	blockBytes = 10 << 10
-	// memTables is how many may wait to be flushed beside the one that is written.
+	// memTables is the number of memtables that may wait to be flushed, in addition to the active
+	// one.
 	memTables = 2
-	// valueThreshold keeps every value below it in the tables: Badger's own limit. It must fit into a transaction.
+	// valueThreshold is the size below which values are stored in the tables. It is the maximum
+	// that Badger allows, and must fit in a transaction.
 	valueThreshold = 1 << 20
 )
 
-// badgerOptions are Badger's, as doc.go demands them.
+// badgerOptions returns the Badger options required by the rules in the package comment.
 func badgerOptions(dir string, drive id.Drive, memTable int64) badger.Options {
 	memTable += int64(drive[id.Size-1]%memTableSteps) * (memTable / memTableStep)
 	o := badger.DefaultOptions(dir)
-	o.TableSizeMultiplier = tableGrowth // it has no method
+	o.TableSizeMultiplier = tableGrowth // Badger has no With method for this option
 	return o.
-		WithSyncWrites(false). // its own log is never trusted
+		WithSyncWrites(false). // Badger's write-ahead log is never used for recovery
 		WithMemTableSize(memTable).
 		WithNumMemtables(memTables).
 		WithBaseTableSize(min(tableBytes, memTable)).
 		WithBlockSize(blockBytes).
 		WithBaseLevelSize(levelBytes).
 		WithValueThreshold(min(valueThreshold, memTable/8)).
-		WithValueLogFileSize(1 << 20). // never used; the smallest there is
+		WithValueLogFileSize(1 << 20). // the minimum, since the value log is unused
 		WithChecksumVerificationMode(options.OnBlockRead).
-		WithCompression(options.None). // sealed bytes do not compress
-		WithBlockCacheSize(0).         // the page cache does it; blocks are mapped
+		WithCompression(options.None). // ciphertext does not compress
+		WithBlockCacheSize(0).         // tables are memory-mapped, so the page cache suffices
 		WithIndexCacheSize(0).
-		WithDetectConflicts(false). // every key has one writer
-		WithNumCompactors(2).       // the fewest it allows; each polls every 50 ms
+		WithDetectConflicts(false). // every key has a single writer
+		WithNumCompactors(2).       // the minimum; each compactor polls every 50 ms
 		WithMetricsEnabled(false).
-		WithBypassLockGuard(true) // the drive's own lock covers it
+		WithBypassLockGuard(true) // the drive's lock file already protects the directory
 }
 
-// openBadger opens the database, whose state is then exactly what its tables hold. If it is
-// missing, or so damaged that it does not open, a new one takes its place and fresh is true.
+// openBadger opens the database from its tables only, discarding any memtable logs. If the database
+// is missing or too corrupt to open, it is replaced with an empty one and d.fresh is set.
 func (d *Drive) openBadger(ctx context.Context) error {
 	dir := filepath.Join(d.cfg.Path, badgerName)
 	if err := d.cfg.FS.MkdirAll(dir, 0o700); err != nil {
@@ -106,7 +114,8 @@ func (d *Drive) openBadger(ctx context.Context) error {
 	return nil
 }
 
-// marked says why a database must not be used again, if it was found damaged while it was in use.
+// checkCorruptionMarker returns a kind.Damaged error if the database in dir was marked as corrupt
+// during an earlier run.
 func marked(dir string) error {
 	why, err := os.ReadFile(filepath.Join(dir, kv.Mark))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,9 +168,9 @@ func (d *Drive) onDamage(err error) {
 	}
 }
 
-// dropMemtables deletes the logs of Badger's memtables before it can see them: they were never
-// synced, so after a power cut an older transaction in them may be gone while a newer one is
-// there. What they held is replayed from the drive's own logs. After a clean stop there are none.
+// dropMemtables deletes Badger's memtable logs before the database is opened. They are never
+// synced, so after a power failure they may contain a transaction while missing an earlier one.
+// Their contents are replayed from the drive's own logs instead. A clean shutdown leaves none.
 func dropMemtables(dir string) error {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -178,8 +187,10 @@ func dropMemtables(dir string) error {
 	return nil
 }
 
-// ofMachine reports whether err is the machine's and not the database's: then it may be whole. Badger makes text of errors that it wraps; where
-// a file of its is missing or too short, that is a text of the system, too.
+// isSystemError reports whether err was caused by the operating system rather than by corruption,
+// in which case the database may be intact. Badger flattens wrapped errors to strings, so the
+// message is checked too. ENOENT and EINVAL are excluded there, because a missing or truncated file
+// produces them.
 func ofMachine(err error) bool {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
@@ -188,8 +199,9 @@ func ofMachine(err error) bool {
 	return err != nil && !kind.Is(err, kind.Damaged) && says(err.Error(), func(e syscall.Errno) bool { return e != syscall.ENOENT && e != syscall.EINVAL })
 }
 
-// replaceBadger moves a database that does not open aside, in place of the one moved before it. One without tables has nothing, and does not
-// take that place: what was moved aside before may be the last that is left of some metadata.
+// replaceBadger quarantines a database that failed to open and creates an empty one. Any previously
+// quarantined database is replaced. A database without tables is simply deleted, because the
+// previous one may hold the last copy of some metadata.
 func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv.DB, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -215,18 +227,22 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 	return db, nil
 }
 
-// badgerLogger is slog for Badger. What it calls information is for developers.
+// badgerLogger adapts slog to Badger's logger interface. It discards info and debug messages, which
+// are only useful to developers.
 type badgerLogger struct {
 	log *slog.Logger
-	// fail takes the drive out: Badger tries again for ever where an fsync fails, and tells nobody else.
+	// fail takes the drive offline. Badger retries a failed fsync forever and reports it only
+	// through its logger.
 	fail func(error)
 	told *complaints
 }
 
-// repeatAfter is how long Badger's complaints of one kind are left out after the first: it tries some things again every second.
+// logRepeatInterval is how long repeats of a Badger log message are suppressed. Badger retries some
+// operations every second.
 const repeatAfter = 10 * time.Minute
 
-// complaints knows when Badger last complained, by the format of the message: there are a few dozen.
+// logLimiter records when each Badger message was last logged. It is keyed by format string, of
+// which there are only a few dozen.
 type complaints struct {
 	mu   sync.Mutex
 	last map[string]time.Time
@@ -257,7 +273,8 @@ func (l badgerLogger) tell(level slog.Level, f string, a []any) {
 	l.judge(a)
 }
 
-// judge looks for errors of the device, and for failed updates of the manifest. Badger makes text of an error that it wraps.
+// failOnDeviceError takes the drive offline if a log argument is a device error or a failed
+// manifest update. It matches on the message, because Badger flattens wrapped errors to strings.
 func (l badgerLogger) judge(args []any) {
 	for _, a := range args {
 		err, ok := a.(error)
@@ -273,23 +290,23 @@ func (l badgerLogger) judge(args []any) {
 func (l badgerLogger) Infof(string, ...any)  {}
 func (l badgerLogger) Debugf(string, ...any) {}
 
-// KV is the database that the shard index ('s…' keys) and the group replicas ('g…' and 'r…'
-// keys) share. See doc.go for what a writer must heed.
+// KV returns the database shared by the shard index (keys starting with 's') and the group replicas
+// ('g' and 'r'). The package comment lists the rules for writers.
 func (d *Drive) KV() *kv.DB { return d.db }
 
-// Version is at or above the version of every transaction that was committed before the call.
+// Version returns a version at least as high as that of any transaction committed before the call.
 func (d *Drive) Version() uint64 {
 	txn := d.db.Badger().NewTransaction(false)
 	defer txn.Discard()
 	return txn.ReadTs()
 }
 
-// flushedFor is how long the answer of Flushed is believed: to ask Badger costs a look at every
-// table, and callers ask often.
+// flushedVersionTTL is how long the result of FlushedVersion is cached. It is called often, and
+// computing it inspects every table.
 const flushedFor = 20 * time.Millisecond
 
-// Flushed is up to which version Badger's tables hold every transaction: those survive
-// anything, the others live on in the drive's logs alone. It never goes down.
+// FlushedVersion returns the version up to which all transactions are durable in Badger's tables.
+// Later transactions can only be recovered from the drive's logs. The value never decreases.
 func (d *Drive) Flushed() uint64 {
 	d.flushMu.Lock()
 	known := d.flushed
@@ -298,7 +315,7 @@ func (d *Drive) Flushed() uint64 {
 		return known
 	}
 	d.flushAsked = time.Now()
-	d.flushMu.Unlock() // the disk may hang below
+	d.flushMu.Unlock() // do not hold the lock during disk I/O, which may hang
 	highest := known
 	for _, t := range d.db.Badger().Tables() {
 		highest = max(highest, t.MaxVersion)
@@ -306,7 +323,7 @@ func (d *Drive) Flushed() uint64 {
 	if highest == known {
 		return known
 	}
-	// Badger syncs a table's bytes but leaves its name to the file system.
+	// Badger syncs a table's contents but not its directory entry.
 	if err := d.cfg.FS.SyncDir(filepath.Join(d.cfg.Path, badgerName)); err != nil {
 		d.Fail(fmt.Errorf("drive: sync %s: %w", badgerName, err))
 		return known

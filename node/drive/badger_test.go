@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-// TestAnFsyncThatFailsInsideTheDatabaseTakesTheDriveOut: Badger would try again, with pages that the kernel has given up.
+// Badger would retry the fsync, although the kernel has already dropped the dirty pages.
 func TestAnFsyncThatFailsInsideTheDatabaseTakesTheDriveOut(t *testing.T) {
 	t.Parallel()
 	d := open(t, config(vfstest.MemoryDir(t)))
@@ -32,7 +32,7 @@ func TestAnFsyncThatFailsInsideTheDatabaseTakesTheDriveOut(t *testing.T) {
 	_ = d.Close()
 }
 
-// TestRetriesOfTheDatabaseAreToldOnce: it complains every second on a drive that is gone.
+// Badger logs an error every second once the drive has disappeared.
 func TestRetriesOfTheDatabaseAreToldOnce(t *testing.T) {
 	t.Parallel()
 	var told bytes.Buffer
@@ -61,7 +61,8 @@ func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
 	}
 	for _, err := range []error{
 		nil, y.Wrapf(syscall.ENOENT, "Opening file"), y.Wrap(syscall.EINVAL, "map it"), errors.New("manifest has bad magic"),
-		kind.New(kind.Damaged, "a block cannot be read: %s", syscall.EIO.Error()), // which was found out by reading it
+		// corruption that was detected by a read
+		kind.New(kind.Damaged, "a block cannot be read: %s", syscall.EIO.Error()),
 	} {
 		if ofMachine(err) {
 			t.Errorf("%v counts as the machine's", err)
@@ -69,7 +70,8 @@ func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
 	}
 }
 
-// TestADatabaseThatTheMachineDoesNotOpenStays: Badger opens its files after ours, and may get what we did not.
+// Badger opens its files after the drive's own, so it can hit a system error that the drive did
+// not.
 func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -79,7 +81,7 @@ func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
 	closeDrive(t, d)
 	registry := filepath.Join(d.path(badgerName), badger.KeyRegistryFileName)
 	check(t, os.Rename(registry, registry+".kept"))
-	check(t, os.Mkdir(registry, 0o700)) // also root cannot open that as a file
+	check(t, os.Mkdir(registry, 0o700)) // even root cannot open a directory as a file
 	if d, err := Open(t.Context(), cfg); err == nil {
 		_ = d.Close()
 		t.Fatal("it was opened")
@@ -94,7 +96,7 @@ func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
 	wantShard(t, d, s, content(s, 1))
 }
 
-// TestAnEmptyDatabaseTakesNoOtherOnesPlace: what was moved aside may be the last that is left of some metadata.
+// The quarantined database may hold the last copy of some metadata.
 func TestAnEmptyDatabaseTakesNoOtherOnesPlace(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -107,7 +109,7 @@ func TestAnEmptyDatabaseTakesNoOtherOnesPlace(t *testing.T) {
 	}
 	spoil(cfg.Path)
 	d = open(t, cfg)
-	d = crash2(t, d, spoil) // it had written no table yet
+	d = crash2(t, d, spoil) // the new database has no tables yet
 	defer closeDrive(t, d)
 	if !d.Fresh() {
 		t.Error("a database without a manifest was opened")

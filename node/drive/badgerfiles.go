@@ -17,8 +17,8 @@ import (
 // discardName and discardBytes are the name and size of Badger's statistics for value logs.
 const discardName, discardBytes = "DISCARD", 1 << 20
 
-// prepareBadgerFiles prevents one failed file system call, earlier or while Badger opens, from
-// costing the database or the process.
+// prepareBadgerFiles repairs or creates files in dir before Badger opens it. Otherwise a single
+// failed system call, now or in an earlier run, could lose the database or crash the process.
 func prepareBadgerFiles(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -32,8 +32,8 @@ func prepareBadgerFiles(dir string) error {
 	return createDiscardFile(dir)
 }
 
-// removeEmptyValueLogs removes the files that Badger leaves if it is interrupted while it creates
-// or deletes a value log. It does not open a database that has one.
+// removeEmptyValueLogs removes the files that Badger leaves if it is interrupted while creating or
+// deleting a value log. Badger refuses to open a database that contains one.
 func removeEmptyValueLogs(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -54,7 +54,8 @@ func removeEmptyValueLogs(dir string) error {
 	return nil
 }
 
-// createDiscardFile creates the file ahead of Badger, which exits the process if it cannot.
+// createDiscardFile creates the DISCARD file in advance, because Badger exits the process if it
+// fails to create it.
 func createDiscardFile(dir string) error {
 	f, err := os.OpenFile(filepath.Join(dir, discardName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -62,15 +62,16 @@ func manifestRecord(t *testing.T, changes ...*pb.ManifestChange) []byte {
 	return append(binary.BigEndian.AppendUint32(head, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), b...)
 }
 
-// If Badger cannot write or sync a manifest record, it deletes the new tables but leaves the record.
+// If Badger cannot write or sync a manifest record, it deletes the new tables but leaves the
+// record.
 func TestDatabaseSurvivesFailedManifestUpdate(t *testing.T) {
 	t.Parallel()
 	missing := &pb.ManifestChange{Id: 99, Op: pb.ManifestChange_CREATE}
 	flush := manifestRecord(t, missing)
 	compaction := manifestRecord(t, missing, &pb.ManifestChange{Id: 1, Op: pb.ManifestChange_DELETE})
 	for name, tc := range map[string]struct {
-		left   []byte // in the manifest
-		failed bool   // Badger reported an error
+		left   []byte // bytes left in the manifest
+		failed bool   // whether Badger reported an error
 	}{
 		"sync after a flush":      {flush, true},
 		"sync after a compaction": {compaction, true},

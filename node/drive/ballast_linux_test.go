@@ -26,7 +26,8 @@ func openWithBallast(t *testing.T, cfg Config) *Drive {
 	return d
 }
 
-// sharedSpace is the free space of a file system, which only the ballast of its drives reduces.
+// sharedSpace simulates a file system whose free space is reduced only by the ballast of its
+// drives.
 type sharedSpace struct {
 	size  atomic.Int64
 	files sync.Map // the keys are *os.File

@@ -11,7 +11,8 @@ import (
 	"holdfast/node"
 )
 
-// bench commits shards from several goroutines and reports what a commit cost in fsyncs.
+// benchmarkCommits commits shards from several goroutines and reports the number of fsyncs per
+// commit.
 func bench(b *testing.B, writers int, blockLen uint32, length uint64) {
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
 	cfg := Config{Path: b.TempDir(), Cluster: cluster, Create: true, FS: fs}
@@ -76,7 +77,7 @@ func BenchmarkLargeShard(b *testing.B) {
 	}
 }
 
-// BenchmarkThreshold commits shards of one size once to the log and once to files.
+// BenchmarkThreshold compares the log with blob files for a range of shard sizes.
 func BenchmarkThreshold(b *testing.B) {
 	for _, size := range []uint64{64 << 10, 128 << 10, 256 << 10, 512 << 10, 1 << 20} {
 		for _, blobs := range []bool{false, true} {
@@ -115,7 +116,7 @@ func BenchmarkThreshold(b *testing.B) {
 	}
 }
 
-// BenchmarkRead reads whole blocks of 256 KiB, and 64 KiB of them, from the page cache.
+// BenchmarkRead reads full 256 KiB blocks and 64 KiB ranges from the page cache.
 func BenchmarkRead(b *testing.B) {
 	cfg := Config{Path: b.TempDir(), Cluster: cluster, Create: true}
 	d := open(b, cfg)

@@ -10,9 +10,10 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// Broken reports whether err says that the device or file system is gone or failing. Which errors a failing device gives
-// depends on its kind and driver (EIO, ENODATA, EREMOTEIO, EILSEQ, EBADE and more), so any is the device's unless it is known to be of the
-// process, of what it asked for, or of a full file system.
+// IsDeviceError reports whether err indicates that the device or file system has failed or
+// disappeared. The errno depends on the device and its driver (EIO, ENODATA, EREMOTEIO, EILSEQ,
+// EBADE and others). Every errno therefore counts unless it is known to be transient, caused by the
+// request, or due to a full file system.
 func Broken(err error) bool {
 	return !errors.Is(err, fs.ErrNotExist) && slices.ContainsFunc(errnos(err), ofDevice)
 }
@@ -21,22 +22,24 @@ func ofDevice(e syscall.Errno) bool {
 	return !vfs.IsFull(e) && !slices.Contains(transient, e) && !slices.Contains(ofRequest, e)
 }
 
-// transient errors are of the process or the machine, and pass.
+// transientErrnos are temporary errors caused by the process or the host, not by the device.
 var transient = []syscall.Errno{syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ECANCELED}
 
-// ofRequest are errors of a call that no device answers: a name, a permission, an argument, or something that the file system cannot do.
+// requestErrnos are errors caused by the request itself: a bad name, permission or argument, or an
+// operation that the file system does not support.
 var ofRequest = []syscall.Errno{
 	syscall.EPERM, syscall.ENOENT, syscall.EACCES, syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY, syscall.EXDEV,
 	syscall.EMLINK, syscall.ELOOP, syscall.ENAMETOOLONG, syscall.EINVAL, syscall.EFAULT, syscall.E2BIG, syscall.EFBIG, syscall.ESPIPE, syscall.ETXTBSY,
 	syscall.ERANGE, syscall.EOVERFLOW, syscall.EDEADLK, syscall.ENOLCK, syscall.ENOSYS, syscall.EOPNOTSUPP, syscall.ENOTTY,
 }
 
-// ofProcess reports whether err says nothing of the drive and passes.
+// isTransientError reports whether err is a temporary error that is unrelated to the drive's
+// health.
 func ofProcess(err error) bool {
 	return slices.ContainsFunc(errnos(err), func(e syscall.Errno) bool { return slices.Contains(transient, e) })
 }
 
-// errnos are all in the tree of err: errors.As finds one alone.
+// collectErrnos returns every errno in err's tree. errors.As would find only the first.
 func errnos(err error) (all []syscall.Errno) {
 	switch e := err.(type) { //nolint:errorlint // it walks the tree itself
 	case syscall.Errno:
@@ -51,13 +54,14 @@ func errnos(err error) (all []syscall.Errno) {
 	return all
 }
 
-// lastErrno is above the numbers of all errors that a system call answers.
+// maxErrno is an upper bound on the errno values that system calls return.
 const lastErrno = 256
 
-// saysBroken is Broken for an error of which only the text is left.
+// mentionsDeviceError is like IsDeviceError, but for an error that has been flattened to a string.
 func saysBroken(text string) bool { return says(text, ofDevice) }
 
-// says reports whether a text has the words of an error of the system that one of those is which are wanted.
+// mentionsErrno reports whether text contains the message of any errno for which match returns
+// true.
 func says(text string, wanted func(syscall.Errno) bool) bool {
 	for e := syscall.Errno(1); e < lastErrno; e++ {
 		if wanted(e) && strings.Contains(text, e.Error()) {

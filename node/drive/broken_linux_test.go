@@ -14,18 +14,19 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-// deviceErrors are what failing disks, controllers and file systems were seen to answer.
+// deviceErrors are errnos that failing disks, controllers and file systems are known to return.
 var deviceErrors = []syscall.Errno{
 	syscall.EIO, syscall.ENODATA, syscall.EREMOTEIO, syscall.ENOLINK, syscall.EILSEQ, syscall.EBADE, syscall.EBADMSG, syscall.ENXIO, syscall.ENODEV,
 	syscall.EROFS, syscall.EUCLEAN, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN, syscall.ENOMEDIUM, syscall.EPROTO, syscall.ESHUTDOWN,
 }
 
-// processErrors say nothing of the device.
+// processErrors are errnos that do not indicate a device failure.
 var processErrors = []syscall.Errno{
 	syscall.EINTR, syscall.EAGAIN, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINVAL, syscall.EACCES, syscall.ENOENT, syscall.ENOSPC, syscall.EDQUOT,
 }
 
-// TestDeviceErrorsTakeTheDriveOut reads through each error: a drive that stayed in service would get the same shards again.
+// Each errno is injected into a read. A failing drive that stayed online would be assigned the same
+// shards again.
 func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -62,7 +63,7 @@ func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
 	}
 }
 
-// TestDeviceErrorsHideInNoJoin: one of several errors may be the device's, in any place.
+// A device error can appear at any position in a joined error.
 func TestDeviceErrorsHideInNoJoin(t *testing.T) {
 	t.Parallel()
 	err := fmt.Errorf("close: %w", errors.Join(syscall.EINVAL, &fs.PathError{Op: "write", Path: "x", Err: syscall.ENODATA}))
@@ -74,7 +75,7 @@ func TestDeviceErrorsHideInNoJoin(t *testing.T) {
 	}
 }
 
-// TestDatabaseTellsDeviceErrorsAsText: Badger keeps the words alone of an error that it wraps.
+// Badger keeps only the message of an error that it wraps.
 func TestDatabaseTellsDeviceErrorsAsText(t *testing.T) {
 	t.Parallel()
 	told := func(e syscall.Errno) (err error) {

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// Requests and constants of linux/btrfs.h. None of them needs privileges.
+// Ioctl requests and constants from linux/btrfs.h. None of the requests requires privileges.
 const (
 	btrfsInoLookup = 0xd0009412
 	btrfsFSInfo    = 0x8400941f
@@ -45,7 +45,8 @@ func btrfsIoctl(path string, request uintptr, arg unsafe.Pointer) error {
 // space of deleted files as used until then, which is up to 30 seconds by default.
 func startBtrfsCommit(path string) {
 	var transaction uint64
-	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) // the regular commit follows
+	// on failure, the periodic commit still happens
+	_ = btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction))
 }
 
 // commitBtrfsQuota waits for a commit of the running transaction, unless quotas are known to be
@@ -59,7 +60,8 @@ func commitBtrfsQuota(path, qgroup string) {
 	}
 	var transaction uint64
 	if btrfsIoctl(path, btrfsStartSync, unsafe.Pointer(&transaction)) == nil {
-		_ = btrfsIoctl(path, btrfsWaitSync, unsafe.Pointer(&transaction)) // a failing disk also fails the next write
+		// a disk failure will surface on the next write
+		_ = btrfsIoctl(path, btrfsWaitSync, unsafe.Pointer(&transaction))
 	}
 }
 

@@ -9,13 +9,13 @@ import (
 	"holdfast/node/drive/kv"
 )
 
-// closeOutWait is how long Close waits for a drive that is out: Badger tries for ever to flush onto a dead disk, whoever
-// writes to it waits for that, and nothing of it is needed.
+// offlineCloseTimeout is how long Close waits for an offline drive. Badger retries flushes to a
+// dead disk forever, which blocks its writers, and the flushed data is not needed anyway.
 const closeOutWait = 2 * time.Second
 
-// Close stops the drive: what waits is written, Badger's memtables are flushed, and a mark says that the stop was clean.
-// A drive that is out, or goes out meanwhile, is waited for a few seconds only.
-// After ErrStillOpen, call Close again to finish. Any other result is final, and later calls repeat it.
+// Close finishes pending writes, flushes Badger's memtables and writes the clean shutdown marker.
+// If the drive is or goes offline, Close waits only a few seconds. After ErrStillOpen, call Close
+// again to finish. Any other result is final and is also returned by later calls.
 func (d *Drive) Close() error {
 	select {
 	case d.closing <- struct{}{}:
@@ -41,7 +41,7 @@ func (d *Drive) closeInTime() error {
 		d.closeEnds = done
 		go func() { done <- d.close() }()
 	}
-	go d.checkPresence() // the next regular check may be seconds away
+	go d.checkPresence() // the next periodic check may be seconds away
 	wentOut := d.wentOut
 	var late <-chan time.Time
 	poll := time.NewTicker(roomPoll)
@@ -75,7 +75,8 @@ func (d *Drive) close() error {
 	d.gate.Unlock()
 	d.underway.Wait()
 	d.space.forget()
-	// Badger is about to write its memory out. If the process ends instead, the next Open replays the logs.
+	// Closing Badger flushes its memtables, which needs free space. If the process exits without
+	// closing it, the next Open replays the logs.
 	if err := d.closingRoom(); outOfRoom(err) || err != nil && d.OutOfRoom() {
 		return errors.Join(ErrStillOpen, err, d.condemn(), d.markManifest())
 	}
@@ -88,7 +89,8 @@ func (d *Drive) close() error {
 	return errors.Join(append(errs, d.lock.Close())...)
 }
 
-// condemn tells the next Open of damage that only VerifyTables has met.
+// persistCorruptionMarker marks the database as corrupt for the next Open if VerifyTables found
+// corruption that no read has hit yet.
 func (d *Drive) condemn() error {
 	if err := d.unsound.Load(); err != nil && d.db.Damage() == nil {
 		return kv.Condemn(d.path(badgerName), *err)
@@ -96,7 +98,8 @@ func (d *Drive) condemn() error {
 	return nil
 }
 
-// closeParts closes what is open, in the order in which one feeds the other.
+// closeComponents closes the open logs, index, blob store and database. Each is closed before the
+// components it writes to.
 func (d *Drive) closeParts() []error {
 	var errs []error
 	add := func(err error) {

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestADriveConforms runs the suite with shards of all lengths in the log, and with the larger ones in files.
+// The suite runs twice: with all shards in the log, and with the larger shards in blob files.
 func TestADriveConforms(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -21,7 +21,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// entryOf is where a shard is.
+// indexEntry returns the index entry of a shard.
 func entryOf(t testing.TB, d *Drive, s node.Spec) index.Entry {
 	t.Helper()
 	e, ok, err := d.index.Get(s.Shard)
@@ -31,7 +31,7 @@ func entryOf(t testing.TB, d *Drive, s node.Spec) index.Entry {
 	return e
 }
 
-// place is the file and range in which a shard lies.
+// shardLocation returns the file and byte range in which a shard is stored.
 func place(t testing.TB, d *Drive, s node.Spec) (path string, from, to int64) {
 	t.Helper()
 	e := entryOf(t, d, s)
@@ -42,7 +42,7 @@ func place(t testing.TB, d *Drive, s node.Spec) (path string, from, to int64) {
 		e.Place.Offset, e.Place.Offset + int64(e.Bytes)
 }
 
-// flip changes one byte of a file.
+// flipByte corrupts one byte of a file. Calling it again restores the byte.
 func flip(t testing.TB, f *os.File, at int64) {
 	t.Helper()
 	var b [1]byte
@@ -152,7 +152,7 @@ func TestReadsOutOfRangeAreRefused(t *testing.T) {
 	}
 }
 
-// fill puts n shards of both kinds and returns them.
+// putMixedShards stores n shards, some in the log and some in blob files, and returns their specs.
 func fill(t testing.TB, d *Drive, from, n int) []node.Spec {
 	t.Helper()
 	var all []node.Spec
@@ -239,7 +239,7 @@ func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
 				flip(t, f, at)
 			}
 		},
-		// What a power cut can do: a newer transaction is there, older ones are not.
+		// After a power failure, a newer transaction can survive while older ones are lost.
 		"newer without older": func(t *testing.T, mem string) { writeNewer(t, mem) },
 	}
 	for name, harm := range damage {
@@ -266,7 +266,8 @@ func TestMemtableLogsAreNotBelievedAfterAnUncleanStop(t *testing.T) {
 	}
 }
 
-// writeNewer replaces a memtable log by one that holds nothing but a late position.
+// replaceMemtableLog replaces a memtable log with one that contains only a far-future index
+// position.
 func writeNewer(t *testing.T, mem string) {
 	t.Helper()
 	dir := vfstest.MemoryDir(t)
@@ -304,7 +305,7 @@ func TestADamagedDatabaseNeverGivesWrongShards(t *testing.T) {
 	for _, file := range tables {
 		size := fileSize(t, file)
 		if strings.HasSuffix(file, ".vlog") || strings.HasSuffix(file, "DISCARD") {
-			size = min(size, 64) // nothing is in them
+			size = min(size, 64) // these files hold no data
 		}
 		step := max(1, size/8)
 		for at := step / 2; at < size; at += step {
@@ -372,7 +373,7 @@ func TestDamageInTheShardLogCostsOnlyTheShardsInIt(t *testing.T) {
 	wantAll(t, after, all)
 }
 
-// TestFilesOfTheShardLogThatAreGoneAreNoticed at the next start, and not when somebody reads one of their shards.
+// The loss must be detected at the next start, without waiting for a read of an affected shard.
 func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	t.Parallel()
 	d := open(t, config(vfstest.MemoryDir(t)))
@@ -388,7 +389,7 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the node may end before the shard is back
+	for range 2 { // the node may restart before the shard is rebuilt
 		d = open(t, d.cfg)
 		if !d.LostShards() {
 			t.Error("a file of the shard log is gone, and the drive does not say so")
@@ -407,7 +408,7 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	wantAll(t, d, []node.Spec{lost})
 }
 
-// crash2 is crash with a hand on the copy before it is opened.
+// crashAndCorrupt is like crash, but calls corrupt on the copy before opening it.
 func crash2(t *testing.T, d *Drive, harm func(dir string)) *Drive {
 	t.Helper()
 	d.gc.stop()

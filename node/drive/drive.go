@@ -24,23 +24,25 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// The errors of Open.
+// Errors returned by Open.
 var (
-	// ErrForeign: the drive belongs to another cluster.
+	// ErrWrongCluster means that the drive belongs to a different cluster.
 	ErrForeign = errors.New("drive: belongs to another cluster")
-	// ErrFormat: a newer program wrote the drive.
+	// ErrFormat means that the drive was written by a newer release.
 	ErrFormat = errors.New("drive: format is newer than this program")
-	// ErrLocked: another process uses the drive.
+	// ErrLocked means that another process is using the drive.
 	ErrLocked = errors.New("drive: in use by another process")
-	// ErrNotFormatted: the directory is no drive (and not empty, if Config.Create).
+	// ErrNotFormatted means that the directory is not a drive. With Config.Create, it means that
+	// the directory is not empty either.
 	ErrNotFormatted = errors.New("drive: not a drive")
 )
 
-// ErrStillOpen is an error of Close: a part of a drive that is out has not ended yet, or, with kind.Full, there is no room for the tables
-// that Badger writes when it closes. The drive refuses everything, and keeps its lock.
+// ErrStillOpen is returned by Close if a component of an offline drive has not stopped yet.
+// Combined with kind.Full, it means that there is no space for the tables that Badger writes on
+// close. The drive keeps its lock and rejects all operations.
 var ErrStillOpen = errors.New("drive: not closed yet")
 
-// The names in a drive's directory.
+// Names of the files and directories in a drive's directory.
 const (
 	identityName = "drive.json"
 	lockName     = "lock"
@@ -52,47 +54,53 @@ const (
 	lostName     = "lost-shards"
 )
 
-// Config says which directory is the drive and how it is kept.
+// Config holds the location and settings of a drive.
 type Config struct {
-	// Path is the drive's directory; made if Create.
+	// Path is the drive's directory. It is created if Create is set.
 	Path string
-	// Cluster must be the drive's; zero accepts any (tools that only look).
+	// Cluster is the cluster that the drive must belong to. The zero value accepts any cluster,
+	// which is useful for inspection tools.
 	Cluster id.Cluster
-	// Create formats an empty directory, and gives the drive this ID; zero: a random one.
+	// Create enables formatting an empty directory as a drive with the given ID. If ID is zero, a
+	// random one is generated.
 	Create bool
 	ID     id.Drive
-	// Mark is written into a drive that is formatted, for ReadIdentity to tell.
+	// Mark is stored when the drive is formatted, and returned by ReadIdentity.
 	Mark string
-	// ReserveBytes is the free space below which the drive takes no shards, so that Badger, which
-	// writes through mmap, never meets a full file system. Default 1 % of it, at least 256 MiB,
-	// at most 4 GiB.
+	// ReserveBytes is the free space below which the drive rejects new shards. It keeps Badger,
+	// which writes through mmap, from running out of space. The default is 1% of the file system,
+	// clamped to between 256 MiB and 4 GiB.
 	ReserveBytes int64
-	// BlobBytes is the length from which on a shard gets a file of its own. Default 256 KiB.
+	// BlobBytes is the minimum size of a shard that is stored in its own file. The default is 256
+	// KiB.
 	BlobBytes int64
-	// SegmentBytes is the size of a log segment. Default 64 MiB.
+	// SegmentBytes is the size of a log segment. The default is 64 MiB.
 	SegmentBytes int64
-	// MemTableBytes is the least size of Badger's memtables. To have one written out it has to be filled. Default 16 MiB.
+	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
+	// is full. The default is 16 MiB.
 	MemTableBytes int64
-	// FS is the file system, but for Badger's. Default vfs.OS.
+	// FS is the file system used for everything except Badger. The default is vfs.OS.
 	FS vfs.FS
-	// OnDamage, if set, is told once, on a goroutine of its own, that the database was found damaged: it takes
-	// and gives nothing more until the drive is opened anew. So it is of a drive that went out for want of room.
+	// OnCorruption, if set, is called once, on a separate goroutine, when the database is found to
+	// be corrupt. The database then rejects reads and writes until the drive is reopened. It is
+	// also called when the drive goes offline for lack of space.
 	OnDamage func(id.Drive, error)
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 
-	hungAfter  time.Duration // how long a call to the disk may take until the drive counts as out
-	laterAfter time.Duration // how long after Open the work begins that it has left
+	hungAfter  time.Duration // how long a disk call may block before the drive is reported offline
+	laterAfter time.Duration // delay between Open and the start of the deferred work
 	// allocate, if set, replaces fallocate for the ballast in tests.
 	allocate func(f *os.File, n int64) error
 }
 
 const (
-	// defaultBlobBytes: below it the log wins (16 writers: 3 times at 64 KiB, 1.3 at 256 KiB, even at
-	// 512 KiB), for a file costs an fdatasync, an inode and a share of a directory's; above it the
-	// copy into the log and the zeros written ahead cost more. BenchmarkThreshold measures it.
+	// defaultBlobBytes is the size below which the log is faster than separate files. With 16
+	// writers, it is 3 times as fast at 64 KiB, 1.3 times at 256 KiB, and equal at 512 KiB (see
+	// BenchmarkThreshold). Each file costs an fdatasync, an inode and part of a directory sync,
+	// whereas the log costs a copy and zero-filling.
 	defaultBlobBytes = 256 << 10
-	// maxBlobBytes keeps a shard within one record of the log.
+	// maxBlobBytes ensures that a shard stored in the log fits in one record.
 	maxBlobBytes = log.MaxPayload / 2
 )
 
@@ -127,16 +135,16 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Drive is an open drive.
+// Drive is an open local drive. It implements node.Drive.
 type Drive struct {
 	cfg      Config
 	log      *slog.Logger
-	disk     *vfs.Watched // cfg.FS
+	disk     *vfs.Watched // same as cfg.FS
 	identity Identity
 	lock     io.Closer
 	presence presence
-	clean    bool // the last stop was
-	fresh    bool // Badger was made anew
+	clean    bool // whether the previous shutdown was clean
+	fresh    bool // whether Open created a new database
 
 	db          *kv.DB
 	ballast     *kv.Ballast
@@ -151,26 +159,26 @@ type Drive struct {
 	landing landing
 
 	out         atomic.Pointer[error]
-	wentOut     chan struct{}  // closed when the drive goes out
-	ended       chan struct{}  // closed when Close has given its last answer
-	hangs       atomic.Bool    // what hung last said
-	underway    sync.WaitGroup // operations
-	gate        sync.RWMutex   // guards closed: nothing is under way after it but what was before
+	wentOut     chan struct{}  // closed when the drive goes offline
+	ended       chan struct{}  // closed once the result of Close is final
+	hangs       atomic.Bool    // result of the last call to checkHung
+	underway    sync.WaitGroup // operations in progress
+	gate        sync.RWMutex   // guards closed, so that no operation starts after it is set
 	closed      bool
-	damaged     atomic.Bool           // Open found a part of the shard log damaged or gone
-	damagedTo   log.Pos               // where the last of these parts ends that Open has read
-	lost        atomic.Bool           // see LostShards
-	unsound     atomic.Pointer[error] // what the last VerifyTables found
+	damaged     atomic.Bool           // whether Open found part of the shard log corrupt or missing
+	damagedTo   log.Pos               // end of the last corrupt range that Open encountered
+	lost        atomic.Bool           // see HasLostShards
+	unsound     atomic.Pointer[error] // corruption found by the last VerifyTables
 	flushMu     sync.Mutex
 	flushed     uint64
 	flushAsked  time.Time
 	raftMu      sync.Mutex
 	raft        *log.Log
-	before      rest   // what the last stop has left
-	summary     []byte // of the raft log, for the next start
+	before      rest   // marker left by the previous shutdown
+	summary     []byte // Raft log summary to save for the next Open
 	raftDamaged atomic.Bool
-	closing     chan struct{} // holds one while a Close is under way, and after the last
-	closeEnds   chan error    // has the end of an attempt that outlasted its Close
+	closing     chan struct{} // semaphore held during Close, and permanently once it has finished
+	closeEnds   chan error    // result of a close attempt, which may outlive the Close call
 	closeErr    error
 
 	manifestFailed atomic.Bool // see markManifest
@@ -178,18 +186,19 @@ type Drive struct {
 
 var _ node.Drive = (*Drive)(nil)
 
-// Open opens the drive at cfg.Path. After an unclean stop it replays its logs.
+// Open opens the drive at cfg.Path. After an unclean shutdown, it replays the logs.
 func Open(ctx context.Context, cfg Config) (*Drive, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	d, err := attempt(ctx, cfg)
 	if kind.Is(err, kind.Damaged) {
-		// The database was found damaged when it was read. It is marked, and replaced now.
+		// A read found the database corrupt and marked it, so the second attempt replaces it.
 		d, err = attempt(ctx, cfg)
 	}
 	if err != nil && kind.Of(err) == kind.Unknown && says(err.Error(), func(e syscall.Errno) bool { return vfs.IsFull(e) }) {
-		err = kind.Wrap(kind.Full, err, "drive: open %s", cfg.Path) // no inode, or a quota: it opens when there is room
+		// out of inodes or quota; a retry succeeds once space is freed
+		err = kind.Wrap(kind.Full, err, "drive: open %s", cfg.Path)
 	}
 	return d, err
 }
@@ -200,7 +209,7 @@ func attempt(ctx context.Context, cfg Config) (*Drive, error) {
 	d.cfg.FS = d.disk
 	d.gc.init(d)
 	if err := d.open(ctx); err != nil {
-		d.closeParts() // the mark of a clean stop is gone, so whatever they say is made good
+		d.closeParts() // errors can be ignored: without the shutdown marker, the next Open recovers
 		if d.lock != nil {
 			d.lock.Close()
 		}
@@ -261,8 +270,8 @@ func (d *Drive) takeLock() error {
 	return nil
 }
 
-// takeClean learns whether the last stop was clean, and sees to it that the next one is not
-// unless Close says so.
+// consumeShutdownMarker reads and durably removes the clean shutdown marker, so that the next
+// shutdown counts as unclean unless Close writes a new marker.
 func (d *Drive) takeClean() error {
 	path := filepath.Join(d.cfg.Path, cleanName)
 	b, err := vfs.ReadFile(d.cfg.FS, path, int64(restHead+maxSummary+8))
@@ -284,27 +293,28 @@ func (d *Drive) takeClean() error {
 	return nil
 }
 
-// ID is the drive's identifier.
+// ID returns the drive's ID.
 func (d *Drive) ID() id.Drive { return d.identity.Drive }
 
-// Cluster is the cluster that the drive belongs to.
+// Cluster returns the ID of the cluster that the drive belongs to.
 func (d *Drive) Cluster() id.Cluster { return d.identity.Cluster }
 
-// Clean reports whether the stop before this Open was clean.
+// WasCleanShutdown reports whether the drive was closed cleanly before this Open.
 func (d *Drive) Clean() bool { return d.clean }
 
-// Fresh reports whether Badger was made anew by this Open: the drive is new, or its database was
-// missing or beyond use. The shard index has been rebuilt; what replicas kept there is gone.
+// Fresh reports whether Open created a new database, because the drive is new or its database was
+// missing or unusable. In that case the shard index has been rebuilt, but the state of the replicas
+// is lost.
 func (d *Drive) Fresh() bool { return d.fresh }
 
-// The raft log is cut as fast as it grows, every time Badger has flushed a memtable: small segments
-// are cut soon, and a few that were cut are enough to go on with.
+// The Raft log is truncated after every memtable flush, so it shrinks as fast as it grows. Small
+// segments can be freed sooner, and a few recycled segments are enough to sustain writes.
 const (
 	raftSegmentBytes = 16 << 20
 	raftSpares       = 2
 )
 
-// OpenRaftLog opens the log of the drive's group replicas, and replays all of it.
+// OpenRaftLog opens the Raft log of the drive's group replicas and replays all of it.
 func (d *Drive) OpenRaftLog(replay func(p log.Pos, kind uint8, payload []byte) error) (*log.Log, error) {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
@@ -328,8 +338,8 @@ func (d *Drive) raftConfig() log.Config {
 	return cfg
 }
 
-// ResetRaftLog moves a raft log that does not open aside, in place of the one moved before it, so
-// that OpenRaftLog begins an empty one. The replicas must then take new raft IDs.
+// ResetRaftLog quarantines a Raft log that failed to open, replacing any previously quarantined
+// log. The next OpenRaftLog starts an empty log, and the replicas must use new Raft IDs.
 func (d *Drive) ResetRaftLog() error {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"holdfast/node"
 )
 
-// cluster is the cluster of every drive in these tests.
+// cluster is the cluster ID used by all drives in these tests.
 var cluster = id.Cluster{1, 2, 3}
 
 func config(path string) Config {
@@ -31,8 +31,8 @@ func open(t testing.TB, cfg Config) *Drive {
 	return d
 }
 
-// reopen opens a drive that was closed while it was out. Close waits only closeOutWait for such a drive, and the rest of its work
-// holds the lock.
+// reopen opens a drive that was closed while offline. Close waits only offlineCloseTimeout for such
+// a drive, so the lock may still be held for a while.
 func reopen(t testing.TB, cfg Config) *Drive {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
@@ -53,7 +53,7 @@ func closeDrive(t testing.TB, d *Drive) {
 	}
 }
 
-// spec is the n-th shard of a test.
+// testSpec returns the spec of the n-th test shard.
 func spec(n int, blockLen uint32, length uint64) node.Spec {
 	var s node.Spec
 	s.Data[0] = 1
@@ -63,7 +63,7 @@ func spec(n int, blockLen uint32, length uint64) node.Spec {
 	return s
 }
 
-// content is what a shard holds: a function of its name and a version.
+// content returns deterministic shard data derived from the shard ID and a version.
 func content(s node.Spec, version uint64) []byte {
 	r := rand.New(rand.NewPCG(binary.BigEndian.Uint64(s.Data[8:]), version))
 	b := make([]byte, s.Length)
@@ -129,7 +129,7 @@ func wantNone(t testing.TB, d *Drive, s node.Spec) {
 	}
 }
 
-// sizes are lengths of shards on all sides of every boundary, with blocks of 64 KiB.
+// sizes are shard lengths on both sides of each size boundary, assuming 64 KiB blocks.
 var sizes = []uint64{0, 1, 100, 4096, 65535, 65536, 65537, 131072, 200_000, 256<<10 - 1, 256 << 10, 300_000, 1 << 20}
 
 func TestShardsReadBackAtOnceAndAfterReopen(t *testing.T) {

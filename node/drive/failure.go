@@ -13,12 +13,13 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// Fail takes the drive out: everything asked of it from now on is refused. The first reason is
-// kept; there is no way back but a new process, or another Open where it was out of room.
+// Fail takes the drive offline, so that all further operations are rejected. Only the first error
+// is recorded. The drive stays offline until the process restarts or, if it ran out of space, until
+// it is reopened.
 func (d *Drive) Fail(err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := d.displaced(); gone != nil {
-			err = gone // says more than the first file that was missed
+			err = gone // more informative than the first missing file
 		}
 	}
 	if err == nil || !d.out.CompareAndSwap(nil, &err) {
@@ -31,9 +32,9 @@ func (d *Drive) Fail(err error) {
 	}
 }
 
-// Recoverable reports whether the drive is offline for a reason that reopening cures: a full file
-// system, or a temporary shortage such as of file descriptors or memory. It matches the text of the
-// error too, because Badger and Raft do not wrap their causes.
+// IsRecoverable reports whether the drive is offline for a reason that reopening can fix: a full
+// file system, or a temporary shortage of file descriptors or memory. It also matches the error
+// message, because Badger and Raft do not wrap their causes.
 func (d *Drive) Recoverable() bool {
 	err := d.Failed()
 	if err == nil || outOfRoom(err) {
@@ -42,8 +43,8 @@ func (d *Drive) Recoverable() bool {
 	return Temporary(err)
 }
 
-// Temporary reports whether a drive that failed or did not open with err is worth opening again,
-// because err is a shortage of space, file descriptors or memory and not a fault of the device.
+// IsTemporary reports whether a drive that failed with err is worth reopening, because err
+// indicates a shortage of space, file descriptors or memory and not a device failure.
 func Temporary(err error) bool {
 	if err == nil || errors.Is(err, ErrLocked) {
 		return false
@@ -57,7 +58,7 @@ func (d *Drive) fail(err error) error {
 	return d.answer(err)
 }
 
-// Failed is why the drive is out, or nil.
+// Failed returns the error that took the drive offline, or nil if it is online.
 func (d *Drive) Failed() error {
 	if err := d.out.Load(); err != nil {
 		return *err
@@ -65,11 +66,12 @@ func (d *Drive) Failed() error {
 	return nil
 }
 
-// defaultHungAfter is longer than most disks try again by themselves, and than one takes that is merely overrun.
+// defaultHangTimeout exceeds both the internal retry time of most disks and the latency of a disk
+// that is merely overloaded.
 const defaultHungAfter = 30 * time.Second
 
-// hung says that the disk hangs, or nil. Unlike a drive that failed, this one may come back: what is asked of it waits, and is done
-// if the disk goes on.
+// checkHung returns an error if a disk call has been blocked for longer than the hang timeout.
+// Unlike a failure, a hang is not permanent: pending operations complete if the disk recovers.
 func (d *Drive) hung() error {
 	took := d.disk.Oldest()
 	hangs := took >= d.cfg.hungAfter
@@ -86,7 +88,8 @@ func (d *Drive) hung() error {
 	return kind.New(kind.Unavailable, "the disk hangs: it owes an answer for %s", took.Round(time.Second))
 }
 
-// enter begins an operation; leave ends it. Nothing begins once the drive is out or closed.
+// beginOp registers an operation, or returns an error if the drive is offline or closed. On
+// success, the caller must call endOp.
 func (d *Drive) enter() error {
 	d.gate.RLock()
 	defer d.gate.RUnlock()
@@ -102,7 +105,7 @@ func (d *Drive) enter() error {
 
 func (d *Drive) leave() { d.underway.Done() }
 
-// admit refuses everything once the drive is out.
+// checkOnline returns a kind.Unavailable error if the drive is offline.
 func (d *Drive) admit() error {
 	if err := d.Failed(); err != nil {
 		return kind.Wrap(kind.Unavailable, err, "drive %s is out", d.ID())
@@ -110,7 +113,8 @@ func (d *Drive) admit() error {
 	return nil
 }
 
-// answer gives an error of the drive's parts its kind, and takes the drive out if it says so.
+// classifyError assigns an error kind to an error from one of the drive's components. A device or
+// sync error also takes the drive offline.
 func (d *Drive) answer(err error) error {
 	if err == nil || kind.Of(err) != kind.Unknown {
 		return err

@@ -18,8 +18,8 @@ import (
 
 func errorIs(err, want error) bool { return errors.Is(err, want) }
 
-// scenario writes and deletes shards of both kinds, and tells of each acknowledgement. What is to be deleted is in doubt
-// until then.
+// runWorkload writes and deletes both small and large shards, and reports each acknowledgment
+// through the callbacks. A shard's state is unknown between the calls to deleting and deleted.
 func scenario(d *Drive, stored, doubted, deleted func(node.Spec)) {
 	for i := range 6 {
 		s := spec(i, 4096, uint64(1000+i%2*7000))
@@ -84,7 +84,7 @@ func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// wantOut checks that nothing is served any more.
+// wantOffline checks that the drive rejects every operation.
 func wantOut(t *testing.T, d *Drive) {
 	t.Helper()
 	ctx, s := context.Background(), spec(5, 4096, 8000)
@@ -139,8 +139,8 @@ func TestNothingAcknowledgedIsLostInACrashAtAnyStep(t *testing.T) {
 	}
 }
 
-// crashAt copies the drive when the n-th call of op is about to be made, and checks the copy.
-// False if there were fewer calls.
+// crashAt copies the drive just before the n-th call of op, and verifies the copy. It returns false
+// if there were fewer than n calls.
 func crashAt(t *testing.T, op vfs.Op, n int) bool {
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
 	cfg := config(vfstest.MemoryDir(t))
@@ -149,7 +149,7 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 	after := cfg
 	after.FS, after.Path = vfs.OS{}, filepath.Join(vfstest.MemoryDir(t), "drive")
 	hit := false
-	var mu sync.Mutex // the calls come from several goroutines
+	var mu sync.Mutex // the callbacks run on several goroutines
 	holds, gone := map[node.Shard]node.Spec{}, map[node.Shard]node.Spec{}
 	var holdsThen, goneThen []node.Spec
 	fs.Decide(func(c vfs.Call) vfs.Fault {
@@ -165,7 +165,7 @@ func crashAt(t *testing.T, op vfs.Op, n int) bool {
 		for _, s := range gone {
 			goneThen = append(goneThen, s)
 		}
-		copyDrive(t, cfg.Path, after.Path, noMemtables) // no other call begins meanwhile
+		copyDrive(t, cfg.Path, after.Path, noMemtables) // no other file system call can start during the copy
 		return vfs.Fault{}
 	})
 	scenario(d, func(s node.Spec) {
@@ -258,7 +258,7 @@ func TestAFullDriveRefusesShardsAndServesReadsAndDeletes(t *testing.T) {
 	}
 }
 
-// TestADriveNearItsReserveDoesNotComeAndGo: it takes shards again when a quarter more than the reserve is free.
+// A full drive accepts shards again only when 125% of the reserve is free.
 func TestADriveNearItsReserveDoesNotComeAndGo(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
@@ -307,7 +307,7 @@ func TestRunningOutOfSpaceInMidWriteIsFullAndNotBroken(t *testing.T) {
 	}
 }
 
-// TestADriveIsOutWhileItsDiskHangs: others are not to wait for it, and to rebuild what it holds if that lasts.
+// Other nodes must not wait for a hung drive, and must rebuild its shards if the hang persists.
 func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)
@@ -342,7 +342,7 @@ func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
 	wantShard(t, d, s, content(s, 1))
 }
 
-// TestADriveThatClosesRefusesAtOnce: what comes while Close waits for a slow disk must not wait too.
+// Operations that arrive while Close is waiting for a slow disk must not block.
 func TestADriveThatClosesRefusesAtOnce(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewFaulty(vfs.OS{}, nil)

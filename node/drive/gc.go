@@ -11,30 +11,32 @@ import (
 )
 
 const (
-	// liveAtMost is the share of a sealed segment that may be live when it is collected, in
-	// percent: what is rewritten at worst for each byte that is won.
+	// maxLivePercent is the highest percentage of live data at which a sealed segment is collected.
+	// It limits the bytes rewritten per byte reclaimed.
 	liveAtMost = 50
-	// liveAtMostTight is the same when the file system is near its reserve.
+	// maxLivePercentLowSpace replaces maxLivePercent when free space is low.
 	liveAtMostTight = 90
-	// deletionsAtMost is the share of the log that deletions may take before the oldest segment makes way for them, in percent.
+	// maxDeletionPercent is the percentage of the log that deletion records may occupy before the
+	// oldest segment is collected so that they can be dropped.
 	deletionsAtMost = 25
-	// tightReserves is how many reserves of free space count as near.
+	// lowSpaceFactor defines low free space as less than this multiple of the reserve.
 	tightReserves = 2
 )
 
-// collector frees dead space of the shard log: it copies what is live of the emptiest sealed
-// segment to the end of the log, and then drops the segment. It sleeps until something died.
+// collector reclaims dead space in the shard log. It copies the live records of the emptiest sealed
+// segment to the end of the log and then removes the segment. It sleeps until a record becomes
+// garbage.
 type collector struct {
 	d       *Drive
 	tables  tables
-	damaged map[uint64]int64 // segments that could not be emptied, and what was left
+	damaged map[uint64]int64 // live bytes remaining in each segment that could not be emptied
 	kick    chan struct{}
-	written atomic.Int64 // bytes of records that the index applied since Open
+	written atomic.Int64 // record bytes applied to the index since Open
 	cancel  context.CancelFunc
 	stopped chan struct{}
 }
 
-// init comes before anything may call wake.
+// init initializes the collector. It must be called before wake.
 func (c *collector) init(d *Drive) {
 	c.d = d
 	c.damaged = make(map[uint64]int64)
@@ -46,7 +48,7 @@ func (c *collector) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
 	go c.run(ctx)
-	c.wake() // there may be dead space from before
+	c.wake() // the previous run may have left garbage
 }
 
 func (c *collector) stop() {
@@ -54,7 +56,7 @@ func (c *collector) stop() {
 	<-c.stopped
 }
 
-// wake tells the collector that something died.
+// wake notifies the collector that there may be garbage to collect.
 func (c *collector) wake() {
 	beat.Poke(c.kick)
 }
@@ -82,7 +84,7 @@ func (c *collector) run(ctx context.Context) {
 	}
 }
 
-// collect collects the emptiest segment that is worth it; false if there is none.
+// collectOnce collects the emptiest eligible segment. It returns false if there is none.
 func (d *Drive) collect(ctx context.Context) (bool, error) {
 	if err := d.Failed(); err != nil {
 		return false, err
@@ -97,14 +99,14 @@ func (d *Drive) collect(ctx context.Context) (bool, error) {
 	return true, d.collectSegment(ctx, s)
 }
 
-// candidate is a sealed segment and what a collection would have to do.
+// gcCandidate is a sealed segment with the statistics needed to estimate the cost of collecting it.
 type candidate struct {
 	log.SegmentInfo
 	figures       index.Figures
 	keepDeletions bool
 }
 
-// needed is how many bytes would be written again.
+// liveBytes returns the number of bytes that collecting the segment would rewrite.
 func (c candidate) needed() int64 {
 	if c.keepDeletions {
 		return c.figures.Shards + c.figures.Deletions
@@ -112,7 +114,8 @@ func (c candidate) needed() int64 {
 	return c.figures.Shards
 }
 
-// emptiest is the sealed segment of which the least is needed, if little enough or if it is to make way.
+// pickGCCandidate returns the eligible sealed segment with the fewest live bytes. A segment is
+// eligible if it is mostly garbage, or if it prevents deletion records from being dropped.
 func (d *Drive) emptiest() (best candidate, ok bool) {
 	limit := int64(liveAtMost)
 	if d.space.now().Free < tightReserves*d.space.reserve {
@@ -124,10 +127,11 @@ func (d *Drive) emptiest() (best candidate, ok bool) {
 	deletions := weighty(segments, figures)
 	for i, s := range segments {
 		c := candidate{SegmentInfo: s, figures: figures[s.ID]}
-		// A deletion is needed while a record that it deletes may be seen again: one in an
-		// older segment, or any, by a replay that begins before it.
+		// A deletion record must be kept while the record it deletes could reappear, either because
+		// it is in an older segment or because a replay would start before the deletion.
 		c.keepDeletions = i > 0 || held.Segment <= s.ID
-		// One old shard that stays would keep all of them for ever: so the oldest segment goes, however live it is.
+		// A single long-lived shard would pin all deletion records forever, so collect the oldest
+		// segment no matter how much of it is live.
 		makesWay := !c.keepDeletions && deletions > s.Bytes
 		if !s.Sealed || !makesWay && c.needed()*100 > s.Bytes*limit {
 			continue
@@ -142,7 +146,8 @@ func (d *Drive) emptiest() (best candidate, ok bool) {
 	return best, ok
 }
 
-// weighty is how many bytes of deletions the log has, or 0 if that is a small part of it.
+// excessDeletionBytes returns the total size of the deletion records in the log, or 0 if they
+// occupy no more than maxDeletionPercent of it.
 func weighty(segments []log.SegmentInfo, figures map[uint64]index.Figures) int64 {
 	var all, deletions int64
 	for _, s := range segments {
@@ -155,7 +160,8 @@ func weighty(segments []log.SegmentInfo, figures map[uint64]index.Figures) int64
 	return deletions
 }
 
-// collectSegment copies what is needed of a segment and drops it.
+// collectSegment copies the live records of a segment to the end of the log and removes the
+// segment.
 func (d *Drive) collectSegment(ctx context.Context, c candidate) error {
 	m := mover{d: d, ctx: ctx, keepDeletions: c.keepDeletions}
 	m.room.L = &m.mu
@@ -166,7 +172,7 @@ func (d *Drive) collectSegment(ctx context.Context, c candidate) error {
 	if err != nil {
 		return fmt.Errorf("drive: collect segment %d: %w", c.ID, err)
 	}
-	// The copies are durable, which is what counts; that the index knows them is for readers.
+	// The copies are already durable. Flush the index so that readers can find them.
 	if err := d.index.Flush(); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// gcDrive is a drive with small segments whose collector runs only when a test calls it.
+// openGCDrive opens a drive with small segments and stops its background garbage collector.
 func gcDrive(t testing.TB) *Drive {
 	t.Helper()
 	cfg := config(vfstest.MemoryDir(t))
@@ -30,7 +30,7 @@ func gcDrive(t testing.TB) *Drive {
 	return d
 }
 
-// collectAll collects until nothing is worth it.
+// collectAll runs garbage collection until no segment is eligible.
 func collectAll(t testing.TB, d *Drive) {
 	t.Helper()
 	for {
@@ -122,7 +122,7 @@ func TestADeletionOutlivesItsSegmentWhileTheShardsRecordIsThere(t *testing.T) {
 	wantAll(t, d, full)
 }
 
-// TestDeletionsDoNotPileUpBehindAShardThatStays: the log would grow for ever, and with it the memory that its replay takes.
+// Otherwise the log, and the memory needed to replay it, would grow without limit.
 func TestDeletionsDoNotPileUpBehindAShardThatStays(t *testing.T) {
 	t.Parallel()
 	const rounds = 20
@@ -142,7 +142,7 @@ func TestDeletionsDoNotPileUpBehindAShardThatStays(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	closeDrive(t, d) // so that Badger's tables hold all of it, and no replay needs a deletion
+	closeDrive(t, d) // flush everything to tables, so that no replay needs a deletion record
 	d = open(t, d.cfg)
 	defer closeDrive(t, d)
 	d.gc.stop()
@@ -179,7 +179,7 @@ func TestACollectionOfDamagedRecordsKeepsTheirSegment(t *testing.T) {
 	if err := d.Delete(context.Background(), gone); err != nil {
 		t.Fatal(err)
 	}
-	collectAll(t, d) // ends
+	collectAll(t, d) // must terminate
 	if err := d.Verify(context.Background(), spec(0, 1, 1).Shard, nil); !kind.Is(err, kind.Damaged) {
 		t.Errorf("the damaged shard: %v", err)
 	}
@@ -242,7 +242,7 @@ func TestReadersFindShardsThatAreMovedUnderThem(t *testing.T) {
 			defer all.Done()
 			for {
 				got, err := tryRead(d, kept)
-				// Without a processor for long enough a reader may find it moved each time.
+				// A reader that is starved of CPU may find the shard moved on every attempt.
 				if !kind.Is(err, kind.Unavailable) && (err != nil || string(got) != string(content(kept, 1))) {
 					t.Errorf("read: %v", err)
 					return
@@ -271,8 +271,8 @@ func TestReadersFindShardsThatAreMovedUnderThem(t *testing.T) {
 	all.Wait()
 }
 
-// copyStill copies a database without its memtables, again until no compaction came in between: a
-// power cut takes all files at one moment, and a copy does not.
+// copyDatabaseSnapshot copies a database without its memtables. It retries until no compaction
+// overlaps the copy, because a power failure captures all files at the same instant.
 func copyStill(t *testing.T, from, to string) {
 	t.Helper()
 	manifest := func() string {
@@ -291,9 +291,9 @@ func copyStill(t *testing.T, from, to string) {
 	}
 }
 
-// TestWhatIsFlushedSurvivesWithoutMemtables writes as a group replica does, beside the index, until
-// Badger has flushed some of it, and then loses the memtables: all up to Flushed must be there, of
-// both, each with the position of its own.
+// The test writes like a group replica, alongside the index, until Badger has flushed, and then
+// discards the memtables. All writes up to FlushedVersion must survive, along with the matching log
+// position.
 func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -354,7 +354,7 @@ func TestWhatIsFlushedSurvivesWithoutMemtables(t *testing.T) {
 	}
 }
 
-// positionIn reads the position from the index's state.
+// decodeIndexPosition extracts the applied position from the index's encoded state.
 func positionIn(state []byte) log.Pos {
 	return log.Pos{
 		Segment: binary.LittleEndian.Uint64(state),
@@ -386,6 +386,6 @@ func TestTheReplayIsKeptShort(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the memtable was not flushed")
 		}
-		runtime.Gosched() // Badger's own goroutine writes the table
+		runtime.Gosched() // let Badger's flush goroutine run
 	}
 }

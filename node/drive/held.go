@@ -4,12 +4,13 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// tables follows up to which position of the shard log Badger's tables hold the index.
+// flushTracker tracks the shard log position up to which the index has been flushed to Badger's
+// tables.
 type tables struct {
-	pos     log.Pos // they do
-	bytes   int64   // of the log, up to there
-	next    log.Pos // they will when they hold version
-	ahead   int64   // bytes of the log up to next
+	pos     log.Pos // position known to be flushed
+	bytes   int64   // log bytes up to pos
+	next    log.Pos // position that is flushed once version is
+	ahead   int64   // log bytes up to next
 	version uint64
 }
 
@@ -25,22 +26,24 @@ func (t *tables) held(d *Drive) log.Pos {
 }
 
 const (
-	// maxReplay is about how much of the shard log may have to be replayed after a crash, in
-	// bytes: at 500 MB/s a few seconds.
+	// maxReplayBytes is the approximate limit on how much of the shard log must be replayed after a
+	// crash. At 500 MB/s, that takes a few seconds.
 	maxReplay = 1 << 30
-	// replayStep is how often, in bytes of the log, the collector looks at that.
+	// replayCheckInterval is the number of log bytes between checks of maxReplayBytes.
 	replayStep = 128 << 20
 )
 
-// wrote counts the bytes of the records that the index applied.
+// recordApplied counts n bytes of records applied to the index, and wakes the collector every
+// replayCheckInterval bytes.
 func (c *collector) wrote(n int64) {
 	if now := c.written.Add(n); now/replayStep != (now-n)/replayStep {
 		c.wake()
 	}
 }
 
-// shortenReplay sees to it that the index does not live in a memtable for too long. Badger flushes
-// one when it is full, and the entries of many gigabytes of shards fit into one; so it is filled.
+// limitReplaySize forces a memtable flush if more than maxReplayBytes of the log would have to be
+// replayed. Badger only flushes full memtables, and one memtable can index many gigabytes of
+// shards, so the memtable is padded until it is full.
 func (d *Drive) shortenReplay() error {
 	if err := d.Failed(); err != nil {
 		return nil

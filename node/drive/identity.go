@@ -14,21 +14,21 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// FormatVersion is the version of the layout of a drive that this program writes. It reads
-// those up to it.
+// FormatVersion is the drive format version that this program writes, and the highest that it
+// reads.
 const FormatVersion = 1
 
-// Identity is what drive.json says.
+// Identity holds the contents of drive.json.
 type Identity struct {
 	Format  int
 	Cluster id.Cluster
 	Drive   id.Drive
 	Created time.Time
-	Mark    string // see Config
+	Mark    string // see Config.Mark
 }
 
-// identityFile is the JSON of drive.json. Unknown fields are ignored: a change that an older
-// program must not ignore raises the format.
+// identityFile is the JSON encoding of drive.json. Unknown fields are ignored, so a change that
+// older releases must not ignore requires a new format version.
 type identityFile struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`
@@ -37,11 +37,11 @@ type identityFile struct {
 	Mark    string    `json:"mark,omitempty"`
 }
 
-// maxIdentity bounds drive.json in bytes.
+// maxIdentityBytes is the maximum size of drive.json.
 const maxIdentity = 64 << 10
 
-// ReadIdentity reads drive.json of the drive at path: ErrNotFormatted if there is none,
-// ErrFormat if a newer program wrote it.
+// ReadIdentity reads drive.json from the drive at path. It returns ErrNotFormatted if the file does
+// not exist, and ErrFormat if it was written by a newer release.
 func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 	b, err := vfs.ReadFile(fsys, filepath.Join(path, identityName), maxIdentity)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,7 +69,8 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 	return Identity{Format: f.Format, Cluster: cluster, Drive: drive, Created: f.Created, Mark: f.Mark}, nil
 }
 
-// identify reads the drive's identity, or gives an empty directory one.
+// loadOrCreateIdentity reads the drive's identity. If Config.Create is set, it formats an empty
+// directory first.
 func (d *Drive) identify() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	if errors.Is(err, ErrNotFormatted) && d.cfg.Create {
@@ -85,22 +86,25 @@ func (d *Drive) identify() error {
 	return nil
 }
 
-// startName is the file in which a server notes its starts on a drive.
+// startName is the file in which the server records each of its starts on this drive.
 const startName = "start.json"
 
-// LeavesEmpty reports whether a directory that has a file of this name may still become a drive.
+// IsAllowedBeforeFormat reports whether a directory that contains a file with this name still
+// counts as empty, and can be formatted as a drive.
 func LeavesEmpty(name string) bool {
 	switch name {
-	case lockName, identityName + ".new", "lost+found": // of a first start that was interrupted, or of the file system
-	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new": // the node's own
-	case startName, startName + ".new": // of a drive that was taken out while the server noted its start
+	// left by an interrupted first start, or created by the file system
+	case lockName, identityName + ".new", "lost+found":
+	// files that belong to the node
+	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
+	case startName, startName + ".new": // left if the drive was removed while the server was recording its start
 	default:
 		return false
 	}
 	return true
 }
 
-// format writes drive.json, last, into a directory that holds nothing else.
+// format turns an empty directory into a drive. It writes drive.json as the last step.
 func (d *Drive) format() (Identity, error) {
 	if d.cfg.Cluster.IsZero() {
 		return Identity{}, fmt.Errorf("drive: format %s: no cluster ID given", d.cfg.Path)
@@ -114,7 +118,8 @@ func (d *Drive) format() (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (%s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}
-	// An earlier drive's start file would make the new drive look like a restored copy. Writing the identity syncs the removal.
+	// An earlier drive's start file would make the new drive look like a restored copy. Writing the
+	// identity syncs the removal.
 	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, fmt.Errorf("drive: format %s: %w", d.cfg.Path, err)
 	}
@@ -137,7 +142,7 @@ func (d *Drive) format() (Identity, error) {
 	return made, nil
 }
 
-// writeFile replaces a small file of the drive, durable before it returns.
+// writeFile atomically and durably replaces a small file in the drive's directory.
 func (d *Drive) writeFile(name string, content []byte) error {
 	path := filepath.Join(d.cfg.Path, name)
 	f, err := d.cfg.FS.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)

@@ -16,13 +16,13 @@ const (
 	inodeShare = 4
 )
 
-// limitByInodes returns the free bytes, reduced if the inodes are nearly exhausted. Then the
-// reserved inodes stand for the reserved bytes: the drive rejects shards but accepts deletions, and
-// goes offline before Badger cannot create a file, which would kill the process.
-// inodes is the number of free inodes if they are the limit, and otherwise 0.
+// limitByInodes returns the free bytes, reduced if inodes are nearly exhausted. It maps the
+// reserved inodes onto the reserved bytes, so the drive first rejects shards while still accepting
+// deletions. It then goes offline before Badger fails to create a file, which would kill the
+// process. inodes is the number of free inodes if they are the limiting resource, and otherwise 0.
 func (s *space) limitByInodes(free int64) (limited int64, inodes uint64) {
 	var st unix.Statfs_t
-	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 { // they are created on demand
+	if err := unix.Statfs(s.path, &st); err != nil || st.Files == 0 { // the file system allocates inodes on demand
 		return free, 0
 	}
 	inodes = uint64(st.Ffree) //nolint:unconvert // its type differs by system
@@ -34,7 +34,7 @@ func (s *space) limitByInodes(free int64) (limited int64, inodes uint64) {
 	return int64(worth), max(inodes, 1)
 }
 
-// left says for people how much is free.
+// formatFree returns a human-readable description of the free space.
 func (s *space) left() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

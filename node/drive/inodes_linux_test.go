@@ -18,7 +18,8 @@ import (
 
 const inodesEnv = "HOLDFAST_TEST_INODES"
 
-// TestAFileSystemWithoutInodesIsFull: where large shards or others take the last one, deletions must go on, and Badger must not be the one to notice.
+// When inodes run low, deletions must keep working, and the drive must detect it before Badger
+// does.
 func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -67,13 +68,13 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 		check(t, os.Remove(filepath.Join(dir, fmt.Sprint(n))))
 	}
 	check(t, d.AwaitRoom(t.Context()))
-	_ = d.Close() // tells once more why it was out
+	_ = d.Close() // returns the error that took the drive offline
 	d = open(t, cfg)
 	wantNone(t, d, s)
 	closeDrive(t, d)
 }
 
-// inNamespace runs the test in a process that may mount.
+// runInMountNamespace reruns the test in a subprocess that is allowed to mount file systems.
 func inNamespace(t *testing.T) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")

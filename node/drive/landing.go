@@ -8,12 +8,12 @@ import (
 	"holdfast/node"
 )
 
-// landing are the shards that are being committed. Whoever asked for one may have given it up and delete it now, before the
-// index knows it: so a deletion waits until it has landed.
+// pendingCommits tracks the shards that are being committed. A writer may time out and delete its
+// shard before the index contains it, so deletions must wait for pending commits.
 type landing struct {
 	mu     sync.Mutex
 	shards map[node.Shard]int
-	landed chan struct{} // closed when the next one has; nil while nobody waits
+	landed chan struct{} // closed when the next commit finishes; nil if there are no waiters
 }
 
 func (l *landing) begin(s node.Shard) {
@@ -37,7 +37,7 @@ func (l *landing) end(s node.Shard) {
 	}
 }
 
-// await returns when none of the shards is on its way.
+// wait blocks until none of the shards has a pending commit, or ctx is done.
 func (l *landing) await(ctx context.Context, shards []node.Shard) error {
 	for {
 		landed := l.any(shards)
@@ -52,7 +52,8 @@ func (l *landing) await(ctx context.Context, shards []node.Shard) error {
 	}
 }
 
-// any is closed when the next shard has landed; nil if none of these is on its way.
+// waitChannel returns a channel that is closed when the next commit finishes, or nil if none of the
+// shards has a pending commit.
 func (l *landing) any(shards []node.Shard) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"holdfast/node"
 )
 
-// gated is a file system on which an fdatasync of one directory's files waits, once somebody looks.
+// gatedFS blocks an fdatasync of a file in dir until open is closed, but only if a test is
+// receiving from entered.
 type gated struct {
 	vfs.FS
 	dir           string
@@ -44,7 +45,7 @@ func (f *gatedFile) Sync() error {
 	return f.File.Sync()
 }
 
-// TestAShardThatIsDeletedWhileItIsCommittedStaysAway: a write that failed withdraws its shards, whatever became of them.
+// A failed write deletes its shards, whether or not they were committed.
 func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -57,7 +58,7 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 		cfg.FS = h
 		d := open(t, cfg)
 		first, s := spec(1, 4096, 3000), spec(2, 65536, c.length)
-		put(t, d, first, content(first, 1)) // the log has a segment
+		put(t, d, first, content(first, 1)) // creates the first log segment
 		ctx, cancel := context.WithCancel(t.Context())
 		committed, deleted := make(chan error, 1), make(chan error, 1)
 		go func() { committed <- putBlocks(ctx, d, s, node.AllocBlock(1<<16)) }()
@@ -74,7 +75,7 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 		if err := <-deleted; err != nil {
 			t.Error(err)
 		}
-		closeDrive(t, d) // all that was on its way has landed
+		closeDrive(t, d) // waits for all pending writes
 		if files, _ := filepath.Glob(filepath.Join(cfg.Path, blobsName, "*", "*")); len(files) > 0 {
 			t.Errorf("%v are left", files)
 		}
@@ -84,7 +85,7 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 	}
 }
 
-// awaited reports whether a deletion waits for a shard.
+// hasWaitingDelete reports whether a deletion is waiting for a pending commit.
 func awaited(d *Drive) bool {
 	d.landing.mu.Lock()
 	defer d.landing.mu.Unlock()

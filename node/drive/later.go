@@ -10,26 +10,29 @@ import (
 	"holdfast/internal/kind"
 )
 
-// A start must cost the same whatever is stored, so Open leaves what grows with that for later, when the drive serves.
+// Startup time must not depend on the amount of stored data, so Open defers such work until the
+// drive is serving requests.
 const (
-	// verifyRate is how much of the tables is verified in a second after a start, in bytes: 50 GiB take half an hour, and
-	// requests hardly notice.
+	// startupVerifyRate is the rate, in bytes per second, at which tables are verified after
+	// startup. Verifying 50 GiB takes half an hour and barely affects requests.
 	verifyRate = 32 << 20
-	// examineRate is the same for a scrub, or a suspicion of damage: a repair may wait for it.
+	// scrubVerifyRate is the rate used for a scrub or when corruption is suspected. It is higher
+	// because a repair may be waiting for the result.
 	examineRate = 4 * verifyRate
-	// defaultLaterAfter leaves a start to itself: the groups have leaders to elect.
+	// defaultDeferredWorkDelay keeps deferred work from competing with leader elections at startup.
 	defaultLaterAfter = 10 * time.Second
-	// sweepPause comes after each page of the index when the drive serves already: it takes longer than the page does.
+	// sweepPageDelay is the delay after each index page during a background sweep. It is longer
+	// than it takes to read a page.
 	sweepPause = 10 * time.Millisecond
 )
 
-// later is the work that Open has left.
+// deferredWork holds the state of the background work that Open postponed.
 type later struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	below  uint64      // of the blobs with lower numbers, some may belong to no shard; 0: none do
-	owed   atomic.Bool // these were not found yet
-	raft   atomic.Bool // the raft log was not read
+	below  uint64      // blobs with lower numbers may be orphans; 0 if there are none
+	owed   atomic.Bool // whether the orphan sweep has yet to finish
+	raft   atomic.Bool // whether the Raft log was opened without being read
 }
 
 func (d *Drive) startLater() {
@@ -57,11 +60,11 @@ func (d *Drive) stopLater() {
 	}
 }
 
-// verifyStored reads the tables that the drive began with, as nothing may read some of them for years. What it finds has the
-// consequences of damage that a read meets.
+// verifyTablesAfterOpen verifies the existing tables, some of which might otherwise not be read for
+// years. Corruption is handled as if a read had detected it.
 func (d *Drive) verifyStored(ctx context.Context) {
 	err := verifyTables(ctx, d.path(badgerName), verifyRate)
-	if kind.Is(err, kind.Damaged) { // one look is not enough to give up replicas
+	if kind.Is(err, kind.Damaged) { // confirm with a second pass before discarding replicas
 		err = d.VerifyTables(ctx)
 	}
 	switch {
@@ -73,7 +76,7 @@ func (d *Drive) verifyStored(ctx context.Context) {
 	}
 }
 
-// pause waits, or says that the context has ended.
+// sleep waits for the given duration. It returns a kind.Canceled error if ctx is done first.
 func pause(ctx context.Context, long time.Duration) error {
 	if err := beat.Pause(ctx, long); err != nil {
 		return kind.Wrap(kind.Canceled, err, "drive: background work")
@@ -81,7 +84,8 @@ func pause(ctx context.Context, long time.Duration) error {
 	return nil
 }
 
-// sweepBlobs removes what unfinished uploads have left. All that was acknowledged is in the log and the index, so nobody waits for it.
+// sweepOrphanBlobs removes the files left by unfinished uploads. It can run in the background,
+// because every acknowledged shard is already in the log and the index.
 func (d *Drive) sweepBlobs(ctx context.Context) {
 	err := d.findBlobs(ctx, d.later.below, sweepPause)
 	switch {

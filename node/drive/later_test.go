@@ -15,10 +15,10 @@ import (
 	"holdfast/node"
 )
 
-// aMinute ends a test that would wait for ever.
+// testTimeout keeps a failing test from waiting forever.
 const aMinute = time.Minute
 
-// withRecords gives the drive's database a table with many blocks, and returns the path of that.
+// createLargeTable writes a table with many blocks to the drive's database and returns its path.
 func withRecords(t *testing.T, cfg Config) string {
 	t.Helper()
 	d := open(t, cfg)
@@ -49,8 +49,8 @@ func flipAt(t *testing.T, path string, at int64) {
 	flip(t, f, at)
 }
 
-// TestOpenLeavesTablesUnread: a start must not take longer the more is stored. Damage in a block that Open has no use for shows
-// that it did not read it, and that it is found soon after.
+// Startup time must not grow with the stored data. Open must not notice a corrupt block that it
+// does not need, but background verification must find it soon afterward.
 func TestOpenLeavesTablesUnread(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -76,7 +76,7 @@ func TestOpenLeavesTablesUnread(t *testing.T) {
 	closeDrive(t, d)
 }
 
-// TestScrubbedDamageEndsTheDatabase: one that VerifyTables found damaged is not opened again, whoever called it.
+// A database that VerifyTables found corrupt must not be reopened.
 func TestScrubbedDamageEndsTheDatabase(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -94,7 +94,7 @@ func TestScrubbedDamageEndsTheDatabase(t *testing.T) {
 	closeDrive(t, d)
 }
 
-// TestDamagedIndexEndsNoProcess: Badger would follow a nil pointer, or leave the table out.
+// Badger itself would dereference a nil pointer or silently skip the table.
 func TestDamagedIndexEndsNoProcess(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -111,7 +111,7 @@ func TestDamagedIndexEndsNoProcess(t *testing.T) {
 	closeDrive(t, d)
 }
 
-// TestStartReadsLittleOfTheLog: after a clean stop Open reads the last segment of the shard log, however many there are.
+// After a clean shutdown, Open reads only the last segment of the shard log.
 func TestStartReadsLittleOfTheLog(t *testing.T) {
 	t.Parallel()
 	read := func(shards int) (bytes int64) {
@@ -140,7 +140,7 @@ func TestStartReadsLittleOfTheLog(t *testing.T) {
 	}
 }
 
-// TestUnfinishedUploadsAreSweptLater, and not what was acknowledged, before the stop or since the start.
+// The sweep must keep acknowledged shards, whether written before the crash or after the restart.
 func TestUnfinishedUploadsAreSweptLater(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))

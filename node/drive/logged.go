@@ -10,11 +10,11 @@ import (
 	"holdfast/node/sketch"
 )
 
-// readLogged reads from a block that is kept in the log, after the whole block was verified.
+// readBlockFromLog verifies a block stored in the shard log and copies the requested range to dst.
 func (d *Drive) readLogged(e index.Entry, n, off int, dst []byte) (sum uint64, err error) {
 	size := e.BlockSize(n)
 	at := int64(blockAt(e.Spec, n))
-	if len(dst) == size { // straight into the caller's buffer
+	if len(dst) == size { // read directly into the caller's buffer
 		var trailer [shard.TrailerLen]byte
 		if err := d.shard.ReadPart(e.Place, at, dst, trailer[:]); err != nil {
 			return 0, err
@@ -33,7 +33,8 @@ func (d *Drive) readLogged(e index.Entry, n, off int, dst []byte) (sum uint64, e
 	return node.SumOf((*b)[off:][:len(dst)]), nil
 }
 
-// verifyRecord checks the record of a shard, and its blocks if they are in it: those are summed up in to.
+// verifyRecord verifies the log record of a shard. If the record contains the blocks, it also
+// verifies them and adds them to the sketch.
 func (d *Drive) verifyRecord(e index.Entry, to *sketch.Sketch) error {
 	b := buffer.Get(int(e.Bytes))
 	defer buffer.Put(b)

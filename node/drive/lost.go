@@ -9,21 +9,24 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// A drive that has lost a part of its shard log cannot say which shards were in it: a scrub of all groups finds that out, which takes hours. Open
-// meets most losses only once, for the index goes on behind them, and others at each start, for they are in the last segment. So a file says which
-// of them are still to be searched for.
+// A drive that has lost part of its shard log does not know which shards were affected. Finding out
+// requires a scrub of all groups, which takes hours. Open detects most losses only once, because
+// the index advances past them, but detects a loss in the last segment on every start. The
+// lost-shards file therefore records which losses still need a scrub.
 
-// LostShards reports whether files or records of the shard log were lost, and FoundShards was not called since.
+// HasLostShards reports whether files or records of the shard log have been lost since the last
+// call to ClearLostShards.
 func (d *Drive) LostShards() bool { return d.lost.Load() }
 
-// FoundShards says that all groups were scrubbed since: what is missing here is known.
+// ClearLostShards records that all groups have been scrubbed since the loss, so the missing shards
+// are known.
 func (d *Drive) FoundShards() {
 	d.lost.Store(false)
 	if d.enter() != nil {
 		return
 	}
 	defer d.leave()
-	if d.displaced() != nil { // another drive may be in its place
+	if d.displaced() != nil { // the path may now belong to a different drive
 		return
 	}
 	if err := d.writeFile(lostName, []byte(d.damagedTo.String())); err != nil {
@@ -31,7 +34,8 @@ func (d *Drive) FoundShards() {
 	}
 }
 
-// recallLoss learns whether a loss is still to be searched for, and else up to where the log was searched.
+// loadLossMarker reads the lost-shards file. It sets d.lost if a scrub is still needed, and
+// otherwise returns the log position up to which losses have been scrubbed.
 func (d *Drive) recallLoss() (searched log.Pos, err error) {
 	text, err := vfs.ReadFile(d.cfg.FS, d.path(lostName), 64)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -47,7 +51,8 @@ func (d *Drive) recallLoss() (searched log.Pos, err error) {
 	return searched, nil
 }
 
-// noteLoss notes that Open has found shards to be lost. A drive that cannot keep that in mind goes out.
+// recordShardLoss persists the fact that Open detected lost shards. If that fails, the drive is
+// taken offline.
 func (d *Drive) noteLoss() {
 	d.damaged.Store(true)
 	if d.lost.Swap(true) {

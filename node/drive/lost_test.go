@@ -10,7 +10,7 @@ import (
 	"holdfast/node"
 )
 
-// TestALossIsKnownUntilItsShardsAreFound: Open meets it only once, and a node may be restarted while the others still scrub.
+// Open detects the loss only once, and the node may restart before the scrub has finished.
 func TestALossIsKnownUntilItsShardsAreFound(t *testing.T) {
 	t.Parallel()
 	d := open(t, config(vfstest.MemoryDir(t)))
@@ -46,7 +46,7 @@ func TestALossIsKnownUntilItsShardsAreFound(t *testing.T) {
 	}
 }
 
-// TestALostEndOfTheShardLogIsNoticed: a disk that says that it has synced what it has not loses the newest records.
+// A disk that acknowledges syncs without performing them loses the newest records.
 func TestALostEndOfTheShardLogIsNoticed(t *testing.T) {
 	t.Parallel()
 	for _, gone := range []int{1, 3} {

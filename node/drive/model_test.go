@@ -17,7 +17,7 @@ import (
 	"holdfast/node"
 )
 
-// TestMain keeps the model test short unless the command line says otherwise.
+// TestMain limits the number of model test iterations unless -rapid.checks is set.
 func TestMain(m *testing.M) {
 	if path := os.Getenv("HOLDFAST_TEST_POWERCUT_DRIVE"); path != "" {
 		victim(path)
@@ -33,8 +33,8 @@ func TestMain(m *testing.M) {
 	slowtest.Main(m)
 }
 
-// copyDrive copies a drive's directory as a kill, or a power cut that spared all files, leaves it.
-// with says which files to take.
+// copyDrive copies a drive's directory in the state that a killed process would leave. Only files
+// for which include returns true are copied.
 func copyDrive(t testing.TB, from, to string, with func(path string) bool) {
 	t.Helper()
 	err := filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
@@ -58,7 +58,7 @@ func copyDrive(t testing.TB, from, to string, with func(path string) bool) {
 	}
 }
 
-// copySparse copies a file and leaves holes where there are zeros.
+// copySparse copies a file, leaving holes in place of runs of zeros.
 func copySparse(from, to string) error {
 	in, err := os.Open(from)
 	if os.IsNotExist(err) {
@@ -93,10 +93,10 @@ func copySparse(from, to string) error {
 
 func noMemtables(path string) bool { return !strings.HasSuffix(path, ".mem") }
 
-// crash leaves d as a kill would, and opens what it left.
+// crash simulates killing the process. It copies d's directory, closes d, and opens the copy.
 func crash(t testing.TB, d *Drive, with func(path string) bool) *Drive {
 	t.Helper()
-	d.gc.stop() // so that the copy is of one moment
+	d.gc.stop() // keep the files from changing during the copy
 	cfg := d.cfg
 	cfg.Path = filepath.Join(vfstest.MemoryDir(t), "drive")
 	copyDrive(t, d.cfg.Path, cfg.Path, with)
@@ -108,7 +108,7 @@ func crash(t testing.TB, d *Drive, with func(path string) bool) *Drive {
 	return after
 }
 
-// model is a drive and what it should hold.
+// model pairs a drive with its expected contents.
 type model struct {
 	t       testing.TB
 	d       *Drive
@@ -192,7 +192,7 @@ func (m *model) collect(*rapid.T) {
 	}
 }
 
-// all compares everything.
+// checkAll compares the entire drive with the model.
 func (m *model) all() {
 	m.t.Helper()
 	list, err := m.d.List(context.Background(), node.Shard{}, 1000)

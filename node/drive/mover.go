@@ -11,10 +11,10 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// copyAhead bounds the bytes of copies on their way into the log.
+// maxInflightCopyBytes limits the total size of copied records waiting to be written to the log.
 const copyAhead = 4 << 20
 
-// mover copies the live records of a segment.
+// segmentCopier copies the live records of a segment to the end of the log.
 type mover struct {
 	d             *Drive
 	ctx           context.Context
@@ -22,11 +22,11 @@ type mover struct {
 
 	mu    sync.Mutex
 	room  sync.Cond
-	bytes int64 // on their way
+	bytes int64 // bytes in flight
 	err   error
 }
 
-// record looks at one record of the segment.
+// copyIfLive copies one record of the segment if it is still needed.
 func (m *mover) record(p log.Pos, recordKind uint8, payload []byte) error {
 	if err := m.ctx.Err(); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (m *mover) deletions(list []index.Deletion) error {
 	return m.append(kindDelete, encodeDeletions(list), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, list }, func() {})
 }
 
-// append hands a record to the log, once there is room.
+// append submits a record to the log, first waiting if too many bytes are in flight.
 func (m *mover) append(recordKind uint8, payload []byte, fill func(*index.Op), free func()) error {
 	size := log.RecordSize(len(payload))
 	m.mu.Lock()
@@ -92,7 +92,7 @@ func (m *mover) append(recordKind uint8, payload []byte, fill func(*index.Op), f
 	return nil
 }
 
-// landed takes a copy off the count.
+// finishCopy releases size in-flight bytes and records the first error.
 func (m *mover) landed(size int64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,7 +103,7 @@ func (m *mover) landed(size int64, err error) {
 	m.room.Broadcast()
 }
 
-// wait returns when all copies are in the log.
+// wait blocks until all copies have been written, and returns the first error.
 func (m *mover) wait() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -25,19 +25,19 @@ import (
 )
 
 const (
-	// writerEnv makes the test binary the victim of a power cut: it writes to the drive there.
+	// writerEnv makes the test binary act as the writer process. Its value is the drive path.
 	writerEnv = "HOLDFAST_TEST_POWERCUT_DRIVE"
-	// cutsEnv is how many power cuts the test makes; default 3, for a long run 200 and more.
+	// cutsEnv sets the number of power cuts. The default is 3; use 200 or more for a long run.
 	cutsEnv = "HOLDFAST_TEST_POWERCUTS"
-	// ext4Shutdown and noLogFlush are EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH: all that
-	// was not synced is lost, and every later call answers EIO.
+	// ext4Shutdown and noLogFlush are EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH. Together
+	// they discard all unsynced data and make later calls fail with EIO.
 	ext4Shutdown = 0x8004587d
 	noLogFlush   = 2
 )
 
-// TestNothingAcknowledgedIsLostInPowerCuts cuts the power of a real file system while another
-// process writes shards and, like a group replica, to the raft log and to Badger. It is not parallel: for a moment, a process that
-// starts holds the locks of all drives that are open.
+// The test simulates power cuts on a real file system while a subprocess writes shards, Raft log
+// entries and Badger keys. It cannot run in parallel, because a forked process briefly holds the
+// locks of all open drives.
 func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
 	slowtest.Integration(t)
 	cuts := 3
@@ -74,7 +74,7 @@ func TestNothingAcknowledgedIsLostInPowerCuts(t *testing.T) {
 	}
 }
 
-// loop is an ext4 file system in a file.
+// loopFS is an ext4 file system backed by an image file.
 type loop struct{ image, dir string }
 
 func newLoop(t *testing.T) *loop {
@@ -106,7 +106,7 @@ func (f *loop) mount(t *testing.T) {
 	if out, err := exec.Command("mount", "-o", "loop", f.image, f.dir).CombinedOutput(); err != nil {
 		t.Fatalf("mount: %v %s", err, out)
 	}
-	t.Cleanup(func() { _ = exec.Command("umount", "-l", f.dir).Run() }) // if the test fails before
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", f.dir).Run() }) // in case the test fails before unmounting
 }
 
 func (f *loop) unmount(t *testing.T) {
@@ -130,15 +130,16 @@ func (f *loop) cut(t *testing.T) {
 	}
 }
 
-// ledger is what the writers were promised.
+// ledger records the writes that the drive acknowledged.
 type ledger struct {
 	next    int          // number of the next shard
-	shards  map[int]bool // acknowledged: true, deleted: false
-	touched map[int]bool // a deletion began and may or may not have happened
-	replica int          // replica writes acknowledged
+	shards  map[int]bool // true if stored, false if deleted
+	touched map[int]bool // shards whose deletion started but may not have finished
+	replica int          // number of acknowledged replica writes
 }
 
-// read starts a writer, notes what it says, and cuts the power.
+// runWriter starts the writer process, records its acknowledgments, and cuts the power after a
+// delay.
 func (l *ledger) read(t *testing.T, f *loop, path string, after time.Duration) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^$")
@@ -172,17 +173,17 @@ func (l *ledger) read(t *testing.T, f *loop, path string, after time.Duration) {
 			l.replica = n + 1
 		}
 	}
-	_ = cmd.Wait() // killed, or by SIGBUS: Badger writes through mmap
+	_ = cmd.Wait() // it is killed, or dies from SIGBUS because Badger writes through mmap
 	if timer == nil {
 		t.Fatal("the writer did not start")
 	}
 	timer.Stop()
 	if _, err := os.Stat(f.dir); err == nil {
-		f.cut(t) // the writer may have failed by itself before
+		f.cut(t) // in case the writer exited before the timer fired
 	}
 }
 
-// check opens the drive and compares.
+// check opens the drive and compares its contents with the ledger.
 func (l *ledger) check(t *testing.T, path string) {
 	t.Helper()
 	d := open(t, config(path))
@@ -218,10 +219,11 @@ func cutSpec(n int) node.Spec {
 	return spec(n, 65536, []uint64{100, 5000, 60_000, 300_000}[n%4])
 }
 
-// replicaKeys is how many keys the replica writes over and over.
+// replicaKeys is the number of keys that the simulated replica overwrites repeatedly.
 const replicaKeys = 16
 
-// openReplica opens the raft log and brings what Badger holds up to it, as a group replica does.
+// openReplica opens the Raft log and replays it on top of the values in Badger, as a group replica
+// does.
 func openReplica(fatal func(...any), d *Drive) (*log.Log, map[uint32]uint32) {
 	values := map[uint32]uint32{}
 	var applied uint32
@@ -245,7 +247,7 @@ func openReplica(fatal func(...any), d *Drive) (*log.Log, map[uint32]uint32) {
 	if err != nil {
 		fatal(err)
 	}
-	for k, v := range values { // the position is of the same transaction as the last value
+	for k, v := range values { // the position is written in the same transaction as the last value
 		if v > applied {
 			fatal(fmt.Sprintf("key %d is at %d, the position at %d", k, v, applied))
 		}
@@ -262,7 +264,7 @@ func openReplica(fatal func(...any), d *Drive) (*log.Log, map[uint32]uint32) {
 	return l, values
 }
 
-// victim writes until the power goes. It tells of each acknowledgement on standard output.
+// runPowerCutWriter writes until the power is cut, printing each acknowledgment to standard output.
 func victim(path string) {
 	first, _ := strconv.Atoi(os.Getenv("FIRST"))
 	replica, _ := strconv.Atoi(os.Getenv("REPLICA"))
@@ -285,7 +287,7 @@ func victim(path string) {
 	for n := first; ; n++ {
 		s := cutSpec(n)
 		if err := tryPut(d, s, content(s, 1)); err != nil {
-			select {} // the power is gone: wait for the end
+			select {} // the power was cut; wait to be killed
 		}
 		fmt.Printf("put %d\n", n)
 		if n%3 != 0 {
@@ -302,8 +304,8 @@ func victim(path string) {
 	}
 }
 
-// replicate does what a replica does for one entry: log, then apply with the position. The values
-// are large, so that memtables are flushed.
+// replicate logs one entry and then applies it together with its position, as a replica does. It
+// uses large values to force memtable flushes.
 func replicate(d *Drive, raft *log.Log, n uint32) error {
 	entry := binary.BigEndian.AppendUint32(nil, n)
 	done := make(chan error, 1)

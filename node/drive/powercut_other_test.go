@@ -2,5 +2,5 @@
 
 package drive
 
-// victim writes to a drive whose power is cut; there is no way to cut it here.
+// runPowerCutWriter does nothing, because power cuts can only be simulated on Linux.
 func victim(string) {}

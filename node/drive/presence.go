@@ -13,17 +13,18 @@ import (
 	"holdfast/internal/kind"
 )
 
-// presentEvery is how often a drive checks that its directory is still in place.
+// presenceCheckInterval is how often a drive checks that its directory is still in place.
 const presentEvery = 2 * time.Second
 
-// presence tells the directory of an open drive from any other at the same path. Open files outlive their names, so a drive
-// whose directory was deleted, replaced or unmounted would go on taking shards that no later start finds.
+// presence identifies the directory of an open drive, so that a replacement at the same path can be
+// detected. Open files remain writable after their directory is deleted, replaced or unmounted, so
+// the drive would otherwise accept shards that are gone after a restart.
 type presence struct {
-	device uint64      // of the directory; 0 if the file system does not tell
-	lock   fs.FileInfo // of the lock file, which is held open: its inode number is not given to another file
+	device uint64      // device ID of the directory; 0 if unavailable
+	lock   fs.FileInfo // the lock file, which is held open so that its inode number cannot be reused
 }
 
-// rememberPlace remembers where the drive is.
+// recordDirIdentity records the directory's device and lock file for checkDirIdentity.
 func (d *Drive) rememberPlace() error {
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil {
@@ -43,8 +44,8 @@ func deviceOf(info fs.FileInfo) uint64 {
 	return 0
 }
 
-// watchPresence takes the drive out when its directory is not in place any more. It has a goroutine of its own, because a
-// check waits for as long as the disk hangs.
+// watchPresence takes the drive offline when its directory disappears or is replaced. It runs on
+// its own goroutine, because a check blocks while the disk is hung.
 func (d *Drive) watchPresence() {
 	for {
 		select {
@@ -67,7 +68,8 @@ func (d *Drive) checkPresence() {
 	}
 }
 
-// checkRaftLog tells once of a raft log whose files were deleted: the votes and entries in it would be gone with the next crash.
+// checkRaftLog reports the Raft log as corrupt, at most once, if its files were deleted. Its votes
+// and entries would be lost in the next crash.
 func (d *Drive) checkRaftLog() {
 	d.raftMu.Lock()
 	l := d.raft
@@ -80,7 +82,8 @@ func (d *Drive) checkRaftLog() {
 	}
 }
 
-// displaced says why the drive's directory is not the one that was opened, or nil. Each check looks the path up again.
+// checkDirIdentity returns an error if the drive's path no longer refers to the directory that was
+// opened.
 func (d *Drive) displaced() error {
 	got, err := ReadIdentity(d.cfg.FS, d.cfg.Path)
 	switch {
@@ -97,7 +100,7 @@ func (d *Drive) displaced() error {
 	if err == nil && deviceOf(info) != d.presence.device {
 		return fmt.Errorf("%s is on another file system now: it was unmounted, or another one was mounted over it", d.cfg.Path)
 	}
-	// A lock that was deleted by hand is no harm while nobody else has made a new one.
+	// A manually deleted lock file is harmless as long as no other process has created a new one.
 	lock, err := d.cfg.FS.Stat(filepath.Join(d.cfg.Path, lockName))
 	if err == nil && os.SameFile(d.presence.lock, d.presence.lock) && !os.SameFile(d.presence.lock, lock) {
 		return fmt.Errorf("%s was replaced by a copy, or another process uses it", d.cfg.Path)

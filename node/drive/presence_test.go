@@ -18,7 +18,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// moved is a file system whose directory is on another device from some moment on, as after an unmount.
+// remountedFS reports a different device for path once remounted is set, as after an unmount.
 type moved struct {
 	vfs.FS
 	path string
@@ -48,7 +48,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// TestDisplacedDriveGoesOut checks that nothing is written to files that no later start finds, and that the reason is told.
+// The drive must stop writing to files that would be gone after a restart, and must report why.
 func TestDisplacedDriveGoesOut(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -96,7 +96,7 @@ func TestDisplacedDriveGoesOut(t *testing.T) {
 	}
 }
 
-// closesSoon checks that the stop of a server does not wait for a drive.
+// wantPromptClose checks that Close does not hang, which would block a server shutdown.
 func closesSoon(t *testing.T, d *Drive) {
 	t.Helper()
 	closed := make(chan struct{})
@@ -111,7 +111,7 @@ func closesSoon(t *testing.T, d *Drive) {
 	}
 }
 
-// TestDeletedDriveIsNoticedUnasked: nothing uses the drive after its files are gone.
+// The deletion must be detected even if no operation uses the drive.
 func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -126,7 +126,8 @@ func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
 	}
 }
 
-// TestDeletedRaftLogIsDamage: it is open still, so that replicas would vote and acknowledge on it, and forget that at the next crash.
+// The deleted file is still open, so replicas would keep voting and acknowledging entries that the
+// next crash would lose.
 func TestDeletedRaftLogIsDamage(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -159,7 +160,7 @@ func TestDeletedRaftLogIsDamage(t *testing.T) {
 	}
 }
 
-// TestDeletedDriveCloses: Badger would try for ever to write its memory to a directory that is gone.
+// Badger would retry forever to flush its memtable to the deleted directory.
 func TestDeletedDriveCloses(t *testing.T) {
 	t.Parallel()
 	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
@@ -170,7 +171,8 @@ func TestDeletedDriveCloses(t *testing.T) {
 	closesSoon(t, d)
 }
 
-// TestEmptiedDriveStaysEmpty: the next start takes an empty directory for a new drive, and refuses one that holds anything else.
+// The next start treats an empty directory as a new drive, but rejects one that contains stray
+// files.
 func TestEmptiedDriveStaysEmpty(t *testing.T) {
 	t.Parallel()
 	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
@@ -188,7 +190,7 @@ func TestEmptiedDriveStaysEmpty(t *testing.T) {
 	}
 }
 
-// TestMissedFileIsExplained: whoever misses a file of a deleted drive may be ahead of the check.
+// An operation may hit a missing file before the periodic check notices that the drive was deleted.
 func TestMissedFileIsExplained(t *testing.T) {
 	t.Parallel()
 	cfg := config(filepath.Join(vfstest.MemoryDir(t), "drive"))
@@ -202,7 +204,7 @@ func TestMissedFileIsExplained(t *testing.T) {
 	}
 }
 
-// TestHealthyDriveStaysInService: neither a deleted lock nor a shortage of the process says that a drive is gone.
+// Neither a deleted lock file nor a shortage of file descriptors means that the drive is gone.
 func TestHealthyDriveStaysInService(t *testing.T) {
 	t.Parallel()
 	faulty := vfs.NewFaulty(vfs.OS{}, nil)

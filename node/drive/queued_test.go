@@ -10,7 +10,7 @@ import (
 	"holdfast/node"
 )
 
-// TestQueuedShardKeepsItsBytes: the log still needs the memory of a shard whose writer does not wait any more.
+// The log still needs a shard's buffer after the writer has stopped waiting for it.
 func TestQueuedShardKeepsItsBytes(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -19,10 +19,10 @@ func TestQueuedShardKeepsItsBytes(t *testing.T) {
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	first, second, queued := spec(1, 4096, 3000), spec(2, 4096, 3000), spec(3, 4096, 3000)
-	put(t, d, first, content(first, 1)) // the log has a segment
+	put(t, d, first, content(first, 1)) // creates the first log segment
 	written := make(chan error, 1)
 	go func() { written <- putBlocks(t.Context(), d, second, content(second, 1)) }()
-	<-h.entered // and what follows waits for it
+	<-h.entered // later writes now queue behind the blocked sync
 	w, err := d.Create(t.Context(), queued)
 	check(t, err)
 	check(t, w.WriteBlock(t.Context(), content(queued, 1), node.SumOf(content(queued, 1))))

@@ -74,7 +74,7 @@ func TestHiddenQuotaWithConcurrentShardWrites(t *testing.T) {
 	shards.Go(func() {
 		for n := 0; n < 1000 && d.Failed() == nil && !d.ReadOnly(); n++ {
 			s := spec(n, 65536, 1<<20)
-			_ = tryPut(d, s, content(s, 1)) // it fails at the quota
+			_ = tryPut(d, s, content(s, 1)) // expected to fail once the quota is reached
 		}
 	})
 	records := 0
@@ -139,7 +139,7 @@ func TestHiddenQuotaExhaustedBeforeFlush(t *testing.T) {
 			_, err = other.Write(make([]byte, size))
 		}
 	}
-	_ = d.Close() // it writes the table, but may have no space for the mark of a clean stop
+	_ = d.Close() // writes the table, but may lack space for the clean shutdown marker
 	check(t, b.SetHiddenQuota(1<<30))
 	d = open(t, cfg)
 	defer closeDrive(t, d)

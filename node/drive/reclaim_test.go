@@ -60,7 +60,8 @@ func TestDeletedRecordsAreCompactedWhenSpaceIsShort(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		records int
-		// pinned compacts the deletions while a transaction keeps the deleted values.
+		// pinned causes the deletions to be compacted while an open transaction still needs the
+		// deleted values.
 		pinned bool
 	}{"only level 0": {800, false}, "several levels": {4000, false}, "garbage in the last level": {4000, true}} {
 		t.Run(name, func(t *testing.T) {

@@ -11,16 +11,17 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// The kinds of record in the shard log; see doc.go.
+// Record kinds in the shard log. The package comment describes their layouts.
 const (
 	kindShard  uint8 = 1
 	kindDelete uint8 = 2
 )
 
-// deletionLen is the length of one deletion in a record.
+// deletionLen is the encoded size of one deletion in bytes.
 const deletionLen = 40
 
-// encodeDeletions is the payload of a record of deletions. Those without At are made by it.
+// encodeDeletions returns the payload of a deletion record. A zero At field means that this record
+// is the original deletion and not a copy.
 func encodeDeletions(list []index.Deletion) []byte {
 	b := make([]byte, len(list)*deletionLen)
 	for i, d := range list {
@@ -33,7 +34,7 @@ func encodeDeletions(list []index.Deletion) []byte {
 	return b
 }
 
-// decodeRecord is what the index must know of the record at p.
+// decodeRecord converts the record at p to an index operation.
 func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error) {
 	op := index.Op{Pos: p, Bytes: log.RecordSize(len(payload))}
 	switch recordKind {
@@ -79,12 +80,12 @@ func decodeDeletions(p log.Pos, b []byte) []index.Deletion {
 	return list
 }
 
-// loggedSize is the length of the payload of a shard that is kept in the log.
+// logPayloadSize returns the record payload size of a shard that is stored in the log.
 func loggedSize(s node.Spec) int {
 	return shard.HeaderLen + int(s.Length) + s.Blocks()*shard.TrailerLen
 }
 
-// blockAt is where block n begins in that payload.
+// blockOffset returns the offset of block n within a shard's record payload.
 func blockAt(s node.Spec, n int) int {
 	return shard.HeaderLen + n*(int(s.BlockLen)+shard.TrailerLen)
 }

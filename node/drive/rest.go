@@ -10,22 +10,24 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// rest is what the mark of a clean stop tells the next Open. All of it can be found out without it, by reading more. Version 0.1.0
-// writes an empty mark, and removes any when it opens a drive: so nothing is believed that it did not know of.
+// shutdownMarker is the state that a clean shutdown passes to the next Open. It is only an
+// optimization, since all of it can be recomputed. Version 0.1.0 writes an empty marker and removes
+// any marker when it opens a drive, so a downgrade cannot leave a stale one.
 //
-//	magic "HFR1" | flags u8: 1 there may be files without shards | end of the raft log: segment u64, offset u64, sum u64
-//	| the replicas' summary of that log | xxh3-64 of all before          little endian
+//	magic "HFR1" | flags u8: 1 = orphaned blob files may exist
+//	| end of the Raft log: segment u64, offset u64, checksum u64
+//	| the replicas' summary of that log | xxh3-64 of all preceding bytes          little endian
 type rest struct {
-	blobs   bool // files may be there that no shard needs
+	blobs   bool // whether orphaned blob files may exist
 	raftEnd log.Tail
-	raft    []byte // nil: the log must be replayed
+	raft    []byte // nil if the Raft log must be replayed
 }
 
 const (
 	restMagic  = "HFR1"
 	restHead   = len(restMagic) + 1 + 3*8
 	blobsOwed  = 1
-	maxSummary = 64 << 20 // in bytes: beyond it a replay does not take much longer
+	maxSummary = 64 << 20 // above this size, a replay is not much slower
 )
 
 func (r rest) encode() []byte {
@@ -45,7 +47,8 @@ func (r rest) encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b))
 }
 
-// decodeRest takes a mark that it cannot read for one that knows of nothing but files.
+// decodeShutdownMarker decodes a marker. If b is invalid, the result requires both an orphan sweep
+// and a replay of the Raft log.
 func decodeRest(b []byte) rest {
 	if len(b) == 0 {
 		return rest{}
@@ -66,7 +69,8 @@ func decodeRest(b []byte) rest {
 	return r
 }
 
-// rests is what the mark will say; the drive's parts are closed.
+// buildShutdownMarker returns the marker to write on a clean shutdown. The drive's components must
+// already be closed.
 func (d *Drive) rests() rest {
 	r := rest{blobs: d.later.owed.Load()}
 	d.raftMu.Lock()
@@ -80,15 +84,16 @@ func (d *Drive) rests() rest {
 	return r
 }
 
-// KeepRaftSummary takes what ResumeRaftLog is to show after the next Open, if this drive is closed cleanly. The raft log was closed.
+// SetRaftSummary sets the summary that ResumeRaftLog provides after a clean shutdown and the next
+// Open. The Raft log must already be closed.
 func (d *Drive) KeepRaftSummary(summary []byte) {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	d.summary = summary
 }
 
-// ResumeRaftLog opens the log of the group replicas without a replay, if the last stop was clean and left a summary that accept
-// takes; else it returns nil, and OpenRaftLog must be called.
+// ResumeRaftLog opens the Raft log without replaying it, provided that the last shutdown was clean
+// and accept approves its summary. Otherwise it returns nil, and the caller must use OpenRaftLog.
 func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
@@ -110,7 +115,8 @@ func (d *Drive) ResumeRaftLog(accept func(summary []byte) error) *log.Log {
 	return d.raft
 }
 
-// reportRaftLog tells of damage in the raft log that nothing has met yet.
+// reportRaftLogCorruption logs err and calls Config.OnCorruption if err indicates that the Raft log
+// is corrupt.
 func (d *Drive) reportRaftLog(err error) {
 	if kind.Is(err, kind.Damaged) {
 		d.log.Error("the raft log is corrupt; rebuilding it", "error", err)

@@ -12,7 +12,7 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// withRaftLog writes a raft log, and closes the drive with a summary of it.
+// writeRaftLogAndClose writes a Raft log record and closes the drive with a summary.
 func withRaftLog(t *testing.T, cfg Config) *Drive {
 	t.Helper()
 	d := open(t, cfg)
@@ -30,7 +30,7 @@ func withRaftLog(t *testing.T, cfg Config) *Drive {
 	return d
 }
 
-// shown is the summary that the drive has for its replicas; "" if there is none.
+// resumedSummary returns the summary that ResumeRaftLog provides, or "" if there is none.
 func shown(d *Drive) (summary string) {
 	if l := d.ResumeRaftLog(func(s []byte) error { summary = string(s); return nil }); l == nil {
 		return ""
@@ -38,7 +38,7 @@ func shown(d *Drive) (summary string) {
 	return summary
 }
 
-// TestSummaryIsBelievedAfterACleanStopAlone, and only if this program was the last to use the drive.
+// The summary must also be ignored if an older release has used the drive since.
 func TestSummaryIsBelievedAfterACleanStopAlone(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -80,14 +80,15 @@ func write(t *testing.T, path string, content []byte) {
 	}
 }
 
-// TestUnreadRaftLogIsVerifiedLater: damage in a log that was not replayed is told, and the next Open reads the log.
+// Corruption in a log that was not replayed must be reported, and the next Open must replay the
+// log.
 func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
 	flipAt(t, withRaftLog(t, cfg).path(raftName+"/000001.log"), 64+40+500)
 	told := make(chan error, 1)
 	cfg.OnDamage = func(_ id.Drive, err error) { told <- err }
-	cfg.laterAfter = 1 << 30 // a second
+	cfg.laterAfter = 1 << 30 // about one second
 	d := open(t, cfg)
 	if shown(d) == "" {
 		t.Error("the log was not resumed")

@@ -10,28 +10,30 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// The reserve keeps shards out; deletions and what the groups must write go on in it. But it can be used up, most of all by
-// others on the same file system, and Badger must never meet a full one (package kv says why). So the drive goes out
-// while there is still room for the tables that Badger may be making, and is opened anew when the reserve is there again.
+// New shards may not use the reserve, but deletions and essential metadata writes may. The reserve
+// can still run out, usually because of other users of the file system, and Badger must never run
+// out of space (see package kv). The drive therefore goes offline while there is still space for
+// the tables that Badger may be writing, and is reopened once the reserve is free again.
 
 const (
-	// tablesShare of the reserve is for tables alone: a half.
+	// tablesShare sets aside half of the reserve for Badger's tables.
 	tablesShare = 2
-	// compactionShare of the reserve, a quarter, is left free by compactions.
+	// compactionShare requires compactions to leave a quarter of the reserve free.
 	compactionShare = 4
-	// lastShare of the reserve, an eighth, replaces tablesShare during a compaction. The drive must
-	// not go offline for space that the compaction is about to free.
+	// compactingTablesShare replaces tablesShare during a compaction, lowering the threshold to an
+	// eighth of the reserve. The drive must not go offline for lack of space that the compaction is
+	// about to free.
 	lastShare = 8
-	// blocksShare of the reserve, a quarter, may go to shards under way when others have taken their room: drives that share
-	// a file system, logs that grow.
+	// blocksShare lets shard writes in progress use a quarter of the reserve, in case their space
+	// was taken by growing logs or by other drives on the same file system.
 	blocksShare = 4
-	// roomFor is how long an answer about that is believed.
+	// spaceCheckMaxAge is the maximum age of the free space value used in these checks.
 	roomFor = 20 * time.Millisecond
-	// roomPoll is how often AwaitRoom looks.
+	// spacePollInterval is how often WaitForSpace checks the free space.
 	roomPoll = 500 * time.Millisecond
 )
 
-// room says that too little is free for Badger's tables, or nil.
+// checkSpace returns an error if there is not enough free space for Badger's tables.
 func (d *Drive) room() error {
 	if d.compactions != nil && d.compactions.Active() {
 		return d.free(d.space.reserve / lastShare)
@@ -39,8 +41,8 @@ func (d *Drive) room() error {
 	return d.free(d.space.reserve / tablesShare)
 }
 
-// roomToOpen is room for a drive that is being opened. An interrupted compaction may have taken
-// the space, and Badger deletes its output only when it opens.
+// checkSpaceForOpen is like checkSpace, but deletes unused tables if space is short. An interrupted
+// compaction may have used up the space, and Badger only deletes its output after opening.
 func (d *Drive) roomToOpen() error {
 	err := d.room()
 	if kind.Is(err, kind.Full) && removeUnusedTables(d.path(badgerName)) {
@@ -50,13 +52,15 @@ func (d *Drive) roomToOpen() error {
 	return err
 }
 
-// compactionRoom returns an error if a compaction must wait before it writes a table of n bytes.
+// checkSpaceForCompaction returns an error if a compaction must wait before it writes a table of n
+// bytes.
 func (d *Drive) compactionRoom(n int64) error { return d.free(d.space.reserve/compactionShare + n) }
 
 // ballastFits implements kv.BallastConfig.Fits. New ballast must leave the drive writable. Ballast
-// that was lent may return into the same part of the reserve that shards in progress can use.
+// that was temporarily released may be refilled from the part of the reserve that shard writes in
+// progress can use.
 func (d *Drive) ballastFits(n int64, refill bool) bool {
-	free, _ := d.space.free(0) // after an error, the last known value
+	free, _ := d.space.free(0) // on error, this is the last known value
 	if refill {
 		return free-n >= d.space.reserve-d.space.reserve/blocksShare
 	}
@@ -70,20 +74,21 @@ func (d *Drive) syncBallast() {
 	}
 }
 
-// spare implements kv.Config.Spare.
+// spareSpace implements kv.Config.Spare.
 func (d *Drive) spare() (bytes int64, short bool) {
 	if d.Failed() != nil || d.space.now().Free >= tightReserves*d.space.reserve {
 		return 0, false
 	}
-	free, _ := d.space.free(0) // after an error, the last known value
+	free, _ := d.space.free(0) // on error, this is the last known value
 	return free - d.space.reserve/compactionShare, true
 }
 
-// blockRoom says that a shard under way must not go on, or nil. Only deletions make room, and a drive that is out takes none:
-// shards alone must never be what takes it out.
+// checkSpaceForBlock returns an error if a shard write in progress must stop for lack of space.
+// Shard writes alone must never take the drive offline, because an offline drive cannot process the
+// deletions that would free space.
 func (d *Drive) blockRoom() error { return d.free(d.space.reserve - d.space.reserve/blocksShare) }
 
-// free says that less than that is free, or nil.
+// requireFreeBytes returns a kind.Full error if fewer than minFree bytes are free.
 func (d *Drive) free(least int64) error {
 	free, err := d.space.free(roomFor)
 	if err != nil {
@@ -95,7 +100,8 @@ func (d *Drive) free(least int64) error {
 	return nil
 }
 
-// tableRoom is room for those who are about to write to Badger: the drive goes out instead.
+// checkSpaceForTables is called before writes to Badger. It takes the drive offline if checkSpace
+// fails.
 func (d *Drive) tableRoom() error {
 	err := d.room()
 	if err != nil {
@@ -104,8 +110,8 @@ func (d *Drive) tableRoom() error {
 	return err
 }
 
-// closingRoom is tableRoom without the allowance for a compaction, which no longer waits for space
-// once the database is closing.
+// checkSpaceForClose is like checkSpaceForTables, but makes no allowance for a running compaction,
+// which no longer waits for space once the database is closing.
 func (d *Drive) closingRoom() error {
 	if err := d.free(d.space.reserve / tablesShare); err != nil {
 		d.Fail(err)
@@ -114,12 +120,14 @@ func (d *Drive) closingRoom() error {
 	return d.tableRoom()
 }
 
-// OutOfRoom reports whether the drive is out because its file system was full: opened anew, it is as good as before.
+// IsOutOfSpace reports whether the drive is offline because its file system was full. Such a drive
+// can be reopened without data loss.
 func (d *Drive) OutOfRoom() bool { return outOfRoom(d.Failed()) }
 
 func outOfRoom(err error) bool { return kind.Is(err, kind.Full) || vfs.IsFull(err) }
 
-// Room says, with kind.Full, that a drive has not got its reserve, or nil: it may be opened.
+// CheckSpace returns a kind.Full error if a drive has less free space than its reserve. A nil
+// result means that the drive can be opened.
 func Room(cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -131,11 +139,12 @@ func Room(cfg Config) error {
 	return s.admit(0)
 }
 
-// AwaitRoom is the function AwaitRoom for this drive.
+// WaitForSpace calls the package-level WaitForSpace with this drive's configuration.
 func (d *Drive) AwaitRoom(ctx context.Context) error { return AwaitRoom(ctx, d.cfg) }
 
-// AwaitRoom waits until Room has nothing against it, and roomPoll at least: where a quota or the inodes are used up, there seems to be room, and
-// who opens the drive is back at once.
+// WaitForSpace blocks until CheckSpace no longer returns kind.Full. It always waits at least
+// spacePollInterval, because with exhausted quota or inodes there appears to be free space, and the
+// caller would retry in a busy loop.
 func AwaitRoom(ctx context.Context, cfg Config) error {
 	tick := time.NewTicker(roomPoll)
 	defer tick.Stop()

@@ -19,7 +19,7 @@ import (
 	"holdfast/node"
 )
 
-// crowded is a file system that others fill and clear.
+// fakeSpaceFS is a file system whose reported free space is controlled by the test.
 type crowded struct {
 	*vfs.Faulty
 	free atomic.Int64
@@ -39,12 +39,13 @@ func crowd(t *testing.T, cfg *Config) *crowded {
 	return c
 }
 
-// begin begins the n-th of some large shards.
+// createLargeShard starts writing the n-th 20 MiB test shard.
 func begin(d *Drive, n int) (node.Writer, error) {
 	return d.Create(context.Background(), spec(n, 1<<20, 20<<20))
 }
 
-// TestSlowUploadsLeaveTheReserve: only deletions make room on a drive that has filled itself, and one that is out takes none.
+// A full drive must stay online, because an offline drive cannot process the deletions that would
+// free space.
 func TestSlowUploadsLeaveTheReserve(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))
@@ -69,7 +70,7 @@ func TestSlowUploadsLeaveTheReserve(t *testing.T) {
 		} else if !kind.Is(err, kind.Full) {
 			t.Fatal(err)
 		}
-		d.space.forget() // the next comes much later, and nothing was written yet
+		d.space.forget() // simulate a long delay in which nothing is written
 	}
 	if len(writers) != 2 {
 		t.Errorf("%d shards of 20 MiB were taken for 60 MiB", len(writers))
@@ -109,8 +110,8 @@ func TestAShardUnderWayEndsBeforeItTakesTheDriveOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Abort()
-	c.free.Store(60 << 20) // others took it: the drive goes out at 50 MiB
-	d.space.forget()       // so that it looks again
+	c.free.Store(60 << 20) // another process used the space; the drive goes offline at 50 MiB
+	d.space.forget()       // force a new statfs
 	if err := w.WriteBlock(context.Background(), node.AllocBlock(1<<20), node.SumOf(node.AllocBlock(1<<20))); !kind.Is(err, kind.Full) {
 		t.Errorf("it goes on: %v", err)
 	}
@@ -119,7 +120,7 @@ func TestAShardUnderWayEndsBeforeItTakesTheDriveOut(t *testing.T) {
 	}
 }
 
-// TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem: that would end the process.
+// Running out of space inside Badger would crash the process.
 func TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem(t *testing.T) {
 	t.Parallel()
 	cfg, told := config(vfstest.MemoryDir(t)), make(chan error, 1)
@@ -132,7 +133,7 @@ func TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.free.Store(1 << 20)
-	time.Sleep(2 * roomFor) // what an answer about the room is believed for
+	time.Sleep(2 * roomFor) // let the cached free space expire
 	version := d.Version()
 	if err := errors.Join(d.Delete(context.Background(), []node.Shard{spec(9, 1, 1).Shard}), d.Delete(context.Background(), []node.Shard{kept.Shard})); err != nil && !kind.Is(err, kind.Unavailable) {
 		t.Errorf("delete: %v", err)
@@ -166,8 +167,9 @@ func TestADriveThatWentOutForWantOfRoomIsOpenedAnewWithAllThatItHeld(t *testing.
 	put(t, d, kept, content(kept, 1))
 	put(t, d, gone, content(gone, 1))
 	c.free.Store(1 << 20)
-	time.Sleep(2 * roomFor)                                             // what an answer about the room is believed for
-	deleted := d.Delete(context.Background(), []node.Shard{gone.Shard}) // its log has room, but the drive may have noticed already
+	time.Sleep(2 * roomFor) // let the cached free space expire
+	// the log has space, but the drive may already be offline
+	deleted := d.Delete(context.Background(), []node.Shard{gone.Shard})
 	if deleted != nil && !kind.Is(deleted, kind.Unavailable) {
 		t.Fatal(deleted)
 	}
@@ -184,8 +186,8 @@ func TestADriveThatWentOutForWantOfRoomIsOpenedAnewWithAllThatItHeld(t *testing.
 	if err := <-back; err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(2 * roomFor) // what an answer about the room is believed for
-	_ = d.Close()           // tells once more why it was out
+	time.Sleep(2 * roomFor) // let the cached free space expire
+	_ = d.Close()           // returns the error that took the drive offline
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	wantShard(t, d, kept, content(kept, 1))
@@ -216,7 +218,7 @@ func TestADriveWithoutRoomIsNotOpenedAndNotTouched(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsForAStatfsThatHangs: all nodes ask a drive how it is before they place a shard anywhere.
+// Every node queries the status of all drives before placing a shard.
 func TestNobodyWaitsForAStatfsThatHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -249,7 +251,8 @@ func TestNobodyWaitsForAStatfsThatHangs(t *testing.T) {
 	})
 }
 
-// TestAwaitRoomTakesAMoment: where the inodes are used up there seems to be room, and a drive was opened over and over, without a pause.
+// With exhausted inodes there appears to be free space, so the drive would be reopened in a busy
+// loop.
 func TestAwaitRoomTakesAMoment(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -263,7 +266,7 @@ func TestAwaitRoomTakesAMoment(t *testing.T) {
 	})
 }
 
-// TestADriveClosesAsSoonAsThereIsRoom: whatever it saw a moment ago, and however often it was asked in vain.
+// Neither a stale free space value nor earlier failed attempts may keep Close from succeeding.
 func TestADriveClosesAsSoonAsThereIsRoom(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

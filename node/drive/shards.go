@@ -16,7 +16,8 @@ import (
 	"holdfast/node/sketch"
 )
 
-// openShards opens the index, replays the shard log into it, and finds lost blobs.
+// openShards opens the index, replays the shard log into it, and recovers or schedules the cleanup
+// of unindexed blobs.
 func (d *Drive) openShards(ctx context.Context) error {
 	var err error
 	d.index, err = index.Open(index.Config{
@@ -44,13 +45,14 @@ func (d *Drive) openShards(ctx context.Context) error {
 	cfg := d.logConfig(shardsName)
 	cfg.Gaps = true
 	cfg.Salvage = func(from, to log.Pos, err error) {
-		if d.damagedTo = to; !d.fresh && !searched.Less(to) { // it is met again, and its shards are known
+		// this range was already scrubbed after an earlier start
+		if d.damagedTo = to; !d.fresh && !searched.Less(to) {
 			return
 		}
 		d.noteLoss()
 		d.log.Error("the shard log is corrupt; its shards are rebuilt from other drives", "from", from.String(), "to", to.String(), "error", err)
 	}
-	d.gc.tables.pos = d.index.Applied() // what Badger opens with is in its tables
+	d.gc.tables.pos = d.index.Applied() // everything in a newly opened database is already in tables
 	d.shard, err = log.Open(cfg, d.index.Applied(), d.replay)
 	if err != nil {
 		return fmt.Errorf("drive: open shard log: %w", err)
@@ -66,15 +68,15 @@ func (d *Drive) openShards(ctx context.Context) error {
 	if err := d.blobs.SkipAll(); err != nil {
 		return err
 	}
-	if d.fresh || d.damaged.Load() { // the log may have lost shards that are in files
+	if d.fresh || d.damaged.Load() { // the log may have lost the records of shards stored in blob files
 		return d.findBlobs(ctx, d.blobs.Next(), 0)
 	}
 	d.later.below = d.blobs.Next()
 	return nil
 }
 
-// deleteStale deletes a copy that landed behind the deletion of its shard: the deletion may be
-// dropped one day while the copy is still there. Nobody waits for it.
+// deleteStaleCopy asynchronously deletes a garbage collection copy that was written after its shard
+// was deleted. Otherwise the copy could outlive the original deletion record.
 func (d *Drive) deleteStale(gone index.Deletion) {
 	list := []index.Deletion{gone}
 	payload := encodeDeletions(list)
@@ -85,7 +87,8 @@ func (d *Drive) deleteStale(gone index.Deletion) {
 	})
 }
 
-// retainSegments drops the figures of segments that are gone: removed shortly before a crash, or lost.
+// dropMissingSegments drops the statistics of segments that no longer exist, because they were
+// removed just before a crash or were lost. It records a loss if they held live shards.
 func (d *Drive) retainSegments() {
 	there := make(map[uint64]bool)
 	for _, s := range d.shard.Segments() {
@@ -97,10 +100,10 @@ func (d *Drive) retainSegments() {
 	}
 }
 
-// replay gives one record of the shard log to the index.
+// replay applies one shard log record to the index.
 func (d *Drive) replay(p log.Pos, recordKind uint8, payload []byte) error {
 	op, err := decodeRecord(p, recordKind, payload)
-	if errors.Is(err, shard.ErrDamaged) { // its checksums were right: written wrong, so lost
+	if errors.Is(err, shard.ErrDamaged) { // the log checksums matched, so the record was already corrupt when written
 		d.noteLoss()
 		d.log.Error("record of the shard log makes no sense", "at", p.String(), "error", err)
 		return nil
@@ -134,10 +137,12 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	return sum, err
 }
 
-// maxMoves bounds how often a read follows a shard that is being replaced or moved meanwhile.
+// maxReadAttempts limits how often a read is attempted for a shard that is concurrently replaced or
+// moved.
 const maxMoves = 4
 
-// at finds a shard and calls read with its entry; again if it was moved in between.
+// withEntry looks up a shard and calls read with its index entry. It retries if the shard was moved
+// in the meantime.
 func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) error) error {
 	var last index.Entry
 	for range maxMoves {
@@ -155,7 +160,7 @@ func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) err
 		if !errors.Is(err, log.ErrNoSegment) && !errors.Is(err, blob.ErrGone) && !errors.Is(err, shard.ErrDamaged) {
 			return d.answer(err)
 		}
-		if e == last { // not moved: its bytes are lost
+		if e == last { // the shard has not moved, so its data is lost
 			if kind.Of(d.answer(err)) == kind.Damaged {
 				return d.answer(err)
 			}
@@ -197,7 +202,7 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) err
 	})
 }
 
-// maxDeletions bounds the shards of one record of deletions.
+// maxDeletions is the maximum number of shards in one deletion record.
 const maxDeletions = 1024
 
 // Delete implements node.Drive.
@@ -232,7 +237,7 @@ func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
 	return nil
 }
 
-// delete records deletions and waits until they are durable.
+// delete writes a deletion record for the shards and waits until it is durable.
 func (d *Drive) delete(ctx context.Context, shards []node.Shard) error {
 	deletions := make([]index.Deletion, len(shards))
 	for i, s := range shards {
@@ -247,8 +252,9 @@ func (d *Drive) delete(ctx context.Context, shards []node.Shard) error {
 	}, nil)
 }
 
-// append writes a record of the shard log, tells the index, and waits. fill completes the op, on
-// the log's goroutine; free, if set, is called when the payload is no longer needed.
+// append writes a record to the shard log, submits it to the index, and waits until it is durable.
+// fill is called on the log's goroutine to complete the index operation. If free is not nil, it is
+// called once the payload is no longer needed.
 func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, fill func(*index.Op), free func()) error {
 	size := 0
 	for _, p := range payload {
@@ -269,7 +275,7 @@ func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, 
 	select {
 	case err := <-done:
 		return err
-	case <-ctx.Done(): // whether it is durable is unknown
+	case <-ctx.Done(): // the record may or may not become durable
 		return kind.Wrap(kind.Timeout, ctx.Err(), "drive %s: waiting for the log", d.ID())
 	}
 }

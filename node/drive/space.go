@@ -14,15 +14,18 @@ import (
 const (
 	minReserve = 256 << 20
 	maxReserve = 4 << 30
-	// spaceFor is how long a statfs is believed, less what was written since.
+	// statfsTTL is how long a statfs result is cached. Bytes written in the meantime are subtracted
+	// from it.
 	spaceFor = time.Second
-	// spacePatience is how long anybody waits for a statfs. On a disk that hangs it may not return, and all who place shards ask each drive.
+	// statfsTimeout is how long callers wait for statfs. It may never return on a hung disk, and
+	// shard placement queries every drive.
 	spacePatience = 100 * time.Millisecond
-	// easeShare of the reserve must be free besides it before a drive that was full takes shards again: a quarter.
+	// hysteresisShare requires a quarter of the reserve to be free, on top of the reserve itself,
+	// before a full drive accepts shards again.
 	easeShare = 4
 )
 
-// space watches the room of the file system.
+// spaceTracker tracks the free space of a drive's file system.
 type space struct {
 	fs      vfs.FS
 	path    string
@@ -30,18 +33,18 @@ type space struct {
 	pool    uint64 // see disks.Location
 
 	qgroup    string                    // see btrfsQgroup; empty on other file systems
-	committed atomic.Pointer[time.Time] // when commitIfShort last started a commit
+	committed atomic.Pointer[time.Time] // when commitIfLowSpace last started a commit
 
 	mu     sync.Mutex
 	last   vfs.Space
-	inodes uint64 // see look
+	inodes uint64 // see limitByInodes
 	asked  time.Time
-	taken  int64 // since asked
-	owed   int64 // to shards that were admitted and are not written yet: an upload may take hours
-	full   bool  // the reserve was reached, and little has become free since
+	taken  int64 // bytes written since refreshedAt
+	owed   int64 // bytes allocated to shards but not yet written; an upload may take hours
+	full   bool  // set below the reserve, cleared at resumeThreshold
 	failed error
-	asking chan struct{} // closed when the statfs under way returns; nil: there is none
-	since  time.Time     // it is
+	asking chan struct{} // closed when the running statfs returns; nil if none is running
+	since  time.Time     // when the running statfs started
 }
 
 func (s *space) init(cfg Config) error {
@@ -66,7 +69,7 @@ func (s *space) init(cfg Config) error {
 	return nil
 }
 
-// blocks returns the size and the free space of the file system, within the quota of btrfs.
+// statfs returns the size and free space of the file system, limited by any btrfs quota.
 func (s *space) blocks() (vfs.Space, error) {
 	now, err := s.fs.Space(s.path)
 	if err != nil || s.qgroup == "" {
@@ -75,7 +78,7 @@ func (s *space) blocks() (vfs.Space, error) {
 	return limitByQgroup(now, s.qgroup)
 }
 
-// commitIfShort makes btrfs account for deleted files promptly while space is short.
+// commitIfLowSpace makes btrfs account for deleted files promptly while free space is low.
 func (s *space) commitIfShort(free int64) {
 	if s.qgroup == "" || free >= tightReserves*s.reserve {
 		return
@@ -86,7 +89,8 @@ func (s *space) commitIfShort(free int64) {
 	}
 }
 
-// look queries the file system. For inodes, see limitByInodes.
+// queryUsage queries the file system for its size and free space. See limitByInodes for the inodes
+// result.
 func (s *space) look() (now vfs.Space, inodes uint64, err error) {
 	if now, err = s.blocks(); err != nil {
 		return now, 0, err
@@ -96,7 +100,7 @@ func (s *space) look() (now vfs.Space, inodes uint64, err error) {
 	return now, inodes, nil
 }
 
-// now is the room of the file system.
+// usage returns the size and estimated free space of the file system.
 func (s *space) now() vfs.Space {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +108,8 @@ func (s *space) now() vfs.Space {
 	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.taken), Device: s.last.Device}
 }
 
-// free is what the file system had free at most so long ago, if it answers.
+// freeBytes returns the free space as of at most maxAge ago, or the last known value if statfs does
+// not return in time.
 func (s *space) free(age time.Duration) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +117,8 @@ func (s *space) free(age time.Duration) (int64, error) {
 	return s.last.Free, s.failed
 }
 
-// refresh asks the file system if the last answer is older than age. s.mu is held, but not while it waits.
+// refresh queries the file system if the cached result is older than maxAge. The caller must hold
+// s.mu, which is released while waiting.
 func (s *space) refresh(age time.Duration) {
 	if time.Since(s.asked) < age {
 		return
@@ -140,7 +146,7 @@ func (s *space) ask(answered chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(answered)
-	if s.asking != answered { // forget came in between
+	if s.asking != answered { // invalidate was called in the meantime
 		return
 	}
 	if s.asking, s.failed = nil, err; err == nil {
@@ -148,18 +154,19 @@ func (s *space) ask(answered chan struct{}) {
 	}
 }
 
-// forget makes the next question go to the file system.
+// invalidate discards the cached result, so that the next query calls statfs.
 func (s *space) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked, s.asking = time.Time{}, nil
 }
 
-// eased is how much must be free before a drive that was full takes shards again.
+// resumeThreshold returns the free space at which a full drive accepts shards again.
 func (s *space) eased() int64 { return s.reserve + s.reserve/easeShare }
 
-// readOnly reports whether the reserve is reached, or was and hardly more is free now: all nodes act on each change of it,
-// which should not come with every shard that is written or deleted.
+// readOnly reports whether free space has fallen below the reserve and not yet recovered to
+// resumeThreshold. The hysteresis keeps the state from flapping with each write or deletion,
+// because all nodes react to every change.
 func (s *space) readOnly() bool {
 	free := s.now().Free
 	s.mu.Lock()
@@ -168,11 +175,13 @@ func (s *space) readOnly() bool {
 	return s.full
 }
 
-// ReadOnly reports whether the reserve is reached. What else writes to the drive (group replicas)
-// must then take nothing but what frees space. Cheap: the answer is up to a second old.
+// ReadOnly reports whether only reserved space is left. Other writers, such as group replicas, must
+// then accept only operations that free space. The call is cheap, and the result may be up to a
+// second old.
 func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.Limited() != nil }
 
-// admit keeps n bytes for a shard until they are written or released, or says that there is no room.
+// allocate sets aside n bytes for a shard until they are written or released. It returns kind.Full
+// if there is not enough space.
 func (s *space) admit(n int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,7 +197,7 @@ func (s *space) admit(n int64) error {
 	return nil
 }
 
-// wrote takes n bytes off what is owed: the file system has them now.
+// recordWritten records that n allocated bytes have been written to the file system.
 func (s *space) wrote(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +205,7 @@ func (s *space) wrote(n int64) {
 	s.taken += n
 }
 
-// release takes n bytes off what is owed: nobody will write them.
+// release returns n allocated bytes that will not be written.
 func (s *space) release(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,13 +17,13 @@ import (
 
 func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name) }
 
-// sweepPage is how many entries of the index are looked at a time.
+// sweepPageSize is the number of index entries read at a time.
 const sweepPage = 4096
 
-// findBlobs looks at the files below a number that the index does not know, after an unclean stop or a rebuild.
-// A whole one that no shard of its name competes with is taken in: it was committed and the log
-// lost it, or it was about to be, and then it is an orphan that the cluster removes on evidence.
-// Any other was never committed, or is not needed, and is removed.
+// reconcileBlobs handles the unindexed blob files numbered below the given limit, after a crash or
+// an index rebuild. An intact file is added to the index unless its shard already exists. Either
+// its log record was lost, or it was about to be committed and the cluster will remove it as an
+// orphan. All other files are incomplete or obsolete, and are removed.
 func (d *Drive) findBlobs(ctx context.Context, below uint64, rest time.Duration) error {
 	known, err := d.knownBlobs(ctx, rest)
 	if err != nil {
@@ -64,7 +64,8 @@ func (d *Drive) logSweep(swept sweepCounts) {
 	}
 }
 
-// knownBlobs are the numbers that the index names, sorted. It rests after each page.
+// indexedBlobs returns the sorted numbers of all blobs that the index references. It sleeps for
+// pageDelay after each page.
 func (d *Drive) knownBlobs(ctx context.Context, rest time.Duration) ([]uint64, error) {
 	var known []uint64
 	for after := (node.Shard{}); ; {
@@ -116,7 +117,7 @@ func (d *Drive) judgeBlob(ctx context.Context, n uint64, swept *sweepCounts) err
 	return nil
 }
 
-// adopt records a whole blob as a shard.
+// adoptBlob writes a shard record for an intact blob file.
 func (d *Drive) adopt(ctx context.Context, n uint64, spec node.Spec) error {
 	h := shard.Header{Spec: spec, Blob: n}
 	payload := make([]byte, shard.HeaderLen)

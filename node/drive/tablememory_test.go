@@ -12,11 +12,11 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-// TestTableOfMemtableTakesLittleMemory: the buffers in which Badger makes tables are most of a server's memory under small writes.
-// It counts what the process allocates, so it does not run in parallel.
+// Badger's table buffers dominate a server's memory use under small writes. The test measures
+// process-wide allocations, so it cannot run in parallel.
 func TestTableOfMemtableTakesLittleMemory(t *testing.T) {
 	slowtest.Integration(t)
-	const manifest = 300 // bytes of a record beside its inlined data
+	const manifest = 300 // size of a record excluding its inline data
 	for _, size := range []int{manifest, 4<<10 + manifest, 8<<10 + manifest} {
 		db, err := badger.Open(badgerOptions(vfstest.MemoryDir(t), id.Drive{}, defaultMemTable).WithLogger(nil))
 		if err != nil {

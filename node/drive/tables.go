@@ -19,8 +19,8 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// VerifyRaftLog reads the log of the group replicas and checks it. The error has kind.Damaged if it
-// is bad; when the drive is opened the next time it is replaced, and the replicas are given up.
+// VerifyRaftLog reads and verifies the Raft log. It returns a kind.Damaged error if the log is
+// corrupt. The next Open then replaces the log, and the drive's replicas are discarded.
 func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	d.raftMu.Lock()
 	l := d.raft
@@ -33,7 +33,7 @@ func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return kind.Wrap(kind.Canceled, ctx.Err(), "drive: verify raft log")
 	case errors.Is(err, log.ErrDamaged):
-		d.raftDamaged.Store(true) // the next Open must read it
+		d.raftDamaged.Store(true) // force the next Open to replay the log
 		return kind.Wrap(kind.Damaged, err, "drive: raft log of %s", d.cfg.Path)
 	case err != nil:
 		return fmt.Errorf("drive: verify raft log of %s: %w", d.cfg.Path, err)
@@ -41,9 +41,9 @@ func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	return nil
 }
 
-// VerifyTables reads every table of the drive's database and checks its checksums. The error has
-// kind.Damaged if one is bad, or was when something read it; when the drive is opened the next time a new database is begun,
-// and what it held is rebuilt from the drive's own logs and from the other replicas.
+// VerifyTables verifies the checksums of every table in the database. It returns a kind.Damaged
+// error if a table is corrupt, or if an earlier read found corruption. The next Open then creates a
+// new database, which is rebuilt from the drive's logs and from the other replicas.
 func (d *Drive) VerifyTables(ctx context.Context) error {
 	if err := d.db.Damage(); err != nil {
 		return err
@@ -60,7 +60,8 @@ func (d *Drive) VerifyTables(ctx context.Context) error {
 	return err
 }
 
-// openTables opens the tables that the manifest names: Badger must not meet one whose index is damaged.
+// openTables opens and checks the tables listed in the manifest, so that Badger never opens a table
+// with a corrupt index.
 func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 	tables, err := tablesOf(dir)
 	if err != nil {
@@ -69,10 +70,10 @@ func openTables(ctx context.Context, dir string) (*kv.Tables, error) {
 	return kv.OpenTables(ctx, dir, slices.Collect(maps.Keys(tables)))
 }
 
-// verifyTables reads so many bytes per second.
+// verifyTables verifies the tables listed in the manifest, reading rate bytes per second.
 //
-// Only what the manifest names is part of the database. Other files are tables in the making, or on their way out, and after a
-// power cut what is left of such: Badger removes them.
+// Other table files are not part of the database. They are being written or deleted, or were left
+// by a power failure, and Badger removes them.
 func verifyTables(ctx context.Context, dir string, rate int64) error {
 	tables, err := tablesOf(dir)
 	for number := range tables {
@@ -87,12 +88,13 @@ func verifyTables(ctx context.Context, dir string, rate int64) error {
 			}
 			bad = kv.Verify(path)
 		}
-		if bad == nil || errors.Is(bad, fs.ErrNotExist) { // it was compacted, or Badger would not have opened
+		// a missing table was compacted, since Badger opened successfully
+		if bad == nil || errors.Is(bad, fs.ErrNotExist) {
 			continue
 		}
 		if now, err := tablesOf(dir); err == nil {
 			if _, there := now[number]; !there {
-				continue // it was compacted into another meanwhile
+				continue // the table was compacted in the meantime
 			}
 		}
 		return fmt.Errorf("drive: %w", bad)
@@ -100,7 +102,8 @@ func verifyTables(ctx context.Context, dir string, rate int64) error {
 	return err
 }
 
-// tablesOf are the numbers of the tables that the manifest names; none without a manifest.
+// manifestTables returns the tables listed in the manifest by number, or nil if there is no
+// manifest.
 func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
 	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,7 +128,7 @@ func removeUnusedTables(dir string) (removed bool) {
 	}
 	used, err := tablesOf(dir)
 	if err != nil || len(used) == 0 || marked(dir) != nil {
-		return false // the files of a damaged database are kept
+		return false // keep the files of a corrupt database
 	}
 	files, _ := os.ReadDir(dir) // opening the database reports the error
 	for _, f := range files {

@@ -57,8 +57,8 @@ func TestEveryFlippedByteOfATableIsFound(t *testing.T) {
 	}
 }
 
-// TestATableInTheMakingIsNoDamage: a power cut leaves half of one, and whoever looks while it is written sees less. Once that
-// was taken for damage, and the database begun anew: on every drive that lost its power while it wrote a table.
+// A partial table exists while it is being written and after a power failure. Treating it as
+// corruption would discard a healthy database.
 func TestATableInTheMakingIsNoDamage(t *testing.T) {
 	t.Parallel()
 	cfg := config(vfstest.MemoryDir(t))

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-// Each scrub verifies all tables, which may be hundreds of GB. It leaves the disk to requests in between.
+// Each scrub verifies all tables, which may total hundreds of GB, so it must leave disk bandwidth
+// for requests.
 func TestVerifyTablesHasARate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := config(vfstest.MemoryDir(t))

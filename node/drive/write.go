@@ -13,8 +13,8 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// Create implements node.Drive. Small shards are gathered in memory and go to the log in one
-// record; large ones go to a file as they come.
+// Create implements node.Drive. Small shards are buffered in memory and written to the log as one
+// record. Large shards are streamed to a blob file.
 func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error) {
 	if err := shard.Check(spec); err != nil {
 		return nil, err
@@ -45,26 +45,26 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 	return &logWriter{writer: w, buf: buffer.Get(loggedSize(spec))}, nil
 }
 
-// errEnded is returned by a Writer that was committed or aborted.
+// errWriterClosed is returned by a Writer that has been committed or aborted.
 var errEnded = errors.New("drive: the shard was committed or aborted before")
 
-// writer is what both kinds of Writer keep.
+// writer holds the state shared by logWriter and blobWriter.
 type writer struct {
 	d     *Drive
 	spec  node.Spec
 	next  int // number of the next block
 	ended bool
-	owed  int64 // by space.admit, in bytes
+	owed  int64 // bytes from spaceTracker.allocate that are not yet written
 }
 
-// wrote tells that up to n bytes of what is owed are on the file system.
+// recordWritten records that up to n of the allocated bytes have been written.
 func (w *writer) wrote(n int64) {
 	n = min(n, w.owed)
 	w.owed -= n
 	w.d.space.wrote(n)
 }
 
-// check refuses a block that is not the next one.
+// checkNextBlock returns an error unless block is valid as the next block of the shard.
 func (w *writer) check(block []byte) error {
 	if w.ended {
 		return errEnded
@@ -78,7 +78,7 @@ func (w *writer) check(block []byte) error {
 	return nil
 }
 
-// end checks that the shard may be committed.
+// checkComplete returns an error unless the writer is open and all blocks have been written.
 func (w *writer) end() error {
 	if w.ended {
 		return errEnded
@@ -89,7 +89,8 @@ func (w *writer) end() error {
 	return nil
 }
 
-// commit writes the record that makes the shard visible. It has landed when free is called.
+// commit writes the record that makes the shard visible. free is called once the log write has
+// finished.
 func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, free func()) error {
 	h.Encode(payload)
 	err := w.d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
@@ -98,7 +99,7 @@ func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, fre
 	return w.d.answer(err)
 }
 
-// logWriter gathers a small shard.
+// logWriter buffers a small shard and writes it to the shard log on Commit.
 type logWriter struct {
 	writer
 	buf *[]byte
@@ -129,7 +130,7 @@ func (w *logWriter) Commit(ctx context.Context) error {
 		return err
 	}
 	w.ended = true
-	w.wrote(w.owed) // the log has filled its segment ahead
+	w.wrote(w.owed) // the log has already preallocated its segment
 	d, buf, s := w.d, w.buf, w.spec.Shard
 	d.landing.begin(s)
 	return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {
@@ -183,7 +184,7 @@ func (w *blobWriter) Commit(ctx context.Context) error {
 		return err
 	}
 	w.ended = true
-	w.wrote(w.owed) // what the blocks were padded by
+	w.wrote(w.owed) // the remainder is block padding
 	w.d.landing.begin(w.spec.Shard)
 	landed := func() { w.d.landing.end(w.spec.Shard) }
 	if err := w.sync(ctx); err != nil {
@@ -194,7 +195,7 @@ func (w *blobWriter) Commit(ctx context.Context) error {
 	return w.commit(ctx, h, make([]byte, shard.HeaderLen), landed)
 }
 
-// sync makes the file durable, and removes it if nobody wants it any more: that may have taken long.
+// sync makes the file durable. Syncing can be slow, so it removes the file if ctx is done by then.
 func (w *blobWriter) sync(ctx context.Context) error {
 	if err := w.file.Commit(); err != nil {
 		return err

@@ -1,5 +1,6 @@
-// Package messages is what node/client and node/server agree on: the names of the methods, and how a shard's
-// name and geometry become messages and come back. What each message means is said in proto/nodepb.
+// Package messages holds what node/client and node/server have in common: the RPC method names, and
+// conversions between shard types and protobuf messages. The messages are documented in
+// proto/nodepb.
 package messages
 
 import (
@@ -11,7 +12,7 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// The service and its methods; see proto/nodepb.
+// Names of the gRPC service and its methods. See proto/nodepb.
 const (
 	Service = "holdfast.node.v1.Shards"
 
@@ -24,21 +25,22 @@ const (
 	Drives = "Drives"
 )
 
-// MaxPage is the most shards that one List answers and one Delete takes: well within a message.
+// MaxPageSize is the maximum number of shards in one List response or Delete request. It keeps
+// messages well below the size limit.
 const MaxPage = 10_000
 
-// Method is a method's full name.
+// FullMethodName returns the fully qualified gRPC name of a method.
 func Method(name string) string { return "/" + Service + "/" + name }
 
-// MaxStatusText bounds path and reason of a Status in bytes.
+// MaxStatusStringLen is the maximum length in bytes of the path and reason in a Status message.
 const MaxStatusText = 1 << 10
 
-// FromShard makes a message of a shard's name.
+// FromShard converts a shard ID to its protobuf message.
 func FromShard(s node.Shard) *nodepb.Shard {
 	return &nodepb.Shard{Data: s.Data[:], Index: uint32(s.Index)}
 }
 
-// ToShard takes a shard's name from its message; none is the zero Shard.
+// ToShard converts a protobuf message to a shard ID. A nil message yields the zero Shard.
 func ToShard(m *nodepb.Shard) (node.Shard, error) {
 	if m == nil {
 		return node.Shard{}, nil
@@ -50,13 +52,13 @@ func ToShard(m *nodepb.Shard) (node.Shard, error) {
 	return node.Shard{Data: data, Index: uint8(m.GetIndex())}, nil
 }
 
-// FromSpec makes a message of a shard's geometry.
+// FromSpec converts a shard spec to its protobuf message.
 func FromSpec(s node.Spec) *nodepb.Spec {
 	return &nodepb.Spec{Shard: FromShard(s.Shard), K: uint32(s.K), M: uint32(s.M), BlockLen: s.BlockLen, Length: s.Length}
 }
 
-// ToSpec takes a shard's geometry from its message. It is what a drive may be asked about, but the drive
-// has the last word.
+// ToSpec converts a protobuf message to a shard spec and validates it. The drive may apply stricter
+// limits.
 func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 	shard, err := ToShard(m.GetShard())
 	if err != nil {
@@ -69,7 +71,8 @@ func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 	return s, Check(s)
 }
 
-// Check refuses a geometry that cannot be: of a shard that is written, and of one that is asked for.
+// ValidateSpec returns an error if the geometry in s is invalid. It applies to both reads and
+// writes.
 func Check(s node.Spec) error {
 	switch {
 	case s.Data.IsZero():
@@ -84,7 +87,7 @@ func Check(s node.Spec) error {
 	return nil
 }
 
-// ToDrive takes a drive's ID.
+// ToDriveID converts bytes to a drive ID.
 func ToDrive(b []byte) (id.Drive, error) {
 	d, err := id.FromBytes[id.Drive](b)
 	if err != nil {
@@ -93,7 +96,7 @@ func ToDrive(b []byte) (id.Drive, error) {
 	return d, nil
 }
 
-// FromStatus makes a message of what a drive says of itself.
+// FromStatus converts a drive status to its protobuf message.
 func FromStatus(s node.Status) *nodepb.Status {
 	return &nodepb.Status{
 		Id: s.ID[:], Path: kind.Clip(s.Path, MaxStatusText), Out: s.Out, Reason: kind.Clip(s.Reason, MaxStatusText), ReadOnly: s.ReadOnly,
@@ -101,7 +104,7 @@ func FromStatus(s node.Status) *nodepb.Status {
 	}
 }
 
-// ToStatus takes what a drive says of itself from its message.
+// ToStatus converts a protobuf message to a drive status.
 func ToStatus(m *nodepb.Status) (node.Status, error) {
 	name, err := ToDrive(m.GetId())
 	return node.Status{

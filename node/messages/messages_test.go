@@ -9,7 +9,7 @@ import (
 	"holdfast/node"
 )
 
-// TestStatusOfAnyPathCanBeSent: paths of Linux are bytes, and protobuf refuses a message with a text that is not UTF-8.
+// Linux paths are arbitrary bytes, but protobuf rejects strings that are not valid UTF-8.
 func TestStatusOfAnyPathCanBeSent(t *testing.T) {
 	for _, path := range []string{"/mnt/a", "/mnt/M\xfcller", "/mnt/" + strings.Repeat("ü", MaxStatusText)} {
 		m := FromStatus(node.Status{Path: path, Reason: path})

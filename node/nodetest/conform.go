@@ -14,8 +14,8 @@ import (
 	"holdfast/node"
 )
 
-// Conform checks what every node.Drive promises. open returns an empty drive; it is called once a
-// subtest and cleans up after itself (t.Cleanup of the test it was made for, or its own).
+// RunConformanceTests checks the contract of node.Drive. open is called once per subtest and must
+// return an empty drive. It is responsible for registering its own cleanup.
 func Conform(t *testing.T, open func() node.Drive) {
 	for _, c := range []struct {
 		name string
@@ -43,11 +43,12 @@ func Conform(t *testing.T, open func() node.Drive) {
 	}
 }
 
-// conformBlock is a full block here: sealed chunks, not a multiple of a page.
+// testBlockLen is the block size used by the suite: four encrypted chunks, which is not a multiple
+// of the page size.
 const conformBlock = 4 * (64<<10 + 16)
 
-// conformLengths are shards of no block, a part of one, one and several; small ones that belong in
-// a log and large ones that belong in a file.
+// testShardLengths covers shards with zero, partial, one and several blocks, both small enough for
+// the log and large enough for a blob file.
 var conformLengths = []uint64{0, 1, 100, 4095, 4096, 65552, conformBlock - 1, conformBlock, conformBlock + 1, 3 * conformBlock, 5*conformBlock + 4097}
 
 func specOf(n int, length uint64) node.Spec {
@@ -57,7 +58,7 @@ func specOf(n int, length uint64) node.Spec {
 	}
 }
 
-// content is the bytes of block b of a shard, different for each.
+// blockContent returns test data that is unique to block b of a shard.
 func content(spec node.Spec, b int, salt uint64) []byte {
 	rng := rand.NewChaCha8([32]byte{spec.Data[3], spec.Data[4], spec.Index, byte(b), byte(salt)})
 	p := node.AllocBlock(spec.BlockSize(b))
@@ -128,7 +129,7 @@ func wantKind(t *testing.T, err error, k kind.Kind, what string) {
 	}
 }
 
-// readError is what a read of the first byte fails with.
+// readFirstByte reads the first byte of a shard and returns the error.
 func readError(d node.Drive, spec node.Spec) error {
 	_, err := d.ReadBlock(context.Background(), spec, 0, 0, make([]byte, 1))
 	return err
@@ -184,7 +185,8 @@ func testRanges(t *testing.T, d node.Drive) {
 	}
 }
 
-// testSums writes blocks that were changed after their checksum was made: no drive takes them.
+// testChecksumMismatch checks that a drive rejects blocks that were modified after their checksum
+// was computed.
 func testSums(t *testing.T, d node.Drive) {
 	ctx := context.Background()
 	for n, length := range []uint64{100, 5000, 3*conformBlock + 70_000} {
@@ -214,8 +216,8 @@ func testSums(t *testing.T, d node.Drive) {
 	}
 }
 
-// testBuffers writes blocks from buffers without alignment and without room for a trailer, and with
-// bytes behind the payload which nobody but the drive may use.
+// testBuffers writes from buffers that are unaligned, lack capacity for a trailer, or have extra
+// capacity that the drive may overwrite.
 func testBuffers(t *testing.T, d node.Drive) {
 	ctx := context.Background()
 	for n, length := range []uint64{100, 2*conformBlock + 5000} {
@@ -235,7 +237,7 @@ func testBuffers(t *testing.T, d node.Drive) {
 				if err := w.WriteBlock(ctx, block, node.SumOf(block)); err != nil {
 					t.Fatal(err)
 				}
-				clear(block[:cap(block)]) // it belongs to the caller again
+				clear(block[:cap(block)]) // the caller owns the buffer again
 			}
 			if err := w.Commit(ctx); err != nil {
 				t.Fatal(err)
@@ -363,8 +365,8 @@ func testNotFound(t *testing.T, d node.Drive) {
 	gone(t, d, other)
 }
 
-// testStale asks for a shard with a geometry that it does not have: it is from another version of
-// the data, and none of its bytes may be believed.
+// testGeometryMismatch reads a shard with a geometry that differs from the stored one. The stored
+// shard is then stale, so none of its data may be returned.
 func testStale(t *testing.T, d node.Drive) {
 	for n, length := range []uint64{1000, 3 * conformBlock} {
 		spec := specOf(n, length)
@@ -458,7 +460,7 @@ func testList(t *testing.T, d node.Drive) {
 	}
 }
 
-// testConcurrent writes, reads and deletes at once, many of the same data ID.
+// testConcurrent writes, reads and deletes shards concurrently, some of which share a data ID.
 func testConcurrent(t *testing.T, d node.Drive) {
 	var wg sync.WaitGroup
 	errs := make(chan error, 64)
@@ -496,14 +498,14 @@ func testCanceled(t *testing.T, d node.Drive) {
 		t.Fatal(err)
 	}
 	cancel()
-	// A call may finish what it has begun, but it may not claim success for a shard that is not there.
+	// A canceled call may still complete, but must not report success unless the shard was stored.
 	for b := range spec.Blocks() {
 		if err = w.WriteBlock(ctx, content(spec, b, 1), node.SumOf(content(spec, b, 1))); err != nil {
 			break
 		}
 	}
 	if err == nil {
-		if err = w.Commit(ctx); err != nil { // it may still land; on a local drive, Delete waits for that
+		if err = w.Commit(ctx); err != nil { // the commit may still complete; on a local drive, Delete waits for it
 			if err := d.Delete(context.Background(), []node.Shard{spec.Shard}); err != nil {
 				t.Fatal(err)
 			}

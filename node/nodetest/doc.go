@@ -1,3 +1,3 @@
-// Package nodetest has what tests of drives and of their users share: a drive in memory with
-// faults on demand, and the conformance suite that every node.Drive must pass.
+// Package nodetest provides test support for drives and their callers: an in-memory drive with
+// fault injection, and the conformance suite that every node.Drive must pass.
 package nodetest

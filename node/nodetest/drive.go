@@ -15,27 +15,28 @@ import (
 	"holdfast/node/sketch"
 )
 
-// Drive is a node.Drive in memory. It copies what it is given, checks what it returns, and does
-// wrong when told to (see faults.go).
+// Drive is an in-memory node.Drive with fault injection (see faults.go). It copies blocks on write
+// and verifies them on read.
 type Drive struct {
 	name id.Drive
 
 	mu     sync.Mutex
 	shards map[node.Shard]*stored
-	open   int // writers neither committed nor aborted
+	open   int // writers that are neither committed nor aborted
 	faults [ops]fault
 	calls  [ops]int
 	out    bool
 }
 
-// stored is a committed shard. A block's sum covers its payload, name and number.
+// storedShard is a committed shard. Each checksum covers the block's payload and number, and the
+// shard ID.
 type stored struct {
 	spec   node.Spec
 	blocks [][]byte
 	sums   []uint64
 }
 
-// NewDrive makes an empty drive.
+// NewDrive creates an empty in-memory drive.
 func NewDrive(name id.Drive) *Drive {
 	return &Drive{name: name, shards: make(map[node.Shard]*stored)}
 }
@@ -83,7 +84,7 @@ func (w *writer) WriteBlock(ctx context.Context, block []byte, sum uint64) error
 	w.s.blocks = append(w.s.blocks, kept)
 	w.s.sums = append(w.s.sums, blockSum(w.s.spec.Shard, n, block))
 	if full := block[:cap(block)]; len(full)-len(block) >= node.BlockTrailer {
-		for i := range node.BlockTrailer { // a drive may use it, so nobody may count on it
+		for i := range node.BlockTrailer { // overwrite the trailer space, as a real drive may
 			full[len(block)+i] = 0xEE
 		}
 	}

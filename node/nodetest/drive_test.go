@@ -14,7 +14,7 @@ func TestTheDriveInMemoryConforms(t *testing.T) {
 	Conform(t, func() node.Drive { return NewDrive(id.Drive{1}) })
 }
 
-// TestEachFaultIsSeen: a fault that goes unnoticed would make every test that uses it worthless.
+// An undetectable fault would invalidate every test that uses it.
 func TestEachFaultIsSeen(t *testing.T) {
 	ctx := context.Background()
 	for name, harm := range map[string]func(*Drive, node.Spec) bool{
@@ -38,7 +38,8 @@ func TestEachFaultIsSeen(t *testing.T) {
 		if _, err := d.ReadBlock(ctx, spec, 1, 0, make([]byte, 5)); !kind.Is(err, kind.Damaged) {
 			t.Errorf("%s: read: %v", name, err)
 		}
-		// Verify compares with nothing but what the drive believes, so a false stamp is seen by readers.
+		// Verify only checks a shard against its stored spec, so only readers detect a modified
+		// spec.
 		if err := d.Verify(ctx, spec.Shard, nil); name != "restamp" && !kind.Is(err, kind.Damaged) {
 			t.Errorf("%s: verify: %v", name, err)
 		}

@@ -9,10 +9,10 @@ import (
 	"holdfast/node"
 )
 
-// Op is a kind of call to a drive.
+// Op identifies a drive operation for fault injection.
 type Op int
 
-// The calls that can go wrong.
+// Operations into which faults can be injected.
 const (
 	Create Op = iota
 	Write
@@ -25,15 +25,15 @@ const (
 	ops
 )
 
-// fault is what a call suffers, in this order: it is delayed, it is held, it fails.
+// fault holds the faults for one operation. They apply in order: delay, hang, error.
 type fault struct {
 	delay time.Duration
-	hold  chan struct{} // closed when the calls may go on
+	hold  chan struct{} // closed to release hung calls
 	err   error
-	after int // calls that pass before the error strikes
+	after int // number of calls that succeed before err is returned
 }
 
-// enter counts a call and makes it suffer.
+// injectFaults counts a call of op and applies the faults configured for it.
 func (d *Drive) enter(ctx context.Context, op Op) error {
 	d.mu.Lock()
 	f := &d.faults[op]
@@ -54,7 +54,7 @@ func (d *Drive) enter(ctx context.Context, op Op) error {
 		}
 	}
 	if hold != nil {
-		<-hold // like a system call on a hung disk, it knows no context
+		<-hold // ignores ctx, like a system call on a hung disk
 	}
 	if out {
 		return kind.New(kind.Unavailable, "nodetest: the drive is out")
@@ -62,21 +62,22 @@ func (d *Drive) enter(ctx context.Context, op Op) error {
 	return err
 }
 
-// Fail makes calls of op return err, after so many have passed; nil ends it.
+// Fail makes calls of op return err once the given number of calls have succeeded. A nil err clears
+// the fault.
 func (d *Drive) Fail(op Op, err error, after int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults[op].err, d.faults[op].after = err, after
 }
 
-// Slow makes calls of op take so much longer, or until their context ends.
+// SetDelay delays each call of op by the given duration, or until its context is done.
 func (d *Drive) Slow(op Op, delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults[op].delay = delay
 }
 
-// Hang makes calls of op hang, deaf to their context, until the returned function is called.
+// Hang makes calls of op block, ignoring their context, until release is called.
 func (d *Drive) Hang(op Op) (release func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -92,22 +93,22 @@ func (d *Drive) Hang(op Op) (release func()) {
 	}
 }
 
-// SetOut takes the drive out, or back in.
+// SetOffline takes the drive offline or brings it back online.
 func (d *Drive) SetOut(out bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.out = out
 }
 
-// Calls counts the calls of op so far.
+// Calls returns the number of times that op has been called.
 func (d *Drive) Calls(op Op) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.calls[op]
 }
 
-// Census is the shards that are stored, and the number of writers that were neither committed nor
-// aborted.
+// Contents returns the stored shards, and the number of writers that have been neither committed
+// nor aborted.
 func (d *Drive) Census() (shards []node.Shard, open int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,7 +118,8 @@ func (d *Drive) Census() (shards []node.Shard, open int) {
 	return shards, d.open
 }
 
-// edit replaces a stored shard by a changed copy; reads under way keep the old one.
+// modifyShard replaces a stored shard with a modified copy, so that reads in progress are
+// unaffected. It reports whether the shard exists.
 func (d *Drive) edit(s node.Shard, change func(*stored)) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -134,8 +136,8 @@ func (d *Drive) edit(s node.Shard, change func(*stored)) bool {
 	return true
 }
 
-// Flip inverts one bit of the byte at off of a stored block. Like those below it reports whether
-// there was anything to damage.
+// FlipBit inverts one bit of the byte at off in a stored block. It reports whether that byte
+// exists.
 func (d *Drive) Flip(s node.Shard, block, off int) bool {
 	done := false
 	return d.edit(s, func(st *stored) {
@@ -146,8 +148,8 @@ func (d *Drive) Flip(s node.Shard, block, off int) bool {
 	}) && done
 }
 
-// Forge puts other bytes in place of a stored block, and makes its checksum right again: what a drive holds that was given the
-// bytes of somebody else.
+// ForgeBlock replaces a stored block with random data and a matching checksum, as if the drive had
+// been sent the wrong data. It reports whether the block exists.
 func (d *Drive) Forge(s node.Shard, block int) bool {
 	done := false
 	return d.edit(s, func(st *stored) {
@@ -159,7 +161,7 @@ func (d *Drive) Forge(s node.Shard, block int) bool {
 	}) && done
 }
 
-// Truncate drops the last block.
+// Truncate removes the last block of a shard. It reports whether the shard exists.
 func (d *Drive) Truncate(s node.Shard) bool {
 	return d.edit(s, func(st *stored) {
 		if last := len(st.blocks) - 1; last >= 0 {
@@ -168,7 +170,7 @@ func (d *Drive) Truncate(s node.Shard) bool {
 	})
 }
 
-// Zero clears every block.
+// Zero overwrites all blocks of a shard with zeros. It reports whether the shard exists.
 func (d *Drive) Zero(s node.Shard) bool {
 	return d.edit(s, func(st *stored) {
 		for _, b := range st.blocks {
@@ -178,12 +180,14 @@ func (d *Drive) Zero(s node.Shard) bool {
 	})
 }
 
-// Restamp changes what the drive believes of the shard's geometry: a shard of another version.
+// ModifySpec changes the stored geometry of a shard, to simulate a stale shard. It reports whether
+// the shard exists.
 func (d *Drive) Restamp(s node.Shard, change func(*node.Spec)) bool {
 	return d.edit(s, func(st *stored) { change(&st.spec) })
 }
 
-// Misdirect puts the record of shard from, as it is, where shard to should be.
+// Misdirect stores shard s of drive from, unchanged, under the ID to, simulating a misdirected
+// write. It reports whether s exists.
 func (d *Drive) Misdirect(from *Drive, s, to node.Shard) bool {
 	st, err := from.get(s)
 	if err != nil {
@@ -195,7 +199,7 @@ func (d *Drive) Misdirect(from *Drive, s, to node.Shard) bool {
 	return true
 }
 
-// Drop forgets a shard.
+// Drop removes a shard, bypassing fault injection.
 func (d *Drive) Drop(s node.Shard) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"holdfast/node/client"
 )
 
-// nowhere is a drive that takes everything and keeps nothing: what is measured is the way there.
+// nullDrive is a drive that discards all writes, so that benchmarks measure only the transport.
 type nowhere struct{ node.Drive }
 
 func (nowhere) Create(context.Context, node.Spec) (node.Writer, error)                 { return nowhere{}, nil }
@@ -24,7 +24,7 @@ func (nowhere) Abort()                                                          
 func (nowhere) ReadBlock(context.Context, node.Spec, int, int, []byte) (uint64, error) { return 0, nil }
 func (nowhere) Status() node.Status                                                    { return node.Status{ID: id.Drive{9}} }
 
-// benchShards is the number of shards that move at once.
+// benchShards is the number of shards transferred concurrently.
 const benchShards = 6
 
 func benchPair(b *testing.B) *client.Remote {
@@ -32,7 +32,7 @@ func benchPair(b *testing.B) *client.Remote {
 	return remote(b, rpctest.New(b, func(c *rpc.Config) { c.Role = rpc.Front }), lender.Address, id.Drive{9}, nil)
 }
 
-// cpu is the processor time of this process so far: both ends of the connections are in it.
+// cpuTime returns the CPU time used by this process, which includes both client and server.
 func cpu(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -41,11 +41,11 @@ func cpu(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// measure runs move for b.N blocks, on as many goroutines as there are shards.
+// benchmarkTransfer transfers b.N blocks on benchShards goroutines and reports the CPU time per GB.
 func measure(b *testing.B, size int, move func(shard, blocks int) error) {
 	b.SetBytes(int64(size))
 	b.ReportAllocs()
-	if err := move(0, 2); err != nil { // connect
+	if err := move(0, 2); err != nil { // establish the connection before timing
 		b.Fatal(err)
 	}
 	before := cpu(b)
@@ -65,7 +65,7 @@ func measure(b *testing.B, size int, move func(shard, blocks int) error) {
 	b.ReportMetric((cpu(b)-before).Seconds()/(float64(b.N)*float64(size)/1e9), "cpu-s/GB")
 }
 
-// BenchmarkWriteBlock: full blocks of 4+2, in shards of several.
+// BenchmarkWriteBlock writes multi-block shards with the full block size of a 4+2 scheme.
 func BenchmarkWriteBlock(b *testing.B) {
 	r := benchPair(b)
 	measure(b, blockLen, func(i, blocks int) error {
@@ -84,7 +84,7 @@ func BenchmarkWriteBlock(b *testing.B) {
 	})
 }
 
-// BenchmarkReadBlock: the same blocks, back.
+// BenchmarkReadBlock reads full blocks of a 4+2 scheme.
 func BenchmarkReadBlock(b *testing.B) {
 	r := benchPair(b)
 	measure(b, blockLen, func(i, blocks int) error {
@@ -98,7 +98,8 @@ func BenchmarkReadBlock(b *testing.B) {
 	})
 }
 
-// BenchmarkSmallShard: a shard of one sealed chunk, Create to Commit. The metric is CPU time of both ends a shard.
+// BenchmarkSmallShard writes shards of one encrypted chunk, from Create to Commit. It reports the
+// CPU time of both client and server.
 func BenchmarkSmallShard(b *testing.B) {
 	r := benchPair(b)
 	spec := specOf(1, 1)
@@ -121,7 +122,7 @@ func BenchmarkSmallShard(b *testing.B) {
 	})
 }
 
-// BenchmarkStat is the least that a call costs.
+// BenchmarkStat measures the minimum cost of a call.
 func BenchmarkStat(b *testing.B) {
 	p := newPair(b, nil)
 	if err := write(context.Background(), p.remote, specOf(1, 1)); err != nil {

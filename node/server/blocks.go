@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// write takes shards, one after the other.
+// handleWrite serves a Write stream, which carries a sequence of shards.
 func (s *Server) write(ctx context.Context, in *rpc.Stream) error {
 	for {
 		m, err := s.receive(in.Next, node.MaxBlockLen)
@@ -29,13 +29,14 @@ func (s *Server) write(ctx context.Context, in *rpc.Stream) error {
 	}
 }
 
-// message is a part of a shard that is written.
+// writeMessage is a WriteRequest together with its block.
 type message struct {
 	nodepb.WriteRequest
-	block *[]byte // nil: it has none
+	block *[]byte // nil if the message carries no block
 }
 
-// receive receives a message. Its block is where a drive can write it from.
+// receiveMessage receives one message, reading its block into an aligned buffer that the drive can
+// write directly.
 func (s *Server) receive(receive func(any) error, most int) (*message, error) {
 	m := &message{}
 	err := receive(&rpc.Bulk{Message: &m.WriteRequest, Room: func(n int) ([]byte, error) {
@@ -49,10 +50,10 @@ func (s *Server) receive(receive func(any) error, most int) (*message, error) {
 	return m, err
 }
 
-// errNoCommit ends a shard whose writer went away.
+// errNoCommit means that the client closed the stream before committing the shard.
 var errNoCommit = errors.New("server: the stream ended without a commit")
 
-// writeShard writes a shard that begins with m.
+// writeShard receives and stores one shard, whose first message is m.
 func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) error {
 	if m.Open == nil {
 		return kind.New(kind.InvalidArgument, "server: a shard without geometry")
@@ -84,7 +85,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 			}
 			return in.Send(&nodepb.Empty{})
 		}
-		if n == 0 { // the drive has taken it: until here the writer could go elsewhere
+		if n == 0 { // acknowledge the first block, so that the client knows it needs no spare drive
 			if err := in.Send(&nodepb.Empty{}); err != nil {
 				return err
 			}
@@ -100,7 +101,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 	}
 }
 
-// writeBlock gives the drive the block of a message.
+// writeBlock writes the block of a message to the drive, if it has one.
 func (s *Server) writeBlock(ctx context.Context, l *gate, w node.Writer, m *message) error {
 	if m.block == nil {
 		if !m.Commit {
@@ -110,13 +111,13 @@ func (s *Server) writeBlock(ctx context.Context, l *gate, w node.Writer, m *mess
 	}
 	defer buffer.Put(m.block)
 	sum := m.GetSum()
-	if m.Sum == nil { // from an older version
+	if m.Sum == nil { // older releases send no checksum
 		sum = node.SumOf(*m.block)
 	}
 	return l.do(ctx, func(node.Drive) error { return w.WriteBlock(ctx, *m.block, sum) })
 }
 
-// read answers bytes of blocks.
+// handleRead serves a Read stream, responding to each request with a range of a block.
 func (s *Server) read(ctx context.Context, in *rpc.Stream) error {
 	for {
 		var q nodepb.ReadRequest

@@ -16,8 +16,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestShardsAreWholeAfterStreamsHaveEnded: kept streams end when a peer restarts or a connection is cut, and the first message on
-// such a stream is sent again. Each shard has bytes of its own.
+// Pooled streams break when a peer restarts or a connection drops, and the first message on such a
+// stream is resent. Each shard has unique contents, so that a reused buffer is detected.
 func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -69,7 +69,7 @@ func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 				wrong++
 			}
 		}
-		proxy.Break() // all streams that are kept end
+		proxy.Break() // breaks all pooled streams
 		waitFor(t, "the connections to be gone", func() bool { return proxy.Open() == 0 })
 	}
 	if wrong > 0 {

@@ -1,12 +1,14 @@
-// Package server lends the drives of this process to its peers (node/client is the other side).
+// Package server serves this node's drives to other nodes. Package node/client is the client side.
 //
-//	Server   the service; knows the drives of this process, and never another's
-//	gate     one drive's calls: at most so many are in the drive, so that one that hangs holds
-//	         memory and goroutines of its own alone
+//	Server      the gRPC service, which serves only local drives
+//	driveGate   limits the concurrent calls into one drive, so that a hung drive cannot
+//	            use up the memory and goroutines that the others need
 //
-// A block is copied once between the connection and the drive, into an aligned buffer of a pool with room for the
-// drive's trailer, so that it goes to disk by O_DIRECT. Each stream has one block in memory here, and what HTTP/2's window
-// lets in behind it; the rest of what the drive is too slow for waits at the sender.
+// A block is copied once between the connection and the drive, into a pooled, aligned buffer with
+// space for the trailer, so that it can be written with O_DIRECT. Each stream holds one block in
+// memory, plus whatever the HTTP/2 flow control window admits. If the drive is slow, further data
+// waits at the sender.
 //
-// A shard is there once its commit was answered. A stream that breaks, whatever the reason, aborts the shard.
+// A shard is stored once its commit has been acknowledged. A stream that breaks for any reason
+// aborts the shard.
 package server

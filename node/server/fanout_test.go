@@ -15,8 +15,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestDataIsWrittenAndReadThroughOtherNodes: 4+2 over six nodes, one of which goes away in between, and one
-// that is full when a write begins.
+// The test writes 4+2 data while one drive is offline, and reads it back after two more nodes have
+// stopped.
 func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 	simulated(t, func(t testing.TB) {
 		front := rpctest.New(t, nil)
@@ -39,7 +39,7 @@ func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		drives[1].SetOut(true) // its node says so when asked; the spare takes its shard
+		drives[1].SetOut(true) // the write fails there, and the spare takes its shard
 		data := make([]byte, 5_000_001)
 		rand.NewChaCha8([32]byte{1}).Read(data)
 		spec := fanout.PutSpec{Data: id.Data{0, 0, 0, 1, 1}, Scheme: erasure.Scheme{K: 4, M: 2}, Length: int64(len(data)), Drives: names[:6], Spares: names[6:], Margin: 1}

@@ -23,7 +23,8 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// clean waits until no writer is open at the drive, and checks that it has just these shards.
+// wantOnlyShards waits until the drive has no open writers, and checks that it holds as many shards
+// as want.
 func clean(t *testing.T, d *nodetest.Drive, want ...node.Shard) {
 	t.Helper()
 	waitFor(t, "the drive's writers to end", func() bool { _, open := d.Census(); return open == 0 })
@@ -33,7 +34,7 @@ func clean(t *testing.T, d *nodetest.Drive, want ...node.Shard) {
 	}
 }
 
-// TestAStreamThatBreaksLeavesNoShard: aborted, its process gone, its connection cut, at each block.
+// The stream is aborted, closed or disconnected after each possible number of blocks.
 func TestAStreamThatBreaksLeavesNoShard(t *testing.T) {
 	for name, end := range map[string]func(p *pair, proxy *rpctest.Proxy, w node.Writer, cancel context.CancelFunc){
 		"aborted":            func(_ *pair, _ *rpctest.Proxy, w node.Writer, _ context.CancelFunc) { w.Abort() },
@@ -72,7 +73,7 @@ func TestAStreamThatBreaksLeavesNoShard(t *testing.T) {
 	}
 }
 
-// TestAServerThatStopsFailsItsWriters, and none of them commits.
+// None of the interrupted writes may be committed.
 func TestAServerThatStopsFailsItsWriters(t *testing.T) {
 	p := newPair(t, nil)
 	ctx := context.Background()
@@ -97,7 +98,7 @@ func TestAServerThatStopsFailsItsWriters(t *testing.T) {
 	clean(t, p.drive)
 }
 
-// TestTheFirstBlockTellsWhetherTheDriveTakesIt: while a spare could still take the shard.
+// The error must arrive while the shard can still be sent to a spare drive.
 func TestTheFirstBlockTellsWhetherTheDriveTakesIt(t *testing.T) {
 	for _, op := range []nodetest.Op{nodetest.Create, nodetest.Write} {
 		p := newPair(t, nil)
@@ -114,7 +115,8 @@ func TestTheFirstBlockTellsWhetherTheDriveTakesIt(t *testing.T) {
 	}
 }
 
-// TestALaterFailureIsNotACommit: in any block, in the commit, and for shards of one block and of none.
+// The failure is injected into each block and into the commit, including for shards with zero or
+// one block.
 func TestALaterFailureIsNotACommit(t *testing.T) {
 	for blocks := range 6 {
 		for after := range blocks + 1 {
@@ -156,7 +158,7 @@ func TestWhatIsNotThereIsUnavailable(t *testing.T) {
 	clean(t, p.drive)
 }
 
-// ops are all calls of a drive, by name.
+// driveOps returns a function for each drive operation, keyed by name.
 func ops() map[string]func(context.Context, node.Drive) error {
 	s := specOf(1, 2)
 	return map[string]func(context.Context, node.Drive) error{
@@ -177,8 +179,8 @@ func hasty(c *client.Config) {
 	c.BlockTimeout, c.CallTimeout, c.VerifyTimeout = 200*time.Millisecond, 200*time.Millisecond, 200*time.Millisecond
 }
 
-// TestAHungPeerHoldsNoCaller: a node that was stopped, one that accepts and is silent, a drive that hangs
-// in each of its calls.
+// The test covers a frozen node, a listener that never responds, and a drive that hangs in each
+// operation.
 func TestAHungPeerHoldsNoCaller(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -222,7 +224,7 @@ func TestAHungPeerHoldsNoCaller(t *testing.T) {
 	waitFor(t, "the drive's writers to end", func() bool { _, open := p.drive.Census(); return open == 0 })
 }
 
-// TestADriveThatHangsHoldsNoOther of its node.
+// A hung drive must not affect the other drives on its node.
 func TestADriveThatHangsHoldsNoOther(t *testing.T) {
 	t.Parallel()
 	bad, good := nodetest.NewDrive(id.Drive{1}), nodetest.NewDrive(id.Drive{2})
@@ -232,7 +234,7 @@ func TestADriveThatHangsHoldsNoOther(t *testing.T) {
 	toBad, toGood := remote(t, front, lender.Address, id.Drive{1}, short), remote(t, front, lender.Address, id.Drive{2}, nil)
 	release := bad.Hang(nodetest.Stat)
 	var all sync.WaitGroup
-	for range 40 { // ten times of what may be in the drive
+	for range 40 { // ten times MaxCalls
 		all.Go(func() {
 			if _, err := toBad.Stat(context.Background(), specOf(1, 1).Shard); !kind.Is(err, kind.Timeout) {
 				t.Errorf("got %v", err)
@@ -253,7 +255,7 @@ func TestADriveThatHangsHoldsNoOther(t *testing.T) {
 	})
 }
 
-// TestCanceledReadsHoldNothing: many times more of them than may be on their way.
+// The test cancels many more reads than MaxReads allows in flight.
 func TestCanceledReadsHoldNothing(t *testing.T) {
 	p := newPair(t, func(c *client.Config) { c.MaxReads = 4 })
 	if err := write(context.Background(), p.remote, specOf(1, 2)); err != nil {
@@ -268,7 +270,7 @@ func TestCanceledReadsHoldNothing(t *testing.T) {
 			if _, err := p.remote.ReadBlock(ctx, specOf(1, 2), 0, 0, dst); !kind.Is(err, kind.Canceled) {
 				t.Errorf("got %v", err)
 			}
-			clear(dst) // it is the caller's again: the race detector knows if it is not
+			clear(dst) // the caller owns dst again; the race detector catches late writes
 		})
 	}
 	waitFor(t, "some reads to reach the drive", func() bool { return p.drive.Calls(nodetest.Read) == 4 })
@@ -283,7 +285,7 @@ func TestCanceledReadsHoldNothing(t *testing.T) {
 	}
 }
 
-// TestWritersThatFailGiveTheirTurnBack: blocks that never left do not count for ever.
+// Blocks that were never sent must not occupy a slot forever.
 func TestWritersThatFailGiveTheirTurnBack(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -292,7 +294,8 @@ func TestWritersThatFailGiveTheirTurnBack(t *testing.T) {
 	})
 	proxy := rpctest.NewProxy(t, p.lender.Address)
 	r := remote(t, p.front, proxy.Address, id.Drive{7}, func(c *client.Config) { c.MaxWrites, c.BlockTimeout = 3, 500*time.Millisecond })
-	waitFor(t, "the first write", func() bool { return write(context.Background(), r, specOf(0, 3)) == nil }) // on a busy machine, one may be late
+	// the first attempt may time out on a busy machine
+	waitFor(t, "the first write", func() bool { return write(context.Background(), r, specOf(0, 3)) == nil })
 	for round := range 3 {
 		proxy.Hold(true)
 		var all sync.WaitGroup
@@ -341,7 +344,7 @@ func TestADriveThatIsOutIsNotAsked(t *testing.T) {
 	}
 }
 
-// stuck is a drive whose status hangs.
+// hungStatusDrive is a drive whose Status method blocks.
 type stuck struct {
 	node.Drive
 	hold chan struct{}
@@ -349,7 +352,7 @@ type stuck struct {
 
 func (s stuck) Status() node.Status { <-s.hold; return s.Drive.Status() }
 
-// TestStatusesOfAllDrivesAreAnswered, although one of them hangs.
+// The report must include all drives, even if one of them hangs.
 func TestStatusesOfAllDrivesAreAnswered(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {
@@ -394,7 +397,7 @@ func (o oneStuck) Routes() map[id.Drive]node.Drive {
 	return m
 }
 
-// panics is a drive with a bug.
+// panickingDrive is a drive that panics on reads and commits.
 type panics struct{ node.Drive }
 
 func (p panics) ReadBlock(context.Context, node.Spec, int, int, []byte) (uint64, error) {
@@ -430,7 +433,7 @@ func TestAPanicInADriveEndsNothingElse(t *testing.T) {
 	}
 }
 
-// TestAShardIsWholeOrNotThere while connections break all the time and writers come and go.
+// Each shard must be either complete or absent, despite dropped connections and canceled writers.
 func TestAShardIsWholeOrNotThere(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, nil)
@@ -488,7 +491,7 @@ func TestAShardIsWholeOrNotThere(t *testing.T) {
 	}
 }
 
-// TestAForeignNodeSeesNoDrive: roles and clusters guard this service as any other.
+// The shard service enforces the same role and cluster checks as other services.
 func TestAForeignNodeSeesNoDrive(t *testing.T) {
 	p := newPair(t, nil)
 	for name, edit := range map[string]func(*rpc.Config){
@@ -506,7 +509,7 @@ func TestAForeignNodeSeesNoDrive(t *testing.T) {
 	clean(t, p.drive)
 }
 
-// TestOnlyACommitCommits: a stream that was ended politely, with all blocks sent, is no commit.
+// Closing a stream cleanly after sending all blocks must not commit the shard.
 func TestOnlyACommitCommits(t *testing.T) {
 	p := newPair(t, nil)
 	drive := id.Drive{7}

@@ -15,7 +15,7 @@ import (
 	"holdfast/node/server"
 )
 
-// TestANodeThatStopsLetsOthersFinishTheirShards, and takes no new ones; but it does not wait for ever.
+// Drain must also reject new shards, and return when its context is done.
 func TestANodeThatStopsLetsOthersFinishTheirShards(t *testing.T) {
 	n, drive := rpctest.New(t, nil), nodetest.NewDrive(id.Drive{7})
 	s, err := server.New(server.Config{Node: n.Identity.Node(), Drives: client.NewDrives(drive)})
@@ -41,7 +41,7 @@ func TestANodeThatStopsLetsOthersFinishTheirShards(t *testing.T) {
 	waitFor(t, "the drive to have them", func() bool { return drive.Calls(nodetest.Write) == 2 })
 	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	s.Finish(short) // the client is slower
+	s.Finish(short) // times out, because the write is unfinished
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)

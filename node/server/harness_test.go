@@ -16,7 +16,7 @@ import (
 	"holdfast/node/server"
 )
 
-// lend makes a node that lends drives.
+// serveDrives starts a node that serves the given drives.
 func lend(t testing.TB, edit func(*server.Config), drives ...node.Drive) *rpctest.Node {
 	t.Helper()
 	n := rpctest.New(t, nil)
@@ -34,7 +34,7 @@ func lend(t testing.TB, edit func(*server.Config), drives ...node.Drive) *rpctes
 	return n.Serve(t)
 }
 
-// remote makes the way from one node to a drive behind an address.
+// newRemote creates a client on node from for the drive at address.
 func remote(t testing.TB, from *rpctest.Node, address string, drive id.Drive, edit func(*client.Config)) *client.Remote {
 	t.Helper()
 	cfg := client.Config{Pool: from.Pool, Address: address, Drive: drive, BlockTimeout: rpctest.Timeout(t), CallTimeout: rpctest.Timeout(t)}
@@ -48,7 +48,7 @@ func remote(t testing.TB, from *rpctest.Node, address string, drive id.Drive, ed
 	return r
 }
 
-// pair is a drive in memory and the way to it from another node.
+// pair is an in-memory drive and a client for it on another node.
 type pair struct {
 	drive  *nodetest.Drive
 	lender *rpctest.Node
@@ -66,8 +66,9 @@ func newPair(t testing.TB, edit func(*client.Config)) *pair {
 	return p
 }
 
-// poll fetches the status of a drive that is well. A node reports a drive as out if it takes a second to answer, as any drive
-// may on a busy machine. So poll waits for the drive's own answer.
+// refreshStatus fetches the status of a healthy drive. A node reports a drive as offline if it
+// takes a second to respond, which can happen on a busy machine, so this retries until the drive
+// itself has responded.
 func poll(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -89,7 +90,7 @@ func poll(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
 
 const blockLen = 4 * (64<<10 + 16)
 
-// specOf is shard n, of so many full blocks.
+// testSpec returns the spec of test shard n with the given number of full blocks.
 func specOf(n byte, blocks int) node.Spec {
 	return node.Spec{Shard: node.Shard{Data: id.Data{0, 0, 0, 1, n}, Index: n % 6}, K: 4, M: 2, BlockLen: blockLen, Length: uint64(blocks) * blockLen}
 }
@@ -100,7 +101,7 @@ func content(seed byte) []byte {
 	return b
 }
 
-// write writes a shard and says how each call went.
+// writeShard writes and commits a shard, and returns the first error.
 func write(ctx context.Context, d node.Drive, spec node.Spec) error {
 	w, err := d.Create(ctx, spec)
 	if err != nil {
@@ -115,7 +116,7 @@ func write(ctx context.Context, d node.Drive, spec node.Spec) error {
 	return w.Commit(ctx)
 }
 
-// waitFor asks until it is so.
+// waitFor polls until ok returns true, and fails the test after 30 seconds.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !ok(); {
@@ -126,7 +127,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// simulated runs a test with a fake clock and a network in memory; see rpctest.Bubble.
+// runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
 func simulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)

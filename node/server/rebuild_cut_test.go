@@ -19,7 +19,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// TestRepairsAreWholeAfterStreamsHaveEnded: shards that were stored whole are rebuilt after connections were cut.
+// The test rebuilds intact shards after dropping the connections, and checks that their contents
+// are unchanged.
 func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -18,25 +18,26 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// Drives finds the drives of this process. Those of other nodes must not be among them: a call would
-// go round in circles.
+// Drives looks up this node's local drives. It must not return remote drives, or calls could be
+// forwarded in a loop.
 type Drives interface {
 	Drive(id.Drive) (node.Drive, bool)
-	// Routes is all of them. Nobody changes the map.
+	// Routes returns all drives by ID. The caller must not modify the map.
 	Routes() map[id.Drive]node.Drive
 }
 
-// Config is what a Server is made of.
+// Config configures a Server.
 type Config struct {
-	// Node is this node's ID, for those who ask for its drives.
+	// Node is this node's ID, which is reported along with the drive statuses.
 	Node id.Node
-	// Drives are the drives to lend.
+	// Drives holds the drives to serve.
 	Drives Drives
-	// MaxCalls is how many calls of peers may be in one drive at a time; further ones wait. Default 256.
+	// MaxCalls is the maximum number of concurrent peer calls per drive. Further calls wait. The
+	// default is 256.
 	MaxCalls int
-	// Now is the clock that others are told of. Default time.Now.
+	// Now returns the time that is reported to peers. The default is time.Now.
 	Now func() time.Time
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -59,18 +60,19 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Server lends drives. Safe for concurrent use.
+// Server serves local drives to other nodes. It is safe for concurrent use.
 type Server struct {
 	cfg Config
 
-	writing sync.WaitGroup // shards; none begins when stopping is set
+	writing sync.WaitGroup // shard writes in progress; none starts once stopping is set
 
 	mu       sync.Mutex
 	gates    map[id.Drive]*gate
 	stopping bool
 }
 
-// Finish takes no new shards, and returns when those that other nodes write are done, or when ctx ends.
+// Drain stops accepting new shards, and waits until the writes in progress have finished or ctx is
+// done.
 func (s *Server) Finish(ctx context.Context) {
 	s.mu.Lock()
 	s.stopping = true
@@ -86,7 +88,8 @@ func (s *Server) Finish(ctx context.Context) {
 	}
 }
 
-// begins counts a shard in that is about to be written, until writing.Done.
+// tryBeginWrite registers a shard write unless the server is stopping. If it returns true, the
+// caller must call s.writing.Done.
 func (s *Server) begins() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +99,7 @@ func (s *Server) begins() bool {
 	return !s.stopping
 }
 
-// New makes a Server.
+// New creates a Server.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -104,7 +107,7 @@ func New(cfg Config) (*Server, error) {
 	return &Server{cfg: cfg, gates: map[id.Drive]*gate{}}, nil
 }
 
-// Register adds the service to what r answers. Any node of the cluster may use it.
+// Register registers the shard service with r. Any cluster member may call it.
 func (s *Server) Register(r *rpc.Server) error {
 	desc := &grpc.ServiceDesc{
 		ServiceName: messages.Service,
@@ -126,7 +129,7 @@ func (s *Server) Register(r *rpc.Server) error {
 	return r.Handle(desc, s, roles)
 }
 
-// gate is the way into one drive.
+// driveGate limits the number of concurrent calls into one drive.
 type gate struct {
 	name   id.Drive
 	drive  node.Drive
@@ -134,7 +137,7 @@ type gate struct {
 	status statusCheck
 }
 
-// gate finds the way into a drive of this process.
+// lookupGate returns the gate of the local drive with the given encoded ID.
 func (s *Server) gate(name []byte) (*gate, error) {
 	want, err := messages.ToDrive(name)
 	if err != nil {
@@ -150,7 +153,8 @@ func (s *Server) gate(name []byte) (*gate, error) {
 	return s.gateOf(want, drive), nil
 }
 
-// gateOf is the gate of a drive that is there; a drive that took another's place has one of its own.
+// gateForLocked returns the gate of a drive, creating a new one if the drive is new or was
+// replaced. s.mu must be held.
 func (s *Server) gateOf(name id.Drive, drive node.Drive) *gate {
 	l := s.gates[name]
 	if l == nil || l.drive != drive {
@@ -160,7 +164,7 @@ func (s *Server) gateOf(name id.Drive, drive node.Drive) *gate {
 	return l
 }
 
-// allGates are the ways into all drives.
+// allGates returns the gates of all local drives.
 func (s *Server) allGates() []*gate {
 	var all []*gate
 	s.mu.Lock()
@@ -171,7 +175,7 @@ func (s *Server) allGates() []*gate {
 	return all
 }
 
-// do calls the drive, in its turn.
+// do waits for a free slot and then calls the drive.
 func (l *gate) do(ctx context.Context, call func(node.Drive) error) error {
 	select {
 	case l.slots <- struct{}{}:

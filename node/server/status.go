@@ -12,18 +12,20 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// statusPatience is how long a drive may take to say how it is. One that takes longer hangs in a system
-// call, and is out as far as peers are concerned.
+// statusTimeout is how long a drive may take to report its status. A slower drive is assumed to be
+// blocked in a system call, and is reported to peers as offline.
 const statusPatience = time.Second
 
-// statusCheck asks a drive for its status, one question at a time however long it takes.
+// statusCheck queries a drive's status, with at most one query in flight no matter how long it
+// takes.
 type statusCheck struct {
 	mu      sync.Mutex
-	pending chan struct{} // closed when the question under way is answered; nil: there is none
+	pending chan struct{} // closed when the query in flight returns; nil if there is none
 	last    node.Status
 }
 
-// ask returns the drive's status; ok is false when it did not answer in time, and the status an old one.
+// fetch returns the drive's status. If ctx is done first, it returns the last known status and
+// false.
 func (c *statusCheck) ask(ctx context.Context, d node.Drive) (s node.Status, ok bool) {
 	c.mu.Lock()
 	if c.pending == nil {
@@ -49,7 +51,7 @@ func (c *statusCheck) ask(ctx context.Context, d node.Drive) (s node.Status, ok 
 	return c.last, ok
 }
 
-// statuses answers how all drives are.
+// driveStatuses returns the status of every local drive, and the node's current time.
 func (s *Server) statuses(ctx context.Context, _ *nodepb.Empty) (*nodepb.Statuses, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()

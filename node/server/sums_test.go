@@ -10,7 +10,8 @@ import (
 	"holdfast/node/nodetest"
 )
 
-// careless changes what it has read, after it was verified, as somebody does who still has the buffer.
+// corruptingDrive modifies a block after it has been verified, simulating a buffer that is used
+// after release.
 type careless struct{ *nodetest.Drive }
 
 func (c careless) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst []byte) (uint64, error) {
@@ -19,7 +20,7 @@ func (c careless) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst
 	return sum, err
 }
 
-// TestBlockChangedOnItsWayBackIsNoAnswer: neither a whole block nor a part of it.
+// Corruption must be detected in both full and partial block reads.
 func TestBlockChangedOnItsWayBackIsNoAnswer(t *testing.T) {
 	p := newPair(t, nil)
 	drive := careless{nodetest.NewDrive(id.Drive{9})}

@@ -1,9 +1,13 @@
-// Package sketch sums a shard up in 4 KiB, so that the shards of an object can be compared without moving them.
+// Package sketch condenses a shard into 4 KiB, so that the shards of an object can be checked for
+// consistency without transferring them.
 //
-// Reed-Solomon coding is linear, byte by byte: whatever combination is made of the rows of every shard, the results are coded as
-// the shards are. A sketch is such a combination: each row of 4 KiB of each block, times a random weight, added up in GF(2^8). The
-// weights come from a seed that all shards of one comparison share. So the sketches of right shards form a codeword, and a wrong
-// shard shows: for certain if one row of it is wrong, and else but for a chance of 1 in 255 per wrong byte column.
+// Reed-Solomon coding is linear in each byte, so applying the same linear combination to the rows
+// of every shard yields another codeword. A sketch is such a combination: each 4 KiB row of each
+// block is multiplied by a random weight, and the results are added in GF(2^8). The weights are
+// derived from a seed shared by all shards in one comparison.
+//
+// The sketches of correct shards therefore form a codeword. A shard with one corrupt row is always
+// detected. Otherwise, each corrupt byte column goes undetected with a probability of 1 in 255.
 package sketch
 
 import (
@@ -13,22 +17,23 @@ import (
 	"github.com/klauspost/reedsolomon"
 )
 
-// Len is the length of a sketch and of a row in bytes.
+// Len is the size in bytes of a sketch, and of each row.
 const Len = 4096
 
-// Sketch sums up the blocks of one shard. It is used by one goroutine. Nil takes blocks and sums up nothing.
+// Sketch accumulates the blocks of one shard. It is not safe for concurrent use. Add and Reset are
+// no-ops on a nil Sketch.
 type Sketch struct {
 	Seed    uint64
-	sum     []byte // nil: there was no block, or a node of an older version looked
+	sum     []byte // nil if no block was added, or if the remote node is too old to compute sketches
 	weights *rand.PCG
 	field   reedsolomon.LowLevel // GF(2^8) with the polynomial 0x11d, as in package erasure
 }
 
-// New begins the sketch of a shard. The seed is part of what nodes say to each other: the same one gives the same weights in
-// every version.
+// New creates an empty sketch. Nodes exchange the seed, so a given seed must produce the same
+// weights in every release.
 func New(seed uint64) *Sketch { return &Sketch{Seed: seed, weights: rand.NewPCG(seed, 0)} }
 
-// Add takes the next block of the shard.
+// Add adds the next block of the shard to the sketch.
 func (s *Sketch) Add(block []byte) {
 	if s == nil {
 		return
@@ -47,14 +52,14 @@ func (s *Sketch) Add(block []byte) {
 // Bytes returns the sketch, or nil if there is none.
 func (s *Sketch) Bytes() []byte { return s.sum }
 
-// Reset forgets the blocks: they are read once more.
+// Reset clears the sketch, so that the blocks can be added again.
 func (s *Sketch) Reset() {
 	if s != nil {
 		*s = *New(s.Seed)
 	}
 }
 
-// Take sets what another node has summed up.
+// SetBytes sets the sketch to a value computed by another node.
 func (s *Sketch) Take(sum []byte) error {
 	if len(sum) != 0 && len(sum) != Len {
 		return fmt.Errorf("sketch: %d bytes, not %d", len(sum), Len)

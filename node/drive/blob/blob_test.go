@@ -29,7 +29,8 @@ func sample(n byte, blockLen uint32, length uint64) node.Spec {
 	return s
 }
 
-// write writes a blob of blocks filled with their number, from buffers full of secrets.
+// writeBlob writes a blob whose blocks are filled with their block number. The spare capacity of
+// each buffer holds bytes that must not reach the disk.
 func write(t testing.TB, s *Store, spec node.Spec, alloc func(n int) []byte) uint64 {
 	t.Helper()
 	w, err := s.Create(spec)
@@ -113,7 +114,7 @@ func TestDirectIOIsDoneWithoutWhereItIsRefused(t *testing.T) {
 	}
 }
 
-// refusing is a file system without direct I/O.
+// noDirectFS is a file system that does not support direct I/O.
 type refusing struct{ vfs.FS }
 
 func (r refusing) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {

@@ -1,26 +1,27 @@
-// Package blob keeps each large shard in a file of its own.
+// Package blob stores each large shard in its own file.
 //
-// Files are numbered, and made before they are needed: a batch of empty files, then one fsync of
-// their directory, off the path of any write. A shard takes the next number and the log records
-// which one, so a commit costs one fdatasync of the file and one, shared, of the log, and never one
-// of a directory.
+// Files are numbered and created in advance, in batches of empty files followed by one directory
+// fsync, outside the write path. A shard takes the next file, and the shard log records its number.
+// A commit therefore costs one fdatasync of the file and one shared fdatasync of the log, but no
+// directory sync.
 //
 // # Format
 //
 //	blobs/DD/NNNNNNNNNNNNNNNN   number in hex; DD = number / 4096, at least two digits
 //
-//	0      80      shard header (package shard), its Blob is the file's own number
+//	0      80      shard header (package shard); its Blob field is the file's number
 //	80     4016    zero
 //	4096   slot    block 0: payload, trailer (package shard), zeros up to a multiple of 4096
 //	…      slot    block 1 …
 //
-// A slot is BlockLen + 64 bytes rounded up to 4096. Blocks are written with O_DIRECT from the
-// caller's buffer, the trailer in the room behind it; read through the page cache.
+// A slot is BlockLen + 64 bytes, rounded up to a multiple of 4096. Blocks are written with O_DIRECT
+// from the caller's buffer, whose spare capacity holds the trailer. They are read through the page
+// cache.
 //
 // # Invariants
 //
-//   - A number is given out once; a file is never written again after Writer.Commit.
-//   - A file without a whole header and all of its blocks was never committed.
-//   - The zeros behind a trailer are written as zeros: buffers are used again and may have held
-//     anything.
+//   - A number is never reused, and a file is never modified after Writer.Commit.
+//   - A file that lacks a complete header or any of its blocks was never committed.
+//   - The padding after a trailer is explicitly zeroed, because reused buffers may contain other
+//     data.
 package blob

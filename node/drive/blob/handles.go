@@ -6,19 +6,20 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// maxHandles bounds the blobs kept open for reading.
+// maxHandles is the target limit on blob files kept open for reading.
 const maxHandles = 128
 
-// handle is an open blob.
+// handle is a reference-counted open blob file.
 type handle struct {
 	number uint64
 	file   vfs.File
 	refs   int
 	used   uint64
-	gone   bool // forgotten: close it with the last reference
+	gone   bool // no longer cached; the file is closed when the last reference is released
 }
 
-// handles keeps the blobs read last open: a read of ten blocks opens the file once.
+// handleCache keeps recently read blob files open, so that reading many blocks of a shard opens its
+// file only once.
 type handles struct {
 	open  func(number uint64) (vfs.File, error)
 	mu    sync.Mutex
@@ -40,7 +41,7 @@ func (c *handles) acquire(number uint64) (*handle, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if h := c.byNum[number]; h != nil { // another reader was first
+	if h := c.byNum[number]; h != nil { // another reader opened it first
 		file.Close()
 		c.touch(h)
 		return h, nil
@@ -68,7 +69,8 @@ func (c *handles) touch(h *handle) {
 	h.refs++
 }
 
-// evict closes the longest unused half when there are too many, so that its cost is spread thin.
+// evict closes the least recently used half of the handles once there are too many. Evicting in
+// bulk amortizes the cost of the scan.
 func (c *handles) evict() {
 	if len(c.byNum) <= maxHandles {
 		return
@@ -91,7 +93,7 @@ func (c *handles) release(h *handle) {
 	}
 }
 
-// forget closes a blob that is about to be removed.
+// remove drops the handle of a blob that is about to be deleted.
 func (c *handles) forget(number uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

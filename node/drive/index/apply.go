@@ -11,16 +11,16 @@ import (
 	"holdfast/node/drive/log"
 )
 
-// ErrClosed: the index was closed.
+// ErrClosed means that the index has been closed.
 var ErrClosed = errors.New("index: closed")
 
-// replay is what applying needs to know while the log is replayed.
+// replayState holds the extra state needed to apply ops during a replay.
 type replay struct {
-	from    log.Pos // records up to here were applied before
+	from    log.Pos // records up to this position were already applied
 	deleted map[node.Shard]log.Pos
 }
 
-// Replay takes the next record of the log during Open. Those applied before are skipped.
+// Replay applies the next log record during startup. Records that were already applied are skipped.
 func (x *Index) Replay(op Op) error {
 	if !x.replaying.from.Less(op.Pos) {
 		return nil
@@ -32,7 +32,7 @@ func (x *Index) Replay(op Op) error {
 	return x.drain()
 }
 
-// drain applies all that is pending, on the caller's goroutine.
+// applyPending applies all pending ops on the calling goroutine.
 func (x *Index) drain() error {
 	for {
 		batch, ok := x.nextBatch()
@@ -45,7 +45,8 @@ func (x *Index) drain() error {
 	}
 }
 
-// Submit takes the next record of the log. It is called in the order of the log.
+// Submit queues a log record to be applied and makes it visible immediately. Records must be
+// submitted in log order.
 func (x *Index) Submit(op Op) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -54,7 +55,7 @@ func (x *Index) Submit(op Op) {
 		x.overlay[op.Shard.Shard] = overlaid{op.Pos, op.entry()}
 	case Delete:
 		for _, d := range op.Deleted {
-			if d.At == op.Pos { // else it repeats one that was seen before
+			if d.At == op.Pos { // otherwise it is a copy of an earlier deletion
 				x.overlay[d.Shard] = overlaid{op.Pos, nil}
 			}
 		}
@@ -73,7 +74,8 @@ func (x *Index) wake() {
 	beat.Poke(x.kick)
 }
 
-// Admit waits while too much is pending. Call it before a record goes to the log.
+// WaitForCapacity blocks while too many ops are pending. Call it before appending a record to the
+// log.
 func (x *Index) Admit(ctx context.Context) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -88,7 +90,7 @@ func (x *Index) Admit(ctx context.Context) error {
 	return x.failed
 }
 
-// Flush waits until all that was submitted is in Badger.
+// Flush waits until all submitted ops have been committed to Badger.
 func (x *Index) Flush() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -99,7 +101,7 @@ func (x *Index) Flush() error {
 	return x.failed
 }
 
-// Close applies what is pending and ends the applier.
+// Close applies the pending ops and stops the apply goroutine.
 func (x *Index) Close() error {
 	if !x.started {
 		return nil
@@ -115,7 +117,7 @@ func (x *Index) Close() error {
 	return err
 }
 
-// run is the applier.
+// run applies pending ops until the index is closed or fails.
 func (x *Index) run() {
 	defer close(x.done)
 	for range x.kick {
@@ -143,7 +145,7 @@ func (x *Index) fail(err error) {
 	}
 }
 
-// nextBatch takes the ops of the next transaction.
+// nextBatch dequeues the ops for the next transaction.
 func (x *Index) nextBatch() ([]Op, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -158,21 +160,21 @@ func (x *Index) nextBatch() ([]Op, bool) {
 	batch := x.pending[:n:n]
 	x.pending = x.pending[n:]
 	if len(x.pending) == 0 {
-		x.pending = nil // so that the array is not kept for ever
+		x.pending = nil // release the backing array
 	}
 	x.busy = true
 	return batch, true
 }
 
-// changes is what a transaction will have done to the index's own figures.
+// batchChanges accumulates the effects of one transaction on the index's state and statistics.
 type changes struct {
 	txn     *kv.Txn
 	state   state
-	figures map[uint64]Figures // differences
+	figures map[uint64]Figures // by segment
 	gone    []uint64
 	freed   []uint64
 	stale   []Deletion
-	bytes   int64 // of the records
+	bytes   int64 // total size of the records
 	dead    bool
 }
 
@@ -207,7 +209,7 @@ func (x *Index) apply(batch []Op) error {
 	return nil
 }
 
-// writeFigures puts the figures into the transaction.
+// writeStats adds the updated segment statistics and index state to the transaction.
 func (x *Index) writeFigures(c *changes) error {
 	for _, segment := range c.gone {
 		if err := c.txn.Delete(figuresKey(segment)); err != nil {
@@ -228,7 +230,8 @@ func (x *Index) writeFigures(c *changes) error {
 	return nil
 }
 
-// applied takes over the figures of a committed transaction and drops what the overlay held.
+// finishBatch publishes the state of a committed transaction, removes its ops from the overlay, and
+// runs the callbacks.
 func (x *Index) applied(batch []Op, c *changes) {
 	x.mu.Lock()
 	x.state = c.state
@@ -303,7 +306,8 @@ func (x *Index) applyOp(c *changes, op *Op) error {
 	return nil
 }
 
-// stands decides whether a copy counts; see doc.go.
+// isValidCopy reports whether the garbage collection copy e should be applied. See "Copies and
+// deletions" in the package comment.
 func (x *Index) stands(e, old *Entry) bool {
 	r := x.replaying
 	if r == nil || !r.from.Less(e.Origin) {
@@ -327,7 +331,8 @@ func (x *Index) applyDeletion(c *changes, d Deletion) error {
 	return nil
 }
 
-// forget takes an entry out of the figures; its blob is freed unless it is keep.
+// removeEntry subtracts an entry from the statistics, and schedules its blob for removal unless
+// that is keepBlob.
 func (c *changes) forget(e *Entry, keep uint64) {
 	c.count(e.Place.Segment, Figures{Shards: -int64(e.Bytes)})
 	c.dead = true

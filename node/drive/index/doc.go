@@ -1,37 +1,40 @@
-// Package index remembers where each shard of a drive is: in which record of the shard log or in
-// which blob file. It lives in the drive's Badger and follows the shard log: whatever it holds can
-// be found again by replaying the log from the position that is stored with it.
+// Package index maps each shard on a drive to its location: a record in the shard log or a blob
+// file. The index is stored in the drive's Badger database and is derived from the shard log, so it
+// can be recovered by replaying the log from the stored position.
 //
-// Nouns. An Op is one record of the shard log as the index sees it: a shard put, a copy of one that
-// garbage collection made, or a set of deletions. An Entry is a shard and its place.
+// An Op represents one shard log record: a new shard, a copy made by garbage collection, or a set
+// of deletions. An Entry holds a shard and its location.
 //
 // # Keys and values in Badger
 //
-// All keys begin with 's'. Integers are big endian in keys, and little endian in values.
+// All keys start with 's'. Integers are big endian in keys and little endian in values.
 //
 //	"se" data ID [16] index [1]   entry, 64 bytes:
 //	     0 version  1 k  2 m  3 zero  4 block length u32  8 length u64  16 blob u64
-//	     24 place: segment u64, offset u64  40 origin: segment u64, offset u64
-//	     56 bytes of the record in the log u32  60 zero u32
-//	"sg" segment [8]              what of that segment is needed, in bytes of records:
+//	     24 location: segment u64, offset u64  40 origin: segment u64, offset u64
+//	     56 size of the log record u32  60 zero u32
+//	"sg" segment [8]              live record bytes in that segment:
 //	                              shards u64, deletions u64
-//	"sp"                          position of the last record applied (segment u64, offset u64),
+//	"sp"                          position of the last applied record (segment u64, offset u64),
 //	                              number of shards u64, next blob number u64
-//	"sz"                          nothing: filler, see package kv
+//	"sz"                          filler with no meaning, see package kv
 //
 // # Invariants
 //
 //   - The position is written in the same transaction as the effects of all records up to it.
-//   - Ops are applied in the order of the log. Until they are, the overlay answers for them, so a shard
-//     is visible as soon as Submit returned.
-//   - Submit never blocks and never reads; Admit is where a caller waits when too much is pending.
-//   - One goroutine applies; many commits share one transaction. It sleeps when there is nothing.
+//   - Ops are applied in log order. Until then, lookups are served from an in-memory overlay, so a
+//     shard is visible as soon as Submit returns.
+//   - Submit never blocks or reads. Callers apply backpressure by calling WaitForCapacity first.
+//   - A single goroutine applies ops, batching many into one transaction. It sleeps while there are
+//     none.
 //
 // # Copies and deletions
 //
-// The origin of a shard is the place of its first record; a copy carries it along. A deletion at
-// place D removes a shard whose origin is before D. So the outcome does not depend on which of a
-// shard's copies are still there, or whether a record is seen twice. During a replay a copy whose
-// origin lies before the replay's start stands only if the index has that very shard (else it was
-// deleted before); one whose origin lies behind it stands unless a deletion in the replay says no.
+// The origin of a shard is the position of its first record, and every copy preserves it. A
+// deletion at position D removes a shard whose origin precedes D. The result therefore does not
+// depend on which copies still exist, or on whether a record is applied twice.
+//
+// During a replay, a copy whose origin precedes the start of the replay is valid only if the index
+// contains the shard with that origin. Otherwise the shard has been deleted. A copy with a later
+// origin is valid unless a replayed deletion covers it.
 package index

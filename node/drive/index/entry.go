@@ -11,41 +11,41 @@ import (
 	"holdfast/node/drive/shard"
 )
 
-// Entry is a shard and its place.
+// Entry describes a shard and its location on the drive.
 type Entry struct {
 	node.Spec
-	Blob   uint64  // number of the blob file; 0: the blocks are in the log record
-	Place  log.Pos // of the record
-	Origin log.Pos // of the shard's first record
-	Bytes  uint32  // of the record in the log
+	Blob   uint64  // blob file number, or 0 if the blocks are in the log record
+	Place  log.Pos // position of the current record
+	Origin log.Pos // position of the shard's first record
+	Bytes  uint32  // size of the log record
 }
 
-// Kind says what a record of the shard log does.
+// Kind is the type of an Op.
 type Kind uint8
 
-// The kinds of Op.
+// Op kinds.
 const (
-	Put    Kind = iota // Shard is stored, or replaced
-	Copy               // Shard was copied by garbage collection
-	Delete             // Deleted are gone
+	Put    Kind = iota // stores or replaces Op.Shard
+	Copy               // moves Op.Shard during garbage collection
+	Delete             // deletes the shards in Op.Deleted
 )
 
-// Op is one record of the shard log.
+// Op represents one record of the shard log.
 type Op struct {
 	Kind    Kind
 	Pos     log.Pos
-	Bytes   int64        // of the record in the log
-	Shard   shard.Header // Put, Copy
-	Deleted []Deletion   // Delete
+	Bytes   int64        // size of the log record
+	Shard   shard.Header // set for Put and Copy
+	Deleted []Deletion   // set for Delete
 }
 
-// Deletion removes a shard whose origin is before At.
+// Deletion deletes a shard if its origin precedes At.
 type Deletion struct {
 	Shard node.Shard
 	At    log.Pos
 }
 
-// entry is the Entry that a Put or Copy makes.
+// entry returns the Entry that a Put or Copy creates.
 func (o *Op) entry() *Entry {
 	e := &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Place: o.Pos, Origin: o.Pos, Bytes: uint32(o.Bytes)}
 	if o.Kind == Copy {
@@ -65,7 +65,7 @@ const (
 	figuresKeyLen = len(figuresPrefix) + 8
 )
 
-// ErrFormat: a value in Badger that this version of the program did not write.
+// ErrFormat means that a key or value in Badger has a format that this release does not recognize.
 var ErrFormat = errors.New("index: unknown format")
 
 func entryKey(s node.Shard) []byte {
@@ -127,11 +127,11 @@ func getPos(b []byte) log.Pos {
 	}
 }
 
-// state is what the index knows beside its entries.
+// state is the index's persistent global state.
 type state struct {
-	applied  log.Pos // the last record whose effects are in Badger
+	applied  log.Pos // position of the last record committed to Badger
 	shards   int64
-	nextBlob uint64 // above every blob number seen
+	nextBlob uint64 // higher than any blob number seen
 }
 
 func (s state) encode() []byte {
@@ -153,10 +153,10 @@ func decodeState(b []byte) (state, error) {
 	}, nil
 }
 
-// Figures is what a segment holds that is needed, in bytes of records.
+// SegmentStats holds the size in bytes of the live records in a log segment.
 type Figures struct {
 	Shards    int64
-	Deletions int64 // all of them: whether one is needed depends on the other segments
+	Deletions int64 // counts all deletion records, since their liveness depends on other segments
 }
 
 const figuresLen = 16

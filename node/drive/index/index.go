@@ -16,70 +16,72 @@ import (
 )
 
 const (
-	// applyAt is how many pending ops make the applier start at once.
+	// applyThreshold is the number of pending ops at which they are applied immediately.
 	applyAt = 256
-	// applyAfter is how long an op may wait to share a transaction: it is visible and durable
-	// without one, so waiting costs nothing but a little replay after a crash.
+	// maxApplyDelay is how long an op may wait to be batched with others. It is already visible and
+	// durable, so the only cost is a slightly longer replay after a crash.
 	applyAfter = 100 * time.Millisecond
-	// maxPending is how many ops may be pending before Admit makes callers wait.
+	// maxPending is the number of pending ops above which WaitForCapacity blocks.
 	maxPending = 32 << 10
-	// maxTxnOps and maxTxnKeys bound one transaction, far below Badger's own limit.
+	// maxTxnOps and maxTxnKeys limit the size of a transaction to well below Badger's maximum.
 	maxTxnOps  = 1024
 	maxTxnKeys = 4096
 )
 
-// Config says where an index lives.
+// Config holds the database and callbacks of an Index.
 type Config struct {
-	// DB is the drive's Badger.
+	// DB is the drive's database.
 	DB *kv.DB
-	// FreeBlob removes a blob file that no shard needs any more. Called before the transaction
-	// that forgets it commits; again after a crash.
+	// FreeBlob removes a blob file that is no longer referenced. It is called before the
+	// transaction commits, so it may be called again after a crash.
 	FreeBlob func(number uint64) error
-	// OnDead, if set, is called by the applier after records of segments died.
+	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
 	OnDead func()
-	// OnApplied, if set, is told by the applier how many bytes of records were applied.
+	// OnApplied, if set, is called by the apply goroutine with the total size of the records
+	// applied.
 	OnApplied func(bytes int64)
-	// OnStale, if set, is called by the applier with a copy that came too late: the shard had been
-	// deleted meanwhile. The deletion given must go to the log, behind the copy.
+	// OnStaleCopy, if set, is called by the apply goroutine when a shard was deleted before its
+	// copy was applied. The callback must append the given deletion to the log, after the copy.
 	OnStale func(Deletion)
-	// OnFailure is called when Badger or FreeBlob fails: the index then stands still.
+	// OnFailure is called when Badger or FreeBlob fails. The index then stops applying ops.
 	OnFailure func(error)
-	// Logger takes warnings.
+	// Logger receives warnings.
 	Logger *slog.Logger
 }
 
-// Index is the index of one drive. Safe for concurrent use.
+// Index is the shard index of one drive. It is safe for concurrent use.
 type Index struct {
 	cfg Config
 
 	mu      sync.RWMutex
 	overlay map[node.Shard]overlaid
-	recent  recent // of what the overlay has not
+	recent  recent // consulted for shards that are not in the overlay
 	pending []Op
 	figures map[uint64]Figures
-	gone    []uint64 // segments whose figures are to be removed from Badger
-	state   state    // as in Badger
-	busy    bool     // the applier is at work on a batch
-	armed   bool     // the timer runs
+	gone    []uint64 // segments whose stats must be deleted from Badger
+	state   state    // as last committed to Badger
+	busy    bool     // whether a batch is being applied
+	armed   bool     // whether the timer is running
 	failed  error
 	started bool
 	closed  bool
-	changed sync.Cond // pending, busy, failed or closed changed
+	changed sync.Cond // signaled when pending, busy, failed or closed changes
 
-	replaying *replay // during Open only
+	replaying *replay // non-nil between Open and Start
 	kick      chan struct{}
 	timer     *time.Timer
 	done      chan struct{}
 }
 
-// overlaid is what the op at pos did to a shard; entry nil: it is deleted.
+// overlayEntry is the effect of the unapplied op at pos on a shard. A nil entry means that the
+// shard was deleted.
 type overlaid struct {
 	pos   log.Pos
 	entry *Entry
 }
 
-// Open reads what Badger holds. The caller then replays the log from Applied on by Replay, and
-// calls Start.
+// Open loads the index state from Badger. The caller must then pass the log records after Applied
+// to Replay, and call Start.
 func Open(cfg Config) (*Index, error) {
 	x := &Index{
 		cfg:     cfg,
@@ -129,36 +131,38 @@ func (x *Index) readFigures(txn *kv.Txn) error {
 	return nil
 }
 
-// Applied is the position of the last record whose effects are in Badger.
+// Applied returns the position of the last record committed to Badger.
 func (x *Index) Applied() log.Pos {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.state.applied
 }
 
-// Shards is the number of shards, but for those not applied yet.
+// ShardCount returns the number of shards, ignoring ops that have not been applied yet.
 func (x *Index) Shards() int64 {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.state.shards
 }
 
-// NextBlob is above every blob number that the index has seen.
+// NextBlob returns a number higher than any blob number that the index has seen.
 func (x *Index) NextBlob() uint64 {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.state.nextBlob
 }
 
-// Figures says what each segment holds that is needed. Segments of which nothing is are missing.
+// SegmentStats returns the live record sizes by segment. Segments without live records may be
+// absent.
 func (x *Index) Figures() map[uint64]Figures {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return maps.Clone(x.figures)
 }
 
-// Retain drops the figures of segments that are gone: all for which there is false. It returns those that still had shards. Their figures stay
-// until the last of these shards is written again or deleted, so that the next start knows of them, too.
+// RetainSegments drops the statistics of all segments for which exists returns false. Missing
+// segments that still had live shards are returned instead. Their statistics are kept until those
+// shards are rewritten or deleted, so that the loss is detected again after a restart.
 func (x *Index) Retain(there func(segment uint64) bool) (lost []uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -169,13 +173,13 @@ func (x *Index) Retain(there func(segment uint64) bool) (lost []uint64) {
 				continue
 			}
 			delete(x.figures, segment)
-			x.gone = append(x.gone, segment) // with the next transaction; no harm if there is none
+			x.gone = append(x.gone, segment) // deleted by the next transaction; harmless if there is none
 		}
 	}
 	return lost
 }
 
-// Start ends the replay and starts the applier.
+// Start finishes the replay and starts the apply goroutine.
 func (x *Index) Start() error {
 	if err := x.drain(); err != nil {
 		return err
@@ -188,7 +192,7 @@ func (x *Index) Start() error {
 	return nil
 }
 
-// Get finds a shard.
+// Get returns the entry of a shard and reports whether it exists.
 func (x *Index) Get(s node.Shard) (Entry, bool, error) {
 	x.mu.RLock()
 	o, covered := x.overlay[s]
@@ -215,7 +219,7 @@ func (x *Index) Get(s node.Shard) (Entry, bool, error) {
 	return *e, true, nil
 }
 
-// get returns nil if the shard is not there.
+// getEntry reads a shard's entry from Badger. It returns nil if the shard does not exist.
 func get(txn *kv.Txn, s node.Shard) (*Entry, error) {
 	item, err := txn.Get(entryKey(s))
 	if err != nil {
@@ -232,7 +236,7 @@ func get(txn *kv.Txn, s node.Shard) (*Entry, error) {
 	return &e, err
 }
 
-// List returns up to limit entries in ascending order after a shard.
+// List returns up to limit entries that sort after the given shard, in ascending order.
 func (x *Index) List(ctx context.Context, after node.Shard, limit int) ([]Entry, error) {
 	if err := x.Flush(); err != nil {
 		return nil, err
@@ -243,7 +247,7 @@ func (x *Index) List(ctx context.Context, after node.Shard, limit int) ([]Entry,
 	defer it.Close()
 	from := entryKey(after)
 	if after != (node.Shard{}) {
-		from = append(from, 0) // the key right behind it
+		from = append(from, 0) // the immediate successor of the key
 	}
 	var list []Entry
 	for it.Seek(from); it.Valid() && len(list) < limit; it.Next() {

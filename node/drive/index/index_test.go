@@ -57,14 +57,14 @@ func deleted(p log.Pos, n byte, before log.Pos) Op {
 	return Op{Kind: Delete, Pos: p, Bytes: 80, Deleted: []Deletion{{name(n), before}}}
 }
 
-// fixture is an index and what it reported.
+// fixture wraps an Index and records the arguments of its callbacks.
 type fixture struct {
 	*Index
 	freed []uint64
 	stale []Deletion
 }
 
-// reopen opens an index on db and replays ops.
+// openIndex opens an index on db and replays ops.
 func reopen(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 	t.Helper()
 	f := &fixture{}
@@ -90,7 +90,7 @@ func reopen(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 	return f
 }
 
-// wantPlace checks where a shard is; the zero place: nowhere.
+// wantLocation checks the position of a shard. A zero position means that it must not exist.
 func (f *fixture) wantPlace(t testing.TB, n byte, want log.Pos) {
 	t.Helper()
 	e, ok, err := f.Get(name(n))
@@ -122,10 +122,10 @@ func TestABlobIsFreedWhenItsShardIsDeletedOrReplaced(t *testing.T) {
 	f := reopen(t, database(t))
 	f.Submit(put(at(1, 100), 1, 5))
 	f.Submit(put(at(1, 200), 1, 6))                // frees 5
-	f.Submit(copied(at(1, 300), 1, 6, at(1, 200))) // frees none
-	f.Submit(put(at(1, 400), 2, 9))                // stays
+	f.Submit(copied(at(1, 300), 1, 6, at(1, 200))) // frees nothing
+	f.Submit(put(at(1, 400), 2, 9))                // blob 9 stays live
 	f.Submit(deleted(at(1, 500), 1, at(1, 500)))   // frees 6
-	f.Submit(deleted(at(1, 600), 3, at(1, 600)))   // was not there
+	f.Submit(deleted(at(1, 600), 3, at(1, 600)))   // deletes a shard that does not exist
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestALateCopyDoesNotBringADeletedShardBack(t *testing.T) {
 	f.Submit(copied(at(2, 100), 1, 0, at(1, 100)))
 	f.Submit(put(at(2, 500), 2, 0))
 	f.Submit(put(at(2, 900), 2, 0))
-	f.Submit(copied(at(3, 100), 2, 0, at(2, 500))) // of the one that was replaced
+	f.Submit(copied(at(3, 100), 2, 0, at(2, 500))) // a copy of the replaced record
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -180,8 +180,8 @@ func TestALateCopyDoesNotBringADeletedShardBack(t *testing.T) {
 	}
 }
 
-// TestAReplayGivesTheSameFromAnyStart replays a history, in which collection took some of the
-// segments, from every position that Badger may have been left at.
+// The test replays a history with garbage-collected segments, starting from every position that
+// Badger could have stored.
 func TestAReplayGivesTheSameFromAnyStart(t *testing.T) {
 	history := []Op{
 		put(at(1, 100), 1, 0),
@@ -192,8 +192,8 @@ func TestAReplayGivesTheSameFromAnyStart(t *testing.T) {
 		copied(at(3, 100), 1, 0, at(1, 100)), // segment 1 is collected
 		copied(at(3, 500), 3, 0, at(1, 900)),
 		deleted(at(3, 900), 3, at(3, 900)),
-		put(at(3, 950), 2, 0),                // 2 is repaired
-		copied(at(4, 100), 4, 0, at(2, 100)), // segment 2 is collected, its deletion copied
+		put(at(3, 950), 2, 0),                // shard 2 is repaired
+		copied(at(4, 100), 4, 0, at(2, 100)), // segment 2 is collected, and its deletion is copied
 		deleted(at(4, 500), 2, at(2, 500)),
 	}
 	for start := range len(history) + 1 {
@@ -258,7 +258,7 @@ func TestCallersWaitWhenTooMuchIsPending(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for n := range maxPending {
-		x.Submit(put(at(1, int64(n+1)*1000), byte(n), 0)) // nothing applies them before Start
+		x.Submit(put(at(1, int64(n+1)*1000), byte(n), 0)) // ops are not applied until Start
 	}
 	if err := x.Admit(ctx); err != nil {
 		t.Errorf("%d pending: %v", maxPending, err)
@@ -291,8 +291,7 @@ func TestEntryFormatIsWhatItWas(t *testing.T) {
 const entryV1 = "0102010064000000fa0000000000000002010000000000000300000000000000" +
 	"00100000000000000100000000000000c8000000000000009001000000000000"
 
-// TestWhatWasFoundIsForgottenWhenItMoves: an entry that is kept for the next block of its shard must not outlive what it
-// says, whenever it was looked up.
+// A cached entry must never be stale, regardless of when it was looked up.
 func TestWhatWasFoundIsForgottenWhenItMoves(t *testing.T) {
 	f := reopen(t, database(t))
 	f.Submit(put(at(1, 100), 1, 5))
@@ -313,7 +312,7 @@ func TestWhatWasFoundIsForgottenWhenItMoves(t *testing.T) {
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	f.recent.keep(&old, applied) // by a reader that was slow
+	f.recent.keep(&old, applied) // simulate a slow reader
 	f.wantPlace(t, 1, log.Pos{})
 	for n := range 2 * maxRecent {
 		old.Shard.Data[3], old.Shard.Data[4] = byte(n), byte(n>>8)

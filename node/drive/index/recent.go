@@ -2,23 +2,26 @@ package index
 
 import "holdfast/node"
 
-// recent keeps entries that were found in Badger: a large shard is read block by block, and each block asks for its
-// entry. Index.mu guards it.
+// entryCache caches entries read from Badger, because reading a large shard looks up its entry once
+// per block. It is guarded by Index.mu.
 type recent struct {
 	entries map[node.Shard]Entry
-	applied uint64 // transactions, so that what was read before one is not kept after it
+	applied uint64 // number of committed transactions; used to reject stale lookups
 }
 
-// maxRecent is how many entries are kept: more than there are shards that one drive serves at a time.
+// maxCachedEntries is the cache capacity. It exceeds the number of shards that a drive serves
+// concurrently.
 const maxRecent = 1024
 
-// changed forgets all. A drive that takes writes does so ten times a second at most, see applyAfter.
+// invalidate clears the cache. On a drive that is receiving writes, this happens up to ten times
+// per second (see maxApplyDelay).
 func (r *recent) changed() {
 	clear(r.entries)
 	r.applied++
 }
 
-// keep takes an entry that was looked up when so many transactions had been applied.
+// add caches an entry of a multi-block shard, unless the cache was invalidated since it was read at
+// the given generation.
 func (r *recent) keep(e *Entry, applied uint64) {
 	if applied != r.applied || e.Spec.Blocks() < 2 {
 		return

@@ -11,21 +11,24 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Badger (4.9.6) reads the index and the last block of each table when it opens. Where one is damaged it follows a nil pointer
-// in a goroutine of its own, which ends the process, or goes on without the table. So the tables are opened here first, with the
-// same checks. The other blocks are checked when they are read: a start costs little, however much the tables hold.
+// Badger 4.9.6 reads the index and the last block of each table when it opens. If either is
+// corrupt, it silently skips the table or dereferences a nil pointer on its own goroutine, which
+// crashes the process. The tables are therefore opened here first, with the same checks. Other
+// blocks are verified when they are read, so startup stays fast regardless of the table sizes.
 
-// openers is how many tables are opened at the same time: as many wait for a disk that has not cached them.
+// openConcurrency is the number of tables opened in parallel, to overlap the waits for uncached
+// disk reads.
 const openers = 4
 
-// Tables are open tables that a DB begins with.
+// Tables holds table handles that were opened before Badger, to be passed to New.
 type Tables struct {
 	mu      sync.Mutex
 	handles map[uint64]*handle
 }
 
-// OpenTables opens tables of a directory by their numbers. The error has kind.Damaged if one is bad as far as was read.
-// Missing ones are left out, because Badger does not open without them.
+// OpenTables opens the tables with the given numbers in dir. It returns a kind.Damaged error if the
+// index or last block of a table is corrupt. Missing tables are skipped, because Badger itself
+// fails to open without them.
 func OpenTables(ctx context.Context, dir string, numbers []uint64) (*Tables, error) {
 	t := &Tables{handles: make(map[uint64]*handle, len(numbers))}
 	work := make(chan uint64)
@@ -73,15 +76,16 @@ func (t *Tables) open(dir string, id uint64) error {
 	return nil
 }
 
-// Close closes the tables. For those that no DB was given.
+// Close closes the tables. It is only needed if they were not passed to New.
 func (t *Tables) Close() {
 	for _, h := range t.handles {
-		_ = h.close() // it was only read
+		_ = h.close() // nothing was written
 	}
 	t.handles = nil
 }
 
-// firstSet is what a DB has before it asks Badger for the first time.
+// initialTableSet builds the table set that a DB uses until its first refresh. It takes ownership
+// of the handles in t.
 func firstSet(t *Tables) (*set, map[uint64]*handle) {
 	s, tables := &set{users: 1}, map[uint64]*handle{}
 	if t == nil || len(t.handles) == 0 {

@@ -14,64 +14,68 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// The ballast is counted in pieces of 5/16 of a memtable. Each piece is a separate file, because
-// btrfs rejects even a truncation when the quota is exhausted, whereas closing cannot fail.
+// The ballast is allocated in pieces of 5/16 of a memtable. Each piece is a separate file, because
+// btrfs rejects even a truncation when the quota is exhausted, whereas closing a file cannot fail.
 const (
-	// flushPieces are left by compactions for the next flush and for the drive's other writes.
+	// flushPieces is the number of pieces that compactions must leave for the next flush and the
+	// drive's other writes.
 	flushPieces = 6
-	// ballastPieces cover one flush, and as much again for compactions.
+	// ballastPieces is the full size of the ballast: enough for one flush, and the same again for
+	// compactions.
 	ballastPieces = 2 * flushPieces
-	// marginBytes are added to each table for the manifest and the file system's own metadata.
+	// marginBytes is added to the size of each table to cover the manifest and file system
+	// metadata.
 	marginBytes = 1 << 20
-	// probeEvery is the pause after a failed allocation. Each failure makes btrfs commit.
+	// probeInterval is the delay before a failed allocation is retried. Each failure forces a btrfs
+	// commit.
 	probeEvery = time.Second
 )
 
 // BallastConfig configures a Ballast.
 type BallastConfig struct {
-	Dir           string // of the tables
+	Dir           string // directory that holds the tables
 	MemTableBytes int64
 	// Fits reports whether statfs shows enough free space for n more bytes of ballast. refill is
-	// true if the ballast was complete before it lent that space.
+	// true if the ballast is regaining space that it lent to a table.
 	Fits func(n int64, refill bool) bool
-	// Sync, if set, returns when space that was just freed can be allocated again.
+	// Sync, if set, blocks until recently freed space can be allocated again.
 	Sync func()
 	// Allocate, if set, replaces fallocate in tests.
 	Allocate func(f *os.File, n int64) error
 }
 
-// Ballast is disk space that is allocated before Badger maps a new table.
+// Ballast is disk space that is allocated in advance for Badger's next tables.
 //
-// Badger creates each table exclusively, as a sparse file, so the table itself cannot be
-// preallocated. Unnamed files hold the space instead, and some are closed to lend it to the table
-// before Badger starts to write (see loan.go). A limit that statfs does not show then fails an
-// allocation with an error, instead of a page fault with SIGBUS.
+// Badger creates each table as a sparse file with O_EXCL, so the table itself cannot be
+// preallocated. Unnamed files hold the space instead, and some are closed to lend it to a table
+// just before Badger writes (see loan.go). A limit that statfs does not show, such as a quota, then
+// causes an allocation error instead of a SIGBUS.
 //
-// Close to such a limit, the ballast holds only the space for the current contents of the memtable,
-// and leaves the rest to deletions (see Limited). While statfs shows that space is short, the
-// ballast stays partial or empty, and only the caller's checks of the free space protect the
-// tables. The exported methods of a nil Ballast do nothing.
+// Close to such a limit, the ballast holds only enough for the current contents of the memtable,
+// and leaves the rest for deletions (see Limited). While statfs shows low free space, the ballast
+// stays partial or empty, and only the caller's free space checks protect the tables. The exported
+// methods are no-ops on a nil Ballast.
 type Ballast struct {
 	cfg     BallastConfig
-	piece   int64                 // in bytes
-	limited atomic.Pointer[error] // why the ballast is at its minimum
+	piece   int64                 // size of one piece in bytes
+	limited atomic.Pointer[error] // why the ballast is at its minimum size
 	blocked atomic.Pointer[error] // why a compaction is waiting
-	lending atomic.Bool           // writes must be charged to the loan
-	writing atomic.Int64          // bytes of the writes in progress
+	lending atomic.Bool           // whether writes must be charged to the loan
+	writing atomic.Int64          // total bytes of the writes in progress
 
 	mu       sync.Mutex
-	files    []*os.File // one for each piece that is allocated now
-	keep     int64      // pieces for the table of the current memtable; only commits change it
-	filled   bool       // the last refill allocated all pieces
-	short    bool       // the last allocation stopped at a piece that did not fit
-	failedAt time.Time  // of the last attempt to allocate the whole ballast
+	files    []*os.File // one file per allocated piece
+	keep     int64      // pieces needed to flush the current memtable; changed only by commits
+	filled   bool       // whether the last refill allocated all pieces
+	short    bool       // whether the last allocation stopped for lack of free space
+	failedAt time.Time  // when allocating the full ballast last failed
 	wantedAt time.Time  // when a commit or a write last had to wait for the loan
 	loan     loan
 }
 
-// NewBallast returns the ballast for a database, or nil if the file system cannot preallocate.
-// The error has kind.Full if a hidden limit leaves no space for the files that Badger maps while it
-// opens. All space is left free for these files; New allocates the ballast.
+// NewBallast returns the ballast for a database, or nil if the file system cannot preallocate. It
+// returns a kind.Full error if a hidden limit leaves no space for the files that Badger maps while
+// opening. The space is left free for those files, and is allocated later by New.
 func NewBallast(cfg BallastConfig) (*Ballast, error) {
 	const blockBytes = 64 << 10 // a multiple of the block size of every file system
 	if cfg.Allocate == nil {
@@ -110,7 +114,7 @@ func (b *Ballast) wrap(err error, pieces int64) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// Close frees the space. Badger must be closed.
+// Close frees the ballast's space. Badger must already be closed.
 func (b *Ballast) Close() {
 	if b != nil {
 		b.mu.Lock()
@@ -120,8 +124,8 @@ func (b *Ballast) Close() {
 	}
 }
 
-// Limited returns an error from the moment that the whole ballast cannot be allocated until twice
-// as much can. Meanwhile the drive should accept only writes that free space.
+// Limited returns an error once the full ballast could not be allocated, until twice that amount is
+// available again. In that state the drive should accept only writes that free space.
 func (b *Ballast) Limited() error {
 	if b == nil {
 		return nil
@@ -143,18 +147,19 @@ func (b *Ballast) Blocked() error {
 	return nil
 }
 
-// refill allocates the space that was lent, unless tables are still being written.
+// refill reallocates the space that was lent, unless tables are still being written.
 func (b *Ballast) refill() {
 	if b == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_ = b.reserve(b.keep) // the next commit that needs more space reports a failure
+	_ = b.reserve(b.keep) // a failure is reported by the next commit that needs more space
 }
 
-// reserve refills the ballast, and returns an error if it cannot hold at least that many pieces.
-// It returns errOnLoan while tables are being written, because it would take their space.
+// reserve refills the ballast, and returns an error if it cannot hold at least the given number of
+// pieces. It returns errOnLoan while tables are being written, because refilling would take their
+// space.
 func (b *Ballast) reserve(pieces int64) error {
 	if !b.loanEnded() {
 		return errOnLoan
@@ -176,7 +181,7 @@ func (b *Ballast) reserve(pieces int64) error {
 	return b.grow(pieces)
 }
 
-// limit records the result of an attempt to allocate the whole ballast.
+// setLimited records the result of an attempt to allocate the full ballast.
 func (b *Ballast) limit(err error) {
 	if err == nil {
 		b.limited.Store(nil)
@@ -186,8 +191,9 @@ func (b *Ballast) limit(err error) {
 	b.failedAt = time.Now()
 }
 
-// probe returns an error if the ballast could not grow to that many pieces, or to as many as fit.
-// It uses a single call, which btrfs rejects without taking the remaining space from other writers.
+// probe returns an error if the ballast could not grow to the given number of pieces, or to as many
+// as statfs allows. It makes a single allocation, which btrfs rejects without taking the remaining
+// space from other writers.
 func (b *Ballast) probe(pieces int64) error {
 	missing := pieces - b.pieces()
 	for missing > 0 && !b.cfg.Fits(missing*b.piece, false) {
@@ -196,7 +202,7 @@ func (b *Ballast) probe(pieces int64) error {
 	if missing <= 0 {
 		return nil
 	}
-	if !b.lending.Swap(true) { // other file systems take it, so make new writes wait for mu
+	if !b.lending.Swap(true) { // other file systems do take the space, so make new writes wait for mu
 		defer b.lending.Store(false)
 	}
 	f, err := b.allocate(missing * b.piece)
@@ -207,8 +213,9 @@ func (b *Ballast) probe(pieces int64) error {
 	return nil
 }
 
-// grow allocates up to that many pieces, or none after an error. It checks the free space before
-// each piece, because other drives on the file system may be allocating too.
+// grow extends the ballast to at most the given number of pieces, and undoes its work on error. It
+// checks the free space before each piece, because other drives on the file system may be
+// allocating too.
 func (b *Ballast) grow(pieces int64) error {
 	before := b.pieces()
 	for b.pieces() < pieces && b.cfg.Fits(b.piece, b.filled) {
@@ -230,7 +237,7 @@ func (b *Ballast) shrink(pieces int64) {
 	}
 }
 
-// allocate returns an unnamed file of n bytes.
+// allocate creates an unnamed file with n bytes allocated.
 func (b *Ballast) allocate(n int64) (f *os.File, err error) {
 	err = vfs.Patiently(func() error {
 		f, err = createUnnamed(filepath.Dir(b.cfg.Dir))
@@ -246,13 +253,13 @@ func (b *Ballast) allocate(n int64) (f *os.File, err error) {
 	return f, nil
 }
 
-// discard frees the space of an unnamed file, which holds no data.
+// discard closes an unnamed file and frees its space.
 func discard(f *os.File) {
-	_ = f.Truncate(0) // a child process shares the descriptor until it calls exec
+	_ = f.Truncate(0) // a forked child shares the descriptor until it calls exec
 	_ = f.Close()
 }
 
 func (b *Ballast) pieces() int64 { return int64(len(b.files)) }
 
-// piecesFor returns the number of pieces that hold n bytes.
+// piecesFor returns the number of pieces needed to hold n bytes.
 func (b *Ballast) piecesFor(n int64) int64 { return (max(0, n) + b.piece - 1) / b.piece }

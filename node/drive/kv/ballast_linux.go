@@ -20,7 +20,7 @@ func createUnnamed(dir string) (*os.File, error) {
 	return os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 }
 
-// allocate allocates the first n bytes of f.
+// allocate reserves disk blocks for the first n bytes of f.
 func allocate(f *os.File, n int64) error {
 	for {
 		if err := unix.Fallocate(int(f.Fd()), 0, 0, n); !errors.Is(err, unix.EINTR) {

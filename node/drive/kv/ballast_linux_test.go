@@ -36,7 +36,7 @@ func TestBallastShrinksNearHiddenQuota(t *testing.T) {
 		}
 		b := newBallast(t, cfg)
 		for _, step := range []struct {
-			quota, want int64 // in pieces
+			quota, want int64 // measured in ballast pieces
 			limited     bool
 		}{{ballastPieces - 1, 1, true}, {2*ballastPieces - 1, 1, true}, {2 * ballastPieces, ballastPieces, false}} {
 			quota = step.quota * b.piece

@@ -10,22 +10,22 @@ import (
 	"github.com/dgraph-io/badger/v4/skl"
 )
 
-// entryOverhead is the most that an entry takes in a memtable or its log, besides its key and
-// value: a node of the skiplist, alignment, the version and the value's header.
+// entryOverhead is the maximum size of an entry in a memtable or its log, excluding the key and
+// value. It covers a skiplist node, alignment, the version and the value header.
 const entryOverhead = int64(skl.MaxNodeSize) + 32
 
-// entryBytes returns an upper bound of the size of an entry in a memtable.
+// entryBytes returns an upper bound on the size of an entry in a memtable.
 func entryBytes(key, value []byte) int64 { return int64(len(key)+len(value)) + entryOverhead }
 
-// flushBytes returns an upper bound of the size of the table for n bytes of a memtable. An entry is
-// smaller in a table, but the index repeats one key per block.
+// flushBytes returns an upper bound on the size of the table written for n bytes of memtable.
+// Entries are smaller in a table, but the index repeats one key per block.
 func flushBytes(n int64) int64 { return n + n/4 }
 
 // memtable is the state of Badger's current memtable.
 type memtable struct {
-	bytes   int64  // in its skiplist
-	full    bool   // the next commit starts its flush
-	version uint64 // of its newest entry, or 0 if it is empty
+	bytes   int64  // size of the skiplist
+	full    bool   // whether the next commit starts a flush
+	version uint64 // version of the newest entry, or 0 if empty
 }
 
 // readMemtable returns the state of the memtable. No commit may be in progress.
@@ -35,7 +35,7 @@ type memtable struct {
 // Badger's memTable.isFull reads. TestLibrariesAreAsReliedOn fails if that function changes.
 func readMemtable(db *badger.DB) memtable {
 	mt := field(reflect.ValueOf(db), "mt")
-	if mt.IsNil() { // Badger could not create it
+	if mt.IsNil() { // Badger failed to create the memtable
 		return memtable{}
 	}
 	bytes, logged := int64(field(mt, "sl", "arena", "n", "v").Uint()), int64(field(mt, "wal", "writeAt").Uint())
@@ -78,7 +78,8 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 	return err
 }
 
-// awaitSpace returns the state of the memtable when the ballast is ready for a commit of n bytes.
+// waitForSpace blocks until the ballast can cover a commit of n bytes, and returns the state of the
+// memtable.
 func (d *DB) awaitSpace(n int64) (memtable, error) {
 	for {
 		select {
@@ -105,8 +106,9 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	if !mt.full {
 		return d.ballast.cover(flushBytes(mt.bytes + n))
 	}
-	// A flush that stalled on a full level 0 would keep its loan, and so block the compaction that
-	// it waits for. The commit stalls instead. The previous flush may still add its table.
+	// A flush that stalled on a full level 0 would hold its loan and block the compaction that it
+	// is waiting for, so stall the commit instead. Allow for one more table from the previous
+	// flush.
 	if d.cfg.Badger.Levels()[0].NumTables+1 >= d.cfg.Badger.Opts().NumLevelZeroTablesStall {
 		if err := d.ballast.Blocked(); err != nil {
 			return err
@@ -116,7 +118,7 @@ func (d *DB) claimSpace(mt memtable, n int64) error {
 	return d.ballast.lendToFlush(flushBytes(mt.bytes)+n, flushBytes(n), func() bool { return d.inTables(mt.version) })
 }
 
-// prepareLastFlush releases the space for the table that closing Badger writes.
+// prepareLastFlush releases the space for the table that Badger writes on close.
 func (d *DB) prepareLastFlush() {
 	if d.ballast == nil {
 		return
@@ -128,7 +130,7 @@ func (d *DB) prepareLastFlush() {
 	}
 }
 
-// inTables reports whether a table holds that version or a newer one.
+// isFlushed reports whether any table holds the given version or a newer one.
 func (d *DB) inTables(version uint64) bool {
 	return slices.ContainsFunc(d.cfg.Badger.Tables(), func(t badger.TableInfo) bool { return t.MaxVersion >= version })
 }

@@ -19,54 +19,61 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// Compactions holds compactions back while there is no room, and counts the tables that they should have made. Badger (4.9.6)
-// forgets the error of a table that could not be written (no inode or file descriptor left, an fsync that failed): it goes on
-// without it, and deletes the tables that were merged into it. It does tell its Logger of every table before it writes it, and
-// its manifest of those that came to be.
+// Compactions is a Badger logger that delays compactions while space is short, and counts the
+// tables that they should have written.
 //
-// TestLibrariesAreAsReliedOn in internal/tidy fails when an update of Badger words these messages differently.
+// Badger 4.9.6 ignores the error when it fails to write a table, for example for lack of inodes or
+// file descriptors, or after a failed fsync. It continues without that table and deletes the input
+// tables. The loss is detectable because Badger logs every table before writing it, and its
+// manifest lists the tables actually written.
+//
+// TestLibrariesAreAsReliedOn fails if a Badger update changes these log messages.
 type Compactions struct {
-	badger.Logger // that everything is passed on to
+	badger.Logger // receives all log messages
 	room          func(tableBytes int64) error
 	ballast       *Ballast
-	db            atomic.Pointer[DB] // nil while Badger opens
+	db            atomic.Pointer[DB] // nil while Badger is opening
 	beforeMerge   func()             // called by Flatten before each compaction
-	flushes       atomic.Uint64      // memtables that were handed to the flusher
-	closing       atomic.Bool        // room is ignored, or Badger would not close
-	rotated       chan struct{}      // has one when a memtable is about to follow another
+	flushes       atomic.Uint64      // number of memtables queued for flushing
+	closing       atomic.Bool        // disables checkSpace, which could otherwise block Badger's Close
+	rotated       chan struct{}      // signaled when Badger is about to start a new memtable
 
 	mu      sync.Mutex
-	making  map[int]int // tables of compactions that are under way, by their worker
-	made    int         // by those that ended
-	lastEnd time.Time   // of a compaction
+	making  map[int]int // tables written by running compactions, by worker
+	made    int         // tables written by successful compactions
+	lastEnd time.Time   // when the last compaction ended
 }
 
-// Badger's lines about a compaction: the worker's number comes first.
+// Format strings of Badger's log messages. In compaction messages, the first argument is the worker
+// number.
 const (
 	saysTable  = "[%d] LOG Compact. Added %d keys. Skipped %d keys. Iteration took: %v"
 	saysDone   = "[Compactor: %d] Compaction for level: %d DONE"
 	saysFailed = "[Compactor: %d] LOG Compact FAILED with error: %+v: %+v"
-	// saysFull is said before the log of the next memtable is opened. If that fails, the next commit ends the process.
+	// logFormatFlush is logged before the next memtable's log is opened. If opening it fails, the
+	// next commit crashes the process.
 	saysFull = "Flushing memtable, mt.size=%d size of flushChan: %d\n"
 )
 
-// logsMerge is the line that Flatten logs before each compaction.
+// logFormatMerge is logged by Flatten before each compaction.
 const logsMerge = "Attempting to compact with %+v\n"
 
-// NewCompactions returns a Logger for one Badger that forwards to another logger. room returns an
-// error if a table of that size must not be written now. The ballast may be nil; DB closes it.
+// NewCompactions returns a logger for one Badger instance that forwards all messages to logger.
+// checkSpace must return an error if a table of the given size cannot be written now. The ballast
+// may be nil, and is closed by DB.
 func NewCompactions(to badger.Logger, room func(tableBytes int64) error, ballast *Ballast) *Compactions {
 	return &Compactions{Logger: to, room: room, ballast: ballast, rotated: make(chan struct{}, 1), making: map[int]int{}}
 }
 
-// roomPoll is how often a compaction that is held back looks for room.
+// spacePollInterval is how often a delayed compaction checks the free space.
 const roomPoll = 100 * time.Millisecond
 
-// await returns when a table with that many keys has its space and a file descriptor. Writing it
-// without space would kill the process (see room.go).
+// waitForResources blocks until disk space and a file descriptor are available for a table with the
+// given number of keys. Writing it without space would kill the process (see diskspace.go).
 func (c *Compactions) await(keys uint64) {
 	awaitFile()
-	// The size of the table is unknown until Badger has opened. If it fails to, it waits for this.
+	// The table size is unknown until Badger has opened. The wait needs a deadline, because a
+	// failing Open waits for this compaction.
 	for deadline := time.Now().Add(loanTimeout); c.ballast != nil && c.db.Load() == nil && time.Now().Before(deadline); {
 		time.Sleep(loanPoll)
 	}
@@ -99,9 +106,9 @@ func (c *Compactions) claim(keys uint64) error {
 	return c.ballast.lendToCompaction(n)
 }
 
-// awaitFile returns when the process can open a file, or after some seconds.
+// waitForFileDescriptor blocks until the process can open a file, for at most a few seconds.
 func awaitFile() {
-	_ = vfs.Patiently(func() error { // what fails still is Badger's to tell
+	_ = vfs.Patiently(func() error { // Badger reports the error if it persists
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			return err
@@ -142,7 +149,7 @@ func (c *Compactions) Infof(format string, args ...any) {
 
 // Warningf implements badger.Logger.
 func (c *Compactions) Warningf(format string, args ...any) {
-	if format == saysFailed { // and changed nothing
+	if format == saysFailed { // a failed compaction changes nothing
 		c.ended(args, false)
 	}
 	c.Logger.Warningf(format, args...)
@@ -159,7 +166,7 @@ func (c *Compactions) ended(args []any, well bool) {
 	c.lastEnd = time.Now()
 }
 
-// releaseDelay is the time after a compaction in which its input may still count as used space.
+// releaseDelay is how long after a compaction its input may still count as used space.
 const releaseDelay = 3 * time.Second
 
 // Active reports whether a compaction occupies space for both its input and its output.
@@ -169,7 +176,8 @@ func (c *Compactions) Active() bool {
 	return len(c.making) > 0 || time.Since(c.lastEnd) < releaseDelay
 }
 
-// count is how many tables should be there of compactions that ended, and how many others are making.
+// tableCounts returns the number of tables that finished compactions should have written, and the
+// number that running compactions have started.
 func (c *Compactions) count() (made, making int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,20 +187,22 @@ func (c *Compactions) count() (made, making int) {
 	return c.made, making
 }
 
-// manifest follows Badger's manifest, to which each compaction adds what it made and what it deleted.
+// manifestReader incrementally reads Badger's manifest, to which each compaction appends the tables
+// that it created and deleted.
 type manifest struct {
 	path string
-	file fs.FileInfo // that offset is in
+	file fs.FileInfo // the file that offset refers to
 	at   int64
-	made int // tables of compactions
+	made int // number of tables created by compactions
 }
 
 const (
-	manifestHead = 8 // magic and versions
-	changeHead   = 8 // length and checksum of a set of changes
+	manifestHead = 8 // magic number and versions
+	changeHead   = 8 // length and checksum of a change set
 )
 
-// follow reads on. It reports whether the manifest was written anew: then it does not tell what became of what.
+// readNewRecords reads the records appended since the last call. It reports whether the manifest
+// was rewritten, which discards the compaction history.
 func (m *manifest) follow() (anew bool, err error) {
 	f, err := os.Open(m.path)
 	if err != nil {
@@ -215,7 +225,7 @@ func (m *manifest) follow() (anew bool, err error) {
 	for b = b[:n]; len(b) >= changeHead; {
 		changes, _, end := nextRecord(b)
 		if changes == nil {
-			break // it is being written
+			break // the record is still being written
 		}
 		m.made += compacted(changes)
 		b, m.at = b[end:], m.at+int64(end)
@@ -223,7 +233,8 @@ func (m *manifest) follow() (anew bool, err error) {
 	return anew, nil
 }
 
-// compacted counts the tables that a compaction made; what makes tables and deletes none is a memtable that was written.
+// countCompactionOutputs returns the number of tables that a change set creates. It returns 0 if
+// the set deletes no tables, because it is then a memtable flush.
 func compacted(changes *pb.ManifestChangeSet) (made int) {
 	deleted := false
 	for _, c := range changes.GetChanges() {
@@ -239,22 +250,24 @@ func compacted(changes *pb.ManifestChangeSet) (made int) {
 	return made
 }
 
-// balance finds out whether a table is missing that a compaction was to make.
+// checkCompactionOutputs reports corruption if a table that a compaction should have written is
+// missing from the manifest.
 func (d *DB) balance() error {
 	c := d.cfg.Compactions
 	if c == nil {
 		return nil
 	}
-	made, making := c.count() // first: those that ended are in the manifest
+	made, making := c.count() // read the counts first, so that every finished compaction is in the manifest
 	anew, err := d.history.follow()
 	if err != nil {
 		return fmt.Errorf("kv: read %s: %w", d.history.path, err)
 	}
 	if anew {
-		// What was written before is counted as it should be. That holds if no compaction was under way meanwhile.
+		// Assume that all earlier compactions were complete. This baseline is only valid if no
+		// compaction ran in the meantime.
 		d.history.made = made
 		if after, still := c.count(); making > 0 || still > 0 || after != made {
-			d.history.file = nil // another time
+			d.history.file = nil // retry on the next call
 		}
 		return nil
 	}

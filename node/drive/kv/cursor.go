@@ -11,31 +11,32 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// head is the entry that a source stands on. Its key is valid until the source moves.
+// cursorHead is the current entry of an entrySource. Its key is valid until the source moves.
 type head struct {
 	key     []byte
 	ts      uint64
 	deleted bool
-	valid   bool // false behind the last entry
+	valid   bool // false after the last entry
 }
 
-// source walks versions of keys with a prefix as they were at one time: keys in ascending order, the newest version
-// of each first, deletions included.
+// entrySource iterates over a snapshot of the keys with a given prefix, including tombstones. Keys
+// are in ascending order, and the versions of each key are newest first.
 type source interface {
-	// seek moves to the first entry whose key is at or behind key.
+	// seek moves to the first entry whose key is greater than or equal to key.
 	seek(key []byte) error
 	next() error
-	// value appends the value under the source to dst.
+	// value appends the current entry's value to dst.
 	value(dst []byte) (value []byte, userMeta byte, err error)
 	close()
 }
 
-// recent is what Badger holds that the tables of a set do not: its memtables, and tables that were written since.
+// badgerSource iterates over the entries that are newer than a table set: those in Badger's
+// memtables and in tables written since.
 type recent struct {
 	head
 	it     *badger.Iterator
 	prefix []byte
-	at     uint64 // versions above it are not seen
+	at     uint64 // newer versions are skipped
 }
 
 func newRecent(txn *badger.Txn, prefix []byte, since, at uint64) *recent {
@@ -75,15 +76,15 @@ func (r *recent) value(dst []byte) (value []byte, userMeta byte, err error) {
 	return value, item.UserMeta(), err
 }
 
-// cursor walks tables in order that do not overlap.
+// tableCursor iterates over a sorted list of non-overlapping tables.
 type cursor struct {
 	head
 	tables []*handle
 	prefix []byte
-	at     uint64 // versions above it are not seen
-	n      int    // the table it is in
+	at     uint64 // newer versions are skipped
+	n      int    // index of the current table
 	it     *table.Iterator
-	from   []byte // scratch
+	from   []byte // scratch buffer
 }
 
 func (c *cursor) close() {
@@ -93,7 +94,7 @@ func (c *cursor) close() {
 	}
 }
 
-// open takes the table at n; false behind the last.
+// open switches to table n. It returns false if n is past the last table.
 func (c *cursor) open(n int) bool {
 	if c.it != nil && n == c.n {
 		return true
@@ -122,7 +123,7 @@ func (c *cursor) next() error {
 	return c.settle()
 }
 
-// step moves by one entry.
+// step advances by one entry, moving to the next table if necessary.
 func (c *cursor) step() {
 	if !bytes.Equal(c.it.Key(), c.tables[c.n].t.Biggest()) {
 		c.it.Next()
@@ -131,7 +132,8 @@ func (c *cursor) step() {
 	}
 }
 
-// settle moves on to an entry that was there at the time. There is one in the table: a cursor never steps behind the biggest.
+// advanceToVisible moves to the next entry that has the prefix and is visible at readTs. The cursor
+// never steps past a table's last key, so an invalid iterator means that a block is corrupt.
 func (c *cursor) settle() error {
 	for c.it != nil {
 		if !c.it.Valid() {
@@ -159,7 +161,7 @@ func (c *cursor) value(dst []byte) (value []byte, userMeta byte, err error) {
 	return append(dst, v.Value...), v.UserMeta, nil
 }
 
-// appendVersion makes a key of Badger's: later versions sort first.
+// appendVersion appends a version to key in Badger's encoding, in which newer versions sort first.
 func appendVersion(key []byte, version uint64) []byte {
 	return binary.BigEndian.AppendUint64(key, math.MaxUint64-version)
 }

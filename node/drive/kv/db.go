@@ -20,76 +20,77 @@ import (
 	"holdfast/internal/kind"
 )
 
-// refreshEvery is how often the handles are brought up to date, at least.
+// refreshInterval is how often DB checks whether its table handles need updating.
 const refreshEvery = 250 * time.Millisecond
 
-// settleAfter is for how long after a change of the directory the tables are looked at at every refresh.
+// dirQuietPeriod is how long DB keeps refreshing its handles after the directory last changed.
 const settleAfter = 2 * time.Second
 
-// tellEvery is how often it is told that this does not succeed.
+// errorLogInterval is the minimum interval between log messages about failed refreshes.
 const tellEvery = time.Minute
 
-// Mark is the name of the file in Badger's directory that says that what is there must not be used.
+// CorruptionMarkerName is the name of the file that marks the database in its directory as corrupt.
 const Mark = "DAMAGED"
 
-// Config says which Badger is looked at.
+// Config configures a DB.
 type Config struct {
-	// Badger is open, keeps no value in its value log, compresses and encrypts nothing.
+	// Badger is the open database. It must not use its value log, compression or encryption.
 	Badger *badger.DB
-	// Dir is its directory.
+	// Dir is Badger's directory.
 	Dir string
-	// OnDamage, if set, is told once, on a goroutine of its own.
+	// OnCorruption, if set, is called once, on a separate goroutine, when corruption is detected.
 	OnDamage func(error)
-	// Room, if set, says why nothing may be written now, or nil: a file system that is too full. It is asked before each
-	// transaction is committed.
+	// CheckSpace, if set, is called before each commit. It returns an error if the file system is
+	// too full for writes.
 	Room func() error
-	// OnNoSpace, if set, is called when a commit fails because the ballast cannot hold its space.
+	// OnNoSpace, if set, is called when a commit fails because the ballast cannot be allocated.
 	OnNoSpace func(error)
 	// Spare, if set, returns how many bytes a compaction may write, and whether space is so short
 	// that deleted data should be compacted away. It requires Compactions.
 	Spare func() (bytes int64, short bool)
-	// Compactions, if set, was given to Badger as its Logger.
+	// Compactions, if set, must be the logger that Badger was opened with.
 	Compactions *Compactions
-	// Tables, if set, were opened before Badger was. DB closes them, also if New fails.
+	// Tables, if set, holds the tables that were opened before Badger. DB closes them, even if New
+	// fails.
 	Tables *Tables
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default, nothing is logged.
 	Logger *slog.Logger
 }
 
-// DB is a Badger that notices when its tables are damaged. Safe for concurrent use.
+// DB wraps a Badger database and detects corruption in its tables. It is safe for concurrent use.
 type DB struct {
 	cfg    Config
 	damage atomic.Pointer[error]
 
 	refreshing sync.Mutex
 	mu         sync.Mutex
-	tables     map[uint64]*handle // in current
+	tables     map[uint64]*handle // the handles in current, by table ID
 	current    *set
-	shape      []place // of current, as Badger told it
-	holds      []*hold // for later sets; under refreshing
+	shape      []place // the layout of current, as reported by Badger
+	holds      []*hold // candidates for future table sets; guarded by refreshing
 	gaps       gaps
 
 	ballast    *Ballast
-	committing chan struct{} // holds an element during a commit, if there is a ballast
-	written    atomic.Bool   // since the garbage was last estimated
+	committing chan struct{} // semaphore held during a commit if there is a ballast
+	written    atomic.Bool   // whether anything was written since the last garbage estimate
 	short      chan struct{} // wakes reclaimLoop
 
-	history       manifest  // what compactions made
-	looked, told  time.Time // by run: the last refresh that went well, the last complaint
-	touched       time.Time // what the directory says of its last change
-	changed       time.Time // when that was seen first
+	history       manifest  // counts the tables created by compactions
+	looked, told  time.Time // used only by run
+	touched       time.Time // last observed modification time of the directory
+	changed       time.Time // when dirModTime was first observed
 	stop, stopped chan struct{}
 	closing       sync.Once
 	closeErr      error
 }
 
-// place is a table and its level.
+// tableLevel identifies a table and its level.
 type place struct {
 	id    uint64
 	level int
 }
 
-// New takes hold of the tables. Close closes Badger too.
+// New creates a DB and opens handles on Badger's tables. Closing the DB also closes Badger.
 func New(cfg Config) (*DB, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -103,7 +104,8 @@ func New(cfg Config) (*DB, error) {
 		cfg.Compactions.db.Store(d)
 	}
 	d.sample()
-	if err := errors.Join(d.refresh(), d.balance()); err != nil { // first: what is merged before was verified by nobody
+	// do this first, because tables compacted earlier are never verified
+	if err := errors.Join(d.refresh(), d.balance()); err != nil {
 		d.endHolds()
 		d.release(d.exchange(&set{users: 1}, nil, nil))
 		return nil, err
@@ -135,8 +137,9 @@ func (d *DB) run() {
 	}
 }
 
-// look refreshes if there may be something new. What fails is tried again at the next tick, and told: the machine refuses
-// a file or a mapping, and meanwhile newer tables are not looked after.
+// refreshIfChanged refreshes the table handles if the tables may have changed. A failure, typically
+// a lack of file descriptors or mappings, is logged and retried on the next tick. Until then, newer
+// tables are not verified.
 func (d *DB) look() {
 	d.refreshing.Lock()
 	d.sample()
@@ -156,23 +159,25 @@ func (d *DB) look() {
 	}
 }
 
-// stirred is false while nothing comes or goes in the directory, which is much cheaper to learn than what tables there
-// are. A table is taken in a moment after its file was made, and then something else goes: a log, or what was compacted.
+// dirChangedRecently reports whether the directory changed after, or shortly before, the last
+// refresh. This is much cheaper than listing the tables. Badger registers a table shortly after
+// creating its file, and then deletes a log or the compacted tables, which changes the directory
+// again.
 func (d *DB) stirred(now time.Time) bool {
 	info, err := os.Stat(d.cfg.Dir)
 	if err != nil {
 		return true
 	}
-	if at := info.ModTime(); !at.Equal(d.touched) { // which is before the last look where the clock was set back
+	if at := info.ModTime(); !at.Equal(d.touched) { // any difference counts, because the clock may have been set back
 		d.touched, d.changed = at, now
 	}
 	return d.looked.Sub(d.changed) <= settleAfter
 }
 
-// Badger is the database itself, for what does not read.
+// Badger returns the underlying database. Reads through it bypass verification.
 func (d *DB) Badger() *badger.DB { return d.cfg.Badger }
 
-// Damage is what was found; nil while the database is whole as far as is known.
+// CorruptionErr returns the first corruption error detected, or nil if there has been none.
 func (d *DB) Damage() error {
 	if err := d.damage.Load(); err != nil {
 		return *err
@@ -180,20 +185,24 @@ func (d *DB) Damage() error {
 	return nil
 }
 
-// Condemn leaves the mark in a directory that has the next Open of the drive begin a new database.
+// MarkCorrupt writes the corruption marker to dir, so that the drive creates a new database when it
+// is next opened.
 func Condemn(dir string, why error) error {
 	return os.WriteFile(filepath.Join(dir, Mark), []byte(why.Error()+"\n"), 0o600)
 }
 
-// Report takes the database out of use for damage that somebody else found, as if it had been met by a read.
+// ReportCorruption disables the database because of corruption detected elsewhere, as if a read had
+// found it.
 func (d *DB) Report(err error) { _ = d.found(err) }
 
-// found makes damage known, and returns what was found first.
+// recordCorruption records err, writes the marker and calls OnCorruption, unless corruption was
+// already recorded. It returns the first recorded error.
 func (d *DB) found(err error) error {
 	if !d.damage.CompareAndSwap(nil, &err) {
 		return d.Damage()
 	}
-	// Should the mark not come to be, then the table is still bad, or the replicas are rebuilt by this process.
+	// Failing to write the marker is harmless: either the corrupt table is detected again, or this
+	// process rebuilds the replicas.
 	_ = Condemn(d.cfg.Dir, err)
 	if d.cfg.OnDamage != nil {
 		go d.cfg.OnDamage(err)
@@ -201,10 +210,11 @@ func (d *DB) found(err error) error {
 	return err
 }
 
-// refreshTries bounds how often the tables may change while they are looked at.
+// maxRefreshAttempts limits the attempts to get a stable view of the tables during a refresh.
 const refreshTries = 5
 
-// refresh brings the handles up to date with what Badger has, and checks what it has no more.
+// refresh updates the handles to match Badger's current tables, and verifies the tables that were
+// compacted away.
 func (d *DB) refresh() error {
 	d.refreshing.Lock()
 	defer d.refreshing.Unlock()
@@ -221,10 +231,10 @@ func (d *DB) refresh() error {
 		let()
 		shape = again
 	}
-	return nil // the next one may be luckier
+	return nil // the next refresh tries again
 }
 
-// places are Badger's tables as they are, by level, then ID.
+// tableLayout returns Badger's current tables, sorted by level and then by ID.
 func (d *DB) places() []place {
 	infos := d.cfg.Badger.Tables()
 	shape := make([]place, len(infos))
@@ -234,8 +244,8 @@ func (d *DB) places() []place {
 	return shape
 }
 
-// pin keeps Badger from deleting the tables that there are until it is let go: it cuts a file down to nothing first, and
-// then the mapping has nothing under it.
+// pinTables prevents Badger from deleting its current tables until unpin is called. Badger
+// truncates a file before deleting it, which would invalidate its mapping.
 func (d *DB) pin() (let func()) {
 	txn := d.cfg.Badger.NewTransaction(false)
 	it := txn.NewIterator(badger.IteratorOptions{})
@@ -245,13 +255,14 @@ func (d *DB) pin() (let func()) {
 	}
 }
 
-// update makes a set of tables that are pinned the current one.
+// installTableSet makes the given pinned tables the current set, and verifies the tables that are
+// no longer in it.
 func (d *DB) update(shape []place, let func()) error {
 	next, tables := &set{users: 1, let: let}, make(map[uint64]*handle, len(shape))
 	for _, p := range shape {
 		h := tables[p.id]
 		if h != nil {
-			continue // it was seen on its way from one level to the other
+			continue // listed twice because it was moving between levels
 		}
 		if h = d.tables[p.id]; h == nil {
 			path := table.NewFilename(p.id, d.cfg.Dir)
@@ -278,23 +289,23 @@ func (d *DB) update(shape []place, let func()) error {
 	first := d.shape == nil
 	gone := d.exchange(next, tables, shape)
 	defer d.release(gone)
-	if first { // nothing was pinned before: of what was compacted in the first moment, the mapping has nothing under it
+	if first { // the initial tables were not pinned, so any that were compacted are already truncated
 		return nil
 	}
 	return d.verify(gone, func(id uint64) bool { return tables[id] == nil })
 }
 
-// drop gives up a set that did not come to be.
+// discardTableSet closes the new handles of a partially built set and unpins its tables.
 func (d *DB) drop(s *set, tables map[uint64]*handle) {
 	for id, h := range tables {
 		if d.tables[id] == nil {
-			_ = h.close() // it was only read
+			_ = h.close() // nothing was written
 		}
 	}
 	s.let()
 }
 
-// verify checks those of a set that were compacted.
+// verifyCompacted verifies the tables in s for which compacted returns true.
 func (d *DB) verify(s *set, compacted func(id uint64) bool) error {
 	for _, tables := range s.levels {
 		for _, h := range tables {
@@ -309,7 +320,8 @@ func (d *DB) verify(s *set, compacted func(id uint64) bool) error {
 	return nil
 }
 
-// refused sorts out why a table does not open.
+// handleOpenError records a missing or corrupt table as corruption, and returns other errors
+// unchanged.
 func (d *DB) refused(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = kind.Wrap(kind.Damaged, err, "kv: a table is missing")
@@ -320,7 +332,8 @@ func (d *DB) refused(err error) error {
 	return err
 }
 
-// exchange makes next the current set, and returns the one before, which is the caller's to release.
+// swapTableSet makes next the current set and returns the previous one, which the caller must
+// release.
 func (d *DB) exchange(next *set, tables map[uint64]*handle, shape []place) *set {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -335,7 +348,7 @@ func (d *DB) exchange(next *set, tables map[uint64]*handle, shape []place) *set 
 	return before
 }
 
-// acquire takes the current set into use.
+// acquireTableSet returns the current table set. The caller must call releaseTableSet when done.
 func (d *DB) acquire() *set {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -352,7 +365,7 @@ func (d *DB) release(s *set) {
 	for _, tables := range s.levels {
 		for _, h := range tables {
 			if h.sets--; h.sets == 0 {
-				_ = h.close() // it was only read
+				_ = h.close() // nothing was written
 			}
 		}
 	}
@@ -366,7 +379,8 @@ func (d *DB) release(s *set) {
 	}
 }
 
-// Close closes Badger, and checks what it compacted meanwhile. No transaction may be open.
+// Close closes Badger and verifies any tables compacted since the last refresh. No transaction may
+// be open.
 func (d *DB) Close() error {
 	d.closing.Do(func() { d.closeErr = d.close() })
 	return d.closeErr
@@ -387,16 +401,17 @@ func (d *DB) close() error {
 	if d.Damage() != nil {
 		return err
 	}
-	_ = d.balance() // the mark tells the next Open
+	_ = d.balance() // corruption is reported to the next Open through the marker
 	left, merr := d.manifest()
 	if merr != nil {
 		return errors.Join(err, merr)
 	}
-	_ = d.verify(last, func(id uint64) bool { _, ok := left[id]; return !ok }) // the mark tells the next Open
+	// corruption is reported to the next Open through the marker
+	_ = d.verify(last, func(id uint64) bool { _, ok := left[id]; return !ok })
 	return err
 }
 
-// manifest are the tables that Badger has left behind.
+// manifestTables returns the tables listed in Badger's manifest.
 func (d *DB) manifest() (map[uint64]badger.TableManifest, error) {
 	f, err := os.Open(filepath.Join(d.cfg.Dir, badger.ManifestFilename))
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestDeletedKeysStayDeletedThroughCompactionsAndReopens: a deletion may go from a level only when nothing older of its
-// key is left below. Databases have dropped it too early, and what was deleted was there again after the next start.
+// A tombstone may only be dropped when no lower level holds an older version of its key. Otherwise
+// the deleted key reappears after a restart.
 func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -23,7 +23,7 @@ func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
 	for n := range few(32) {
 		m.churn(t, d, rng, 10)
 		from := rng.IntN(1800)
-		write(t, d, func(txn *Txn) error { // a run of neighbours, so that whole blocks hold nothing but deletions
+		write(t, d, func(txn *Txn) error { // delete adjacent keys, so that entire blocks contain only tombstones
 			var errs []error
 			for k := from; k < from+200; k++ {
 				delete(m, string(key(k)))
@@ -31,12 +31,13 @@ func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
 			}
 			return errors.Join(errs...)
 		})
-		if err := d.Close(); err != nil { // what is in memory becomes a table of the first level
+		if err := d.Close(); err != nil { // flushes the memtable to level 0
 			t.Fatal(err)
 		}
 		d = openedAs(t, o)
 		if n%8 == 7 {
-			if err := d.Badger().Flatten(1); err != nil { // of more than one worker Compactions could not tell which has ended
+			// use one worker, because Compactions cannot tell several Flatten workers apart
+			if err := d.Badger().Flatten(1); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -46,17 +47,17 @@ func TestDeletedKeysStayDeletedThroughCompactionsAndReopens(t *testing.T) {
 	}
 }
 
-// TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt: a compaction may drop deletions that the tables of a set do not
-// have, and these have the keys still.
+// A compaction may drop tombstones that are missing from a stale table set which still holds the
+// deleted values.
 func TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	d := opened(t, dir)
-	close(d.stop) // the test looks itself
+	close(d.stop) // stop the background refresh
 	<-d.stopped
-	d.stop = make(chan struct{}) // for Close
-	flush := func() {            // a memtable more becomes a table
+	d.stop = make(chan struct{}) // Close needs an open channel
+	flush := func() {            // forces one more memtable flush
 		var at uint64
 		for tables := d.Badger().Tables(); at == 0 || !slices.ContainsFunc(tables, func(i badger.TableInfo) bool { return i.MaxVersion >= at }); tables = d.Badger().Tables() {
 			write(t, d, func(txn *Txn) error { return txn.Set([]byte("other"), make([]byte, 50<<10)) })
@@ -68,7 +69,7 @@ func TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt(t *testing.T) {
 		}
 	}
 	flush()
-	for part := range slices.Chunk(slices.Collect(maps.Keys(m)), 500) { // a transaction takes no more
+	for part := range slices.Chunk(slices.Collect(maps.Keys(m)), 500) { // stay within the transaction size limit
 		write(t, d, func(txn *Txn) error {
 			var errs []error
 			for _, k := range part {
@@ -77,10 +78,10 @@ func TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt(t *testing.T) {
 			return errors.Join(errs...)
 		})
 	}
-	if err := d.refresh(); err != nil { // the deletions are in memory
+	if err := d.refresh(); err != nil { // the tombstones are still in the memtable
 		t.Fatal(err)
 	}
-	for range 6 { // so many that they are compacted
+	for range 6 { // enough tables to trigger a compaction
 		flush()
 	}
 	if err := d.Badger().Flatten(1); err != nil {
@@ -92,7 +93,7 @@ func TestDeletedKeysStayDeletedWhileTheTablesAreNotLookedAt(t *testing.T) {
 	}
 }
 
-// TestKnownPassesNoDeletedKey: a start looks for the first key of each range, and there may be millions of deleted ones before it.
+// Startup looks up the first key of each range, which may be preceded by millions of tombstones.
 func TestKnownPassesNoDeletedKey(t *testing.T) {
 	d := opened(t, t.TempDir())
 	write(t, d, func(txn *Txn) error {

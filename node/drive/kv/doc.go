@@ -1,36 +1,43 @@
-// Package kv is the ordered store of a drive: a Badger, and a second look at its tables.
+// Package kv provides a drive's ordered key-value store. It wraps Badger and independently verifies
+// reads against Badger's tables.
 //
-// Badger (4.9.6) takes a block that fails its checksum for "not here": a Get goes on to an older version or
-// to "not found", an iterator leaves out what the rest of the table holds, and a compaction drops it for
-// good and deletes the evidence. Metadata that is wrong in silence is worse than metadata that is gone:
-// a record that is missing is answered, and applied, as if it had never been. So every read here is
-// looked at twice. What Badger answers stands if the tables hold nothing that is newer.
+// Badger 4.9.6 treats a block with a bad checksum as if its keys did not exist. A Get falls back to
+// an older version or to "not found", an iterator skips the rest of the table, and a compaction
+// drops the data permanently and deletes the corrupt file. Silently wrong metadata is worse than
+// lost metadata, because requests would be served and commands applied as if the record had never
+// existed. This package therefore cross-checks every read, and accepts Badger's result only if the
+// tables hold no newer version.
 //
-// # How
+// # Verification
 //
-// DB keeps a handle on every table of Badger's: a private mapping of the file, whose index and Bloom filter
-// are checked once and then in memory of their own, and whose blocks are checked at every read.
+// DB keeps its own handle on every table: a private mapping of the file. The index and Bloom filter
+// are verified once and copied to private memory, and blocks are verified on every read.
 //
-//   - Get asks each table that may hold a version above the one that Badger found. That is a look into
-//     Bloom filters for most reads, and for most that find nothing.
-//   - An Iterator reads the tables itself. From Badger it takes only what is newer than they are.
-//   - What compactions were to make is compared with what the manifest says that they made (Compactions).
-//   - A table that is gone was compacted: its handle still holds it, and it is read and checked whole.
+//   - Get searches each table that may hold a newer version than the one Badger found. For most
+//     reads, including most misses, this only consults Bloom filters.
+//   - An Iterator reads the tables directly, and takes only newer entries from Badger.
+//   - The number of tables that compactions should have written is compared with the manifest (see
+//     Compactions).
+//   - When a table is compacted away, its handle still maps it, and it is verified in full.
 //
-// What differs without damage is sorted out before anything is called damage: a deletion that is still in memory,
-// and tables that came and went since the handles were last brought up to date (every refreshEvery).
+// Before reporting corruption, DB rules out two harmless causes of a mismatch: a deletion that is
+// still in a memtable, and tables that were added or removed since the last refresh of the handles
+// (see refreshInterval).
 //
 // # Deleted keys
 //
-// Badger keeps a deletion until a compaction meets what it deletes, and an iterator passes all of them each time. So DB
-// remembers in which ranges a walk has found nothing, and later walks jump over them (see gaps). Nothing of it is stored:
-// after a start the first walk pays again. It is remembered however much is written meanwhile (see watch).
+// Badger keeps a tombstone until a compaction merges it with the deleted value, and every iterator
+// has to step over it. DB therefore caches the ranges in which a scan found no keys, and later
+// scans skip them (see gapCache). The cache is not persisted, so the first scan after a restart is
+// slow again. A range can be cached regardless of how many writes happen during the scan (see
+// writeWatch).
 //
-// # What is left
+// # Limitations
 //
-// A table is not watched before the first refresh after it was written. One that Badger compacts away before
-// that is never checked.
+// A new table is not covered until the next refresh. If Badger compacts it before then, it is never
+// verified.
 //
-// Damage is final: the transaction that met it fails, every later one does, Damage tells, and
-// a mark in the directory has the next Open of the drive begin a new database.
+// Corruption is permanent. The transaction that detects it fails, as do all later ones.
+// DB.CorruptionErr returns the error, and a marker file makes the drive create a new database when
+// it is next opened.
 package kv

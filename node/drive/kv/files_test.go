@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestTheDatabaseOutlivesAMomentWithoutFileDescriptors: Badger ends the process if it cannot open the log of its next memtable, and
-// forgets a table that it cannot write.
+// Badger exits the process if it cannot open the next memtable log, and silently drops a table that
+// it cannot write.
 func TestTheDatabaseOutlivesAMomentWithoutFileDescriptors(t *testing.T) {
 	slowtest.Integration(t)
 	d := opened(t, t.TempDir())

@@ -8,35 +8,40 @@ import (
 	"sync/atomic"
 )
 
-// gaps remembers ranges without keys, so that a walk over many deleted keys is made once. Badger keeps a deletion
-// until a compaction meets what it deletes, which may be never.
+// gapCache caches key ranges known to be empty, so that a long run of tombstones is scanned only
+// once. Badger keeps a tombstone until a compaction merges it with the deleted value, which may
+// never happen.
 //
-// An Iterator records a range when it has walked it, as of the version that it reads. The range stays true until a key in
-// it is set; writers announce their keys before they commit. So a reader may skip each range that was recorded at or
-// below its own version: a key that it should see in there would have been taken out of the range before.
+// An Iterator records a range after scanning it, tagged with its read version. The range stays
+// valid until a key in it is set, and writers report their keys before committing. A reader may
+// therefore skip any range recorded at or below its own version, because any key visible to it
+// would already have been removed from the range.
 //
-// Beside the ranges without keys there are those in which a caller found nothing of interest. They follow the same rules.
+// A second list holds ranges that callers have marked as containing no relevant keys. It follows
+// the same rules.
 type gaps struct {
-	mu     sync.Mutex
-	ranges [2][]*gap // by whether a caller recorded them; each in order, and they neither overlap nor touch
+	mu sync.Mutex
+	// indexed by emptyRanges or skippableRanges; each list is sorted, and its ranges never overlap
+	// or touch
+	ranges [2][]*gap
 
-	// writes numbers the keys that are written. A range that was walked may miss those that were committed since; these
-	// are among the latest, or in the watch of its iterator.
+	// writes is the sequence number of the next written key. A scan may miss keys committed after
+	// it started. Those keys are in latest, or in the iterator's writeWatch.
 	writes  uint64
 	latest  [latestWrites]written
 	watches []*watch
-	pending []uint64 // numbers from which on the keys of transactions stand that are being committed
+	pending []uint64 // first sequence number of each transaction being committed
 	settled atomic.Uint64
 }
 
-// gap is a range [from, to) without keys, or without keys of interest. It does not change.
+// gap is an immutable range [from, to) that contains no keys, or no relevant keys.
 type gap struct {
 	from, to []byte
 	at       uint64
-	there    bool // to itself is a key of interest
+	there    bool // whether to is itself a relevant key
 }
 
-// written is a key that was set or deleted.
+// recentWrite is a key that was recently set or deleted.
 type written struct {
 	key     []byte
 	deleted bool
@@ -48,17 +53,21 @@ const (
 )
 
 const (
-	// lookEvery is how many deleted keys are passed one by one before it is looked whether their range is known.
+	// gapLookupInterval is the number of tombstones stepped over between lookups in the gap cache.
 	lookEvery = 32
-	// leastPassed is how many deleted keys make a range worth remembering: to pass them costs about as much as a seek.
+	// minGapTombstones is the minimum number of tombstones in a range worth caching. Stepping over
+	// that many costs about as much as a seek.
 	leastPassed = 32
-	// maxGaps bounds the ranges of each kind: 1,000 common prefixes are as many in each group.
+	// maxGaps is the maximum number of ranges in each list. A listing of 1,000 common prefixes
+	// creates that many ranges in every group.
 	maxGaps = 32 << 10
-	// latestWrites bounds the keys that a range is compared with one by one.
+	// maxRecentWrites is the number of recent writes that a new range is checked against
+	// individually.
 	latestWrites = 4096
 )
 
-// announce takes keys into account that are about to be committed.
+// beginCommit updates the cache for keys that are about to be committed. The returned ticket must
+// be passed to endCommit.
 func (g *gaps) announce(sets [][]byte, deleted map[string]struct{}) (ticket uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -77,7 +86,7 @@ func (g *gaps) announce(sets [][]byte, deleted map[string]struct{}) (ticket uint
 	return ticket
 }
 
-// note makes a key the latest that was written, and returns it.
+// recordWrite adds a key to the ring of recent writes and returns the stored copy.
 func note[K string | []byte](g *gaps, key K, deleted bool) []byte {
 	w := &g.latest[g.writes%latestWrites]
 	if g.writes >= latestWrites && !w.deleted {
@@ -90,7 +99,7 @@ func note[K string | []byte](g *gaps, key K, deleted bool) []byte {
 	return w.key
 }
 
-// committed ends what announce began, whatever came of it.
+// endCommit finishes a commit started with beginCommit, whether or not it succeeded.
 func (g *gaps) committed(ticket uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -100,7 +109,7 @@ func (g *gaps) committed(ticket uint64) {
 	g.settle()
 }
 
-// settle notes below which number all writes are committed.
+// updateCommittedBelow recomputes the sequence number below which all commits have finished.
 func (g *gaps) settle() {
 	settled := g.writes
 	for _, n := range g.pending {
@@ -109,12 +118,13 @@ func (g *gaps) settle() {
 	g.settled.Store(settled)
 }
 
-// find is the first range that ends behind key.
+// find returns the index of the first range that ends after key.
 func (g *gaps) find(kind int, key []byte) int {
 	return sort.Search(len(g.ranges[kind]), func(n int) bool { return bytes.Compare(g.ranges[kind][n].to, key) > 0 })
 }
 
-// doubt forgets that a key is of interest.
+// clearRelevantEnd clears endIsRelevant on the range that ends at key, if any. It returns the same
+// index as find.
 func (g *gaps) doubt(kind int, key []byte) (next int) {
 	next = g.find(kind, key)
 	if next == 0 {
@@ -126,7 +136,7 @@ func (g *gaps) doubt(kind int, key []byte) (next int) {
 	return next
 }
 
-// split takes a key out of the range that has it.
+// split removes key from the range that contains it.
 func (g *gaps) split(kind int, key []byte) {
 	n := g.doubt(kind, key)
 	if n == len(g.ranges[kind]) || bytes.Compare(g.ranges[kind][n].from, key) > 0 {
@@ -143,7 +153,7 @@ func (g *gaps) split(kind int, key []byte) {
 	g.ranges[kind] = slices.Replace(g.ranges[kind], n, n+1, rest...)
 }
 
-// behind returns the range that a key is in, nil if none is known to a reader of a version.
+// lookup returns the range that contains key, or nil if no such range is valid at readTs.
 func (g *gaps) behind(kind int, key []byte, at uint64) *gap {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -157,8 +167,9 @@ func (g *gaps) behind(kind int, key []byte, at uint64) *gap {
 	return nil
 }
 
-// add records a range that was walked at a version, by a transaction before which writes up to a number were settled.
-// It leaves out the keys that were set since, and everything if these are not known.
+// add records a scanned range. committedBelow is the sequence number below which all writes were
+// visible to the scan. Keys set since then are excluded from the range, and nothing is recorded if
+// those keys are no longer known.
 func (g *gaps) add(kind int, r gap, settled uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -169,7 +180,7 @@ func (g *gaps) add(kind int, r gap, settled uint64) {
 			return
 		}
 		set, settled = slices.Clone(w.set), g.writes-latestWrites
-		r.there = false // a watch keeps no deletions
+		r.there = false // a writeWatch does not track deletions
 	}
 	for n := settled; n < g.writes; n++ {
 		w := &g.latest[n%latestWrites]
@@ -192,7 +203,7 @@ func (g *gaps) add(kind int, r gap, settled uint64) {
 	}
 }
 
-// insert joins a range that is true with those that it overlaps or touches.
+// insert adds a valid range, merging it with any ranges that it overlaps or touches.
 func (g *gaps) insert(kind int, r gap) {
 	ranges := g.ranges[kind]
 	first := sort.Search(len(ranges), func(n int) bool { return bytes.Compare(ranges[n].to, r.from) >= 0 })
@@ -216,25 +227,27 @@ func (g *gaps) insert(kind int, r gap) {
 	}
 }
 
-// thin forgets every second range, but not the newest: what is still asked for is soon known again.
+// evictHalf drops every second range, except for newest. Ranges that are still needed are soon
+// recorded again.
 func (g *gaps) thin(kind int, newest *gap) {
 	n := 0
 	g.ranges[kind] = slices.DeleteFunc(g.ranges[kind], func(r *gap) bool { n++; return n%2 == 0 && r != newest })
 }
 
-// jump is the first key at or behind key that may be there.
+// skipKnownGap returns the first key at or after key that is not in a known empty range.
 func (i *Iterator) jump(key []byte) []byte {
 	r := i.t.db.gaps.behind(noKeys, key, i.t.ReadTs())
 	if r == nil {
 		return key
 	}
-	if own := i.t.ordered().first(key); own != nil && bytes.Compare(own, r.to) < 0 { // not committed yet
+	// an uncommitted write of this transaction
+	if own := i.t.ordered().first(key); own != nil && bytes.Compare(own, r.to) < 0 {
 		return own
 	}
 	return r.to
 }
 
-// remember records the range without keys that ends at to, or behind the prefix if to is nil.
+// recordGap caches the empty range that ends at to, or at the end of the prefix if to is nil.
 func (i *Iterator) remember(to []byte) {
 	if i.passed < leastPassed || i.t.wrote() {
 		return
@@ -247,8 +260,9 @@ func (i *Iterator) remember(to []byte) {
 	i.t.db.gaps.add(noKeys, gap{from: bytes.Clone(i.empty), to: bytes.Clone(to), at: i.t.ReadTs()}, i.t.settled)
 }
 
-// Skip returns the end of the range that key is in and for which Skippable was called; nil if there is none. there is
-// whether the end is a key of interest. For transactions that write nothing.
+// SkippableUntil returns the end of the range that contains key and was passed to MarkSkippable, or
+// nil if there is none. endIsRelevant reports whether the end is itself a relevant key. The
+// transaction must not have written anything.
 func (t *Txn) Skip(key []byte) (to []byte, there bool) {
 	r := t.db.gaps.behind(noInterest, key, t.ReadTs())
 	if r == nil {
@@ -257,15 +271,17 @@ func (t *Txn) Skip(key []byte) (to []byte, there bool) {
 	return r.to, r.there
 }
 
-// Skippable records that [from, to) has nothing of interest in this transaction, for readers who look for the same.
-// It is forgotten when a key in there is set. there says that to itself is a key of interest.
+// MarkSkippable records that [from, to) contains no keys relevant to the caller, so that later
+// readers with the same criteria can skip it. Setting a key removes it from the range.
+// endIsRelevant specifies whether to is itself a relevant key.
 func (t *Txn) Skippable(from, to []byte, there bool) {
 	if t.err == nil && !t.wrote() {
 		t.db.gaps.add(noInterest, gap{bytes.Clone(from), bytes.Clone(to), t.ReadTs(), there}, t.settled)
 	}
 }
 
-// behind is the first key that is behind all that begin with a prefix; nil if there is none.
+// prefixEnd returns the smallest key greater than all keys with the given prefix, or nil if there
+// is none.
 func behind(prefix []byte) []byte {
 	for n := len(prefix) - 1; n >= 0; n-- {
 		if prefix[n] != 0xff {

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// steps counts how many entries a walk has passed, by what moves its sources.
+// countingSource counts the seek and next calls on an entrySource.
 type counted struct {
 	source
 	steps *int
@@ -23,7 +23,8 @@ type counted struct {
 func (c counted) seek(key []byte) error { *c.steps++; return c.source.seek(key) }
 func (c counted) next() error           { *c.steps++; return c.source.next() }
 
-// stepsOf counts the moves of a walk over the first keys at or behind from.
+// countScanSteps scans up to the given number of keys starting at from, and returns them with the
+// number of source moves.
 func stepsOf(t *testing.T, d *DB, from []byte, keys int) (found []string, steps int) {
 	t.Helper()
 	txn := d.Begin(false)
@@ -42,13 +43,13 @@ func stepsOf(t *testing.T, d *DB, from []byte, keys int) (found []string, steps 
 	return found, steps
 }
 
-// TestDeletedKeysArePassedOnce: a walk over many deleted keys spares those that follow the work, whether the keys are
-// in tables or in memory, and whatever is written beside them.
+// After one scan over many tombstones, later scans must skip them, whether they are in tables or in
+// memory and despite nearby writes.
 func TestDeletedKeysArePassedOnce(t *testing.T) {
 	dir := t.TempDir()
 	d := opened(t, dir)
 	each := func(keys []int, f func(txn *Txn, key []byte) error) {
-		for part := range slices.Chunk(keys, 500) { // a transaction takes no more
+		for part := range slices.Chunk(keys, 500) { // stay within the transaction size limit
 			write(t, d, func(txn *Txn) (err error) {
 				for _, n := range part {
 					err = errors.Join(err, f(txn, key(n)))
@@ -66,7 +67,7 @@ func TestDeletedKeysArePassedOnce(t *testing.T) {
 		all[n] = n
 	}
 	put(all...)
-	if err := d.Close(); err != nil { // what is in memory becomes a table
+	if err := d.Close(); err != nil { // flushes the memtable to a table
 		t.Fatal(err)
 	}
 	d = opened(t, dir)
@@ -96,8 +97,8 @@ func TestDeletedKeysArePassedOnce(t *testing.T) {
 	few(4999, 5000)
 }
 
-// TestGapsNeverHideAKey has readers walk while a writer fills and clears ranges: each sees exactly what was there at
-// its version.
+// Readers scan while a writer fills and clears ranges. Each must see exactly the keys that existed
+// at its version.
 func TestGapsNeverHideAKey(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -147,7 +148,7 @@ func TestGapsNeverHideAKey(t *testing.T) {
 				delete(live, string(key(n)))
 			}
 		}
-		mu.Lock() // readers find the state that goes with a version
+		mu.Lock() // publish the version and its expected state atomically
 		if err := txn.Commit(); err != nil {
 			t.Error(err)
 		}
@@ -171,7 +172,7 @@ func sorted(live map[string]bool) (keys []string) {
 	return keys
 }
 
-// TestGapsAreRanges compares the ranges with a set of single keys.
+// The test compares the cached ranges with a set of individual keys.
 func TestGapsAreRanges(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -214,7 +215,7 @@ func (g *gaps) String() (s string) {
 	return s
 }
 
-// TestARangeIsNotRecordedOverALaterWrite: the walk did not see what was committed after it began.
+// A scan does not see writes committed after it started, so its range must not cover them.
 func TestARangeIsNotRecordedOverALaterWrite(t *testing.T) {
 	g := &gaps{}
 	before := g.settled.Load()
@@ -237,7 +238,7 @@ func TestARangeIsNotRecordedOverALaterWrite(t *testing.T) {
 	}
 }
 
-// TestSkippedRangesFollowWrites: a key that is set ends a range, and one that is written is not of interest any more.
+// Setting a key splits a range, and writing the end key clears its relevance.
 func TestSkippedRangesFollowWrites(t *testing.T) {
 	d := opened(t, t.TempDir())
 	skip := func(n int) (to []byte, there bool) {
@@ -277,7 +278,7 @@ func TestSkippedRangesFollowWrites(t *testing.T) {
 	}
 }
 
-// TestOldVersionsCostNoSteps: a key that is written all the time has many in memory.
+// A frequently written key has many versions in the memtable.
 func TestOldVersionsCostNoSteps(t *testing.T) {
 	d := opened(t, t.TempDir())
 	for n := range 200 {
@@ -290,7 +291,7 @@ func TestOldVersionsCostNoSteps(t *testing.T) {
 	}
 }
 
-// TestRangesAreBounded: where there are too many, old ones go and the newest is kept.
+// When there are too many ranges, old ones are evicted and the newest is kept.
 func TestRangesAreBounded(t *testing.T) {
 	g := &gaps{}
 	wide := func(n int) []byte { return fmt.Appendf(nil, "key%08d", n) }

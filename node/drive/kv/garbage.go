@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// sampleBlocks is the number of blocks from which garbage is estimated.
+	// sampleBlocks is the number of blocks sampled to estimate garbage.
 	sampleBlocks = 512
-	// sampleEntries is the number of entries that are checked in each of these blocks.
+	// sampleEntries is the number of entries checked in each sampled block.
 	sampleEntries = 4
 )
 
-// entryTest reports whether a version of a key has some property.
+// entryPredicate reports whether a version of a key matches some condition.
 type entryTest func(key []byte, version uint64) (bool, error)
 
 func totalBytes(tables []*handle) (n int64) {
@@ -25,7 +25,7 @@ func totalBytes(tables []*handle) (n int64) {
 	return n
 }
 
-// estimate returns about how many bytes of the tables of s are values that pass a test.
+// estimateBytes estimates the total size of the values in s for which test returns true.
 func (s *set) estimate(test entryTest) (int64, error) {
 	tables := slices.Concat(s.levels...)
 	stride := totalBytes(tables)/sampleBlocks + 1
@@ -43,7 +43,8 @@ func (s *set) estimate(test entryTest) (int64, error) {
 	return int64(sum), nil
 }
 
-// sampleShare returns the share of the table's bytes that pass a test, from about n blocks.
+// sampleFraction samples about n blocks and returns the fraction of bytes for which test returns
+// true.
 func (h *handle) sampleShare(n int, test entryTest) (share float64, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
@@ -70,8 +71,8 @@ func (h *handle) sampleShare(n int, test entryTest) (share float64, err error) {
 	return share, nil
 }
 
-// droppable reports whether merging all tables of s would drop a version. That requires a newer
-// version in the tables that is older than the set's hold.
+// isDroppable reports whether merging all tables of s would drop the given version of key. That
+// requires a newer version in the tables that is visible to the set's version hold.
 func (s *set) droppable(key []byte, version uint64) (bool, error) {
 	limit := s.since
 	if s.hold != nil {
@@ -81,8 +82,9 @@ func (s *set) droppable(key []byte, version uint64) (bool, error) {
 	return newer.ts > 0, err
 }
 
-// nextMerge returns the tables that the next compaction of Badger's Flatten merges: all of level 0,
-// or else the oldest table of the first level in use, and the tables that they overlap below.
+// nextMerge returns the tables that the next compaction of Badger's Flatten will merge. These are
+// all of level 0, or else the oldest table of the first nonempty level, plus the tables that they
+// overlap in the next level.
 func (s *set) nextMerge(baseLevel int) *set {
 	merge := &set{levels: make([][]*handle, 2), since: s.since, hold: s.hold}
 	first := slices.IndexFunc(s.levels, func(tables []*handle) bool { return len(tables) > 0 })
@@ -113,10 +115,10 @@ func (s *set) nextMerge(baseLevel int) *set {
 	return merge
 }
 
-// compareKeys compares two keys of tables without their versions.
+// compareKeys compares two table keys, ignoring their versions.
 func compareKeys(a, b []byte) int { return bytes.Compare(y.ParseKey(a), y.ParseKey(b)) }
 
-// mergedBytes returns about how many bytes a compaction of all tables of s writes.
+// mergedBytes estimates the output size of compacting all tables of s.
 func (s *set) mergedBytes() (int64, error) {
 	dropped, err := s.estimate(s.droppable)
 	return totalBytes(slices.Concat(s.levels...)) - dropped, err

@@ -2,24 +2,27 @@ package kv
 
 import "github.com/dgraph-io/badger/v4"
 
-// An Iterator takes from the tables of a set what was written up to its since, and from Badger what came later. A
-// compaction may drop a deletion together with what it deleted, as soon as no transaction is open that is older. The set
-// still has the one and Badger no longer has the other: what was deleted would be there again. So each set comes with
-// an open transaction that began at or below its since.
+// An Iterator reads versions up to a set's maxVersion from that set's tables, and newer versions
+// from Badger. A compaction may drop a tombstone together with the deleted value once no older
+// transaction is open. The set would then still hold the value while Badger has lost the tombstone,
+// and the deleted key would reappear. To prevent this, each set keeps a transaction open that
+// started at or below its maxVersion.
 //
-// Which one that is shows only when the tables are there. So transactions are opened now and then, and kept until a set
-// takes one.
+// That version is only known once the tables exist, so candidate transactions are opened
+// periodically and kept until a set takes one.
 
-// hold is an open transaction, which several sets may share.
+// versionHold is an open read transaction that keeps Badger from dropping newer versions. Several
+// table sets may share one.
 type hold struct {
 	txn  *badger.Txn
-	uses int // under DB.mu
+	uses int // guarded by DB.mu
 }
 
-// maxHolds bounds the transactions that wait for a set.
+// maxHolds is the maximum number of candidate transactions kept open.
 const maxHolds = 16
 
-// sample opens a transaction for a later set. Where there are many, every second one goes. d.refreshing is held.
+// addVersionHold opens a candidate transaction for a future table set. If there are too many, every
+// second one is discarded. d.refreshing must be held.
 func (d *DB) sample() {
 	txn := d.cfg.Badger.NewTransaction(false)
 	if n := len(d.holds); n > 0 && d.holds[n-1].txn.ReadTs() == txn.ReadTs() {
@@ -41,8 +44,9 @@ func (d *DB) sample() {
 	d.holds = kept
 }
 
-// holdFor takes the newest transaction that began at or below since, which may be that of the set before, and ends older
-// ones. There is none if Badger has brought memtables along. d.refreshing is held.
+// takeVersionHold returns the newest hold at or below version since, possibly that of the current
+// set, and discards older candidates. It returns nil if Badger was opened with existing memtables
+// and no hold is old enough. d.refreshing must be held.
 func (d *DB) holdFor(since uint64) *hold {
 	newest, taken := d.current.hold, 0
 	for ; taken < len(d.holds) && d.holds[taken].txn.ReadTs() <= since; taken++ {
@@ -55,7 +59,7 @@ func (d *DB) holdFor(since uint64) *hold {
 	return newest
 }
 
-// endHolds ends the transactions that wait for a set.
+// releaseVersionHolds discards all candidate transactions.
 func (d *DB) endHolds() {
 	for _, h := range d.holds {
 		h.txn.Discard()

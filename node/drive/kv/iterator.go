@@ -2,50 +2,52 @@ package kv
 
 import "bytes"
 
-// Iterator walks the keys with a prefix in ascending order. It reads the tables of a set itself, checks each block of
-// theirs, and has Badger add only what is newer than they are.
+// Iterator iterates over the keys with a prefix in ascending order. It reads the tables directly,
+// verifying each block, and takes only newer entries from Badger.
 type Iterator struct {
 	t       *Txn
 	prefix  []byte
 	set     *set
 	sources []source
-	heads   []*head // of sources
+	heads   []*head // current entry of each source
 
-	// All sources stand on their first entries at or behind low; nil before the first Seek.
+	// low is the lower bound at which all sources are positioned. It is nil before the first Seek.
 	low   []byte
 	item  Item
 	valid bool
 
-	// empty begins a range without keys that ends where the iterator stands, and passed counts the deleted keys in it.
+	// gapStart is the start of the empty range that ends at the current position. tombstones counts
+	// the deleted keys in that range.
 	empty  []byte
 	passed int
 	watch  watch
 }
 
-// Item is a pair, valid until its iterator moves.
+// Item is a key-value pair. It is valid until its iterator moves.
 type Item struct {
 	key, value []byte
 	userMeta   byte
 	version    uint64
 }
 
-// Key is the key, which must not be changed.
+// Key returns the item's key. The caller must not modify it.
 func (i *Item) Key() []byte { return i.key }
 
-// Value calls fn with the value, which must not be changed.
+// Value calls fn with the item's value, which fn must not modify.
 func (i *Item) Value(fn func(value []byte) error) error { return fn(i.value) }
 
-// ValueCopy returns a copy of the value, in dst if it has room.
+// ValueCopy returns a copy of the value, reusing dst if it is large enough.
 func (i *Item) ValueCopy(dst []byte) ([]byte, error) { return append(dst[:0], i.value...), nil }
 
-// UserMeta is what a writer has kept beside the value.
+// UserMeta returns the metadata byte that was stored with the value.
 func (i *Item) UserMeta() byte { return i.userMeta }
 
-// Iterate opens an iterator, which stands nowhere. A writing transaction has one at a time, and
-// nothing is written while it is open. When it ends, look at the transaction's Err.
+// Iterate returns an unpositioned iterator over the keys with the given prefix. A write transaction
+// may have only one iterator at a time, and must not write while it is open. Check the
+// transaction's Err after iterating.
 func (t *Txn) Iterate(prefix []byte) *Iterator {
 	i := &Iterator{t: t, prefix: prefix, set: t.db.acquire()}
-	if !t.write { // those that write are short, and record nothing once they have written
+	if !t.write { // write transactions are short, and record no gaps once they have written
 		i.watch = watch{prefix: bytes.Clone(prefix), settled: t.settled}
 		t.db.gaps.startWatch(&i.watch)
 	}
@@ -54,13 +56,13 @@ func (t *Txn) Iterate(prefix []byte) *Iterator {
 		since = 0
 	}
 	if t.wrote() {
-		o := newOwnSource(t, prefix) // first: of two versions of the same time, that of the first source counts
+		o := newOwnSource(t, prefix) // must come first, because the earlier source wins when versions are equal
 		i.sources, i.heads = append(i.sources, o), append(i.heads, &o.head)
 	}
 	r := newRecent(t.reader(), prefix, since, t.ReadTs())
 	i.sources, i.heads = append(i.sources, r), append(i.heads, &r.head)
 	if since == 0 {
-		return i // it has everything
+		return i // Badger's iterator covers all versions
 	}
 	for level, tables := range i.set.levels {
 		tables = with(prefix, tables)
@@ -83,7 +85,7 @@ func (i *Iterator) add(tables []*handle) {
 	i.sources, i.heads = append(i.sources, c), append(i.heads, &c.head)
 }
 
-// Close lets go of it.
+// Close releases the iterator's resources.
 func (i *Iterator) Close() {
 	for _, s := range i.sources {
 		s.close()
@@ -94,13 +96,14 @@ func (i *Iterator) Close() {
 	i.t.db.release(i.set)
 }
 
-// Item is the pair it stands on, until it moves.
+// Item returns the current key-value pair, which is valid until the iterator moves.
 func (i *Iterator) Item() *Item { return &i.item }
 
-// Valid is false behind the last key, and when there is damage.
+// Valid reports whether the iterator is positioned at a key. It returns false after the last key or
+// if corruption was detected.
 func (i *Iterator) Valid() bool { return i.t.err == nil && i.valid }
 
-// Seek moves to the first key at or behind key.
+// Seek moves to the first key greater than or equal to key.
 func (i *Iterator) Seek(key []byte) {
 	i.move(func() error {
 		i.empty, i.passed = append(i.empty[:0], key...), 0
@@ -111,7 +114,7 @@ func (i *Iterator) Seek(key []byte) {
 	})
 }
 
-// Next moves on.
+// Next advances to the next key.
 func (i *Iterator) Next() {
 	i.move(func() error {
 		if err := i.pass(i.item.key); err != nil {
@@ -122,8 +125,8 @@ func (i *Iterator) Next() {
 	})
 }
 
-// Known returns the first key at or behind key, deleted or not; nil if there is none. However many were deleted, it passes
-// none of them. The iterator stands nowhere then.
+// FirstKeyOrTombstone returns the first key at or after key, even if it is deleted, or nil if there
+// is none. It never scans over tombstones. It leaves the iterator unpositioned.
 func (i *Iterator) Known(key []byte) (first []byte) {
 	i.move(func() error {
 		if err := i.seek(key); err != nil {
@@ -147,7 +150,7 @@ func (i *Iterator) move(f func() error) {
 	}
 }
 
-// settle moves on to the next key that is there.
+// advanceToLiveKey moves to the next key that is not deleted.
 func (i *Iterator) settle() error {
 	for {
 		n := i.least()
@@ -178,7 +181,8 @@ func (i *Iterator) settle() error {
 	}
 }
 
-// least is the source that stands on the newest version of the first key; -1 behind the last.
+// minSource returns the index of the source with the newest version of the smallest key, or -1 if
+// all sources are exhausted.
 func (i *Iterator) least() int {
 	best := -1
 	for n, h := range i.heads {
@@ -196,10 +200,11 @@ func (i *Iterator) least() int {
 	return best
 }
 
-// manyVersions is how many versions of a key are passed one by one: to pass them costs about as much as a seek.
+// maxVersionSteps is the number of versions of a key to step over before seeking instead. That many
+// steps cost about as much as a seek.
 const manyVersions = 8
 
-// pass moves all sources behind a key at which the first of them stand.
+// skipKey advances all sources past key, which must be the smallest current key.
 func (i *Iterator) pass(key []byte) (err error) {
 	i.low = append(append(i.low[:0], key...), 0)
 	for n, h := range i.heads {
@@ -214,7 +219,8 @@ func (i *Iterator) pass(key []byte) (err error) {
 	return err
 }
 
-// seek moves all sources to their first entries at or behind key. Those that stand there already stay.
+// seek moves all sources to their first entry at or after key. Sources that are already there are
+// not moved.
 func (i *Iterator) seek(key []byte) error {
 	forward := i.low != nil && bytes.Compare(i.low, key) <= 0
 	for n, h := range i.heads {

@@ -33,7 +33,7 @@ func opened(t *testing.T, dir string) *DB {
 	return openedAs(t, smallTables(dir))
 }
 
-// smallTables are options with which little data has many tables.
+// smallTableOptions returns options under which a small amount of data produces many tables.
 func smallTables(dir string) badger.Options {
 	return badger.DefaultOptions(dir).WithCompression(options.None).WithBlockCacheSize(0).WithMemTableSize(1 << 20).
 		WithValueLogFileSize(1 << 20).WithValueThreshold(100 << 10).WithBaseTableSize(256 << 10).WithNumCompactors(2).
@@ -66,10 +66,10 @@ func write(t *testing.T, d *DB, f func(txn *Txn) error) {
 
 func key(n int) []byte { return fmt.Appendf(nil, "key%05d", n) }
 
-// model is what a database should hold.
+// model holds the expected contents of a database.
 type model map[string]string
 
-// few is a quarter where the tests are to be short, as under the race detector.
+// scaleForShort returns n, or n/4 in short mode, as used under the race detector.
 func few(n int) int {
 	if testing.Short() {
 		return n / 4
@@ -77,7 +77,7 @@ func few(n int) int {
 	return n
 }
 
-// churn sets and deletes at random, in both.
+// applyRandomWrites applies the same random sets and deletions to the database and the model.
 func (m model) churn(t *testing.T, d *DB, rng *rand.Rand, rounds int) {
 	t.Helper()
 	for range rounds {
@@ -99,7 +99,8 @@ func (m model) churn(t *testing.T, d *DB, rng *rand.Rand, rounds int) {
 	}
 }
 
-// check reads everything in every way. Damage is an answer; a wrong one is not.
+// check compares the database with the model using both Get and iterators. It returns any
+// corruption error, and fails the test on a wrong result.
 func (m model) check(t *testing.T, d *DB) (met error) {
 	t.Helper()
 	for n := range 2000 {
@@ -142,7 +143,7 @@ func (m model) walk(t *testing.T, d *DB, prefix, from string) error {
 	}
 	slices.Sort(want)
 	if txn.Err() != nil {
-		want = want[:min(len(want), len(got))] // it stopped
+		want = want[:min(len(want), len(got))] // the scan stopped early
 	}
 	if !slices.Equal(got, want) {
 		t.Fatalf("walk of %q from %q: %d keys of %d, or others", prefix, from, len(got), len(want))
@@ -206,7 +207,7 @@ func TestATransactionSeesItsOwnWritesAndDeletions(t *testing.T) {
 	}
 }
 
-// flip changes a byte of a file as a drive does that rots: under the mapping.
+// flipByte corrupts one byte of a file while it is mapped, simulating bit rot.
 func flip(t *testing.T, path string, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -224,7 +225,8 @@ func flip(t *testing.T, path string, at int64) {
 	}
 }
 
-// filled is a directory with tables at several levels, and what it holds.
+// createPopulatedDir creates a database with tables on several levels, and returns its directory
+// and contents.
 func filled(t *testing.T) (string, model) {
 	dir, m := t.TempDir(), model{}
 	d := opened(t, dir)
@@ -267,7 +269,8 @@ func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Every second one into a block: what is behind is the index, of which Badger checks nothing once it is open.
+		// Alternate between the data blocks and the index that follows them, which Badger never
+		// verifies after opening.
 		offset := rng.Int64N(info.Size() * 9 / 10)
 		if n%2 == 1 {
 			offset = info.Size() - 1 - rng.Int64N(info.Size()/20)
@@ -295,7 +298,7 @@ func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
 	d := opened(t, dir)
 	name := tablesIn(t, dir)[0]
 	flip(t, name, 5000)
-	// Nothing reads but compactions, which these writes bring about.
+	// The table is read only by the compactions that these writes trigger.
 	for n, end := 0, time.Now().Add(time.Minute); d.Damage() == nil; n++ {
 		if time.Now().After(end) {
 			_, err := os.Stat(name)
@@ -313,7 +316,7 @@ func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
 	}
 }
 
-// settle waits until Badger has new tables of what was written, and is done with them.
+// waitForNewTables waits until Badger has written new tables and the layout has stopped changing.
 func settle(t *testing.T, d *DB) {
 	t.Helper()
 	last, since := d.places(), time.Now()
@@ -327,15 +330,15 @@ func settle(t *testing.T, d *DB) {
 	}
 }
 
-// TestTablesAreTakenInAfterTheClockWasSetBack: what changes then seems to be older than the last look.
+// After the clock is set back, new changes appear to be older than the last refresh.
 func TestTablesAreTakenInAfterTheClockWasSetBack(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	dir, m := filled(t)
 	d := opened(t, dir)
-	close(d.stop) // the test looks itself
+	close(d.stop) // stop the background refresh
 	<-d.stopped
-	d.stop = make(chan struct{}) // for Close
+	d.stop = make(chan struct{}) // Close needs an open channel
 	old := d.current
 	m.churn(t, d, rand.New(rand.NewPCG(4, 5)), 400)
 	settle(t, d)
@@ -352,9 +355,9 @@ func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
 	dir, m := filled(t)
 	var told bytes.Buffer
 	d := opened(t, dir)
-	close(d.stop) // the test looks itself
+	close(d.stop) // stop the background refresh
 	<-d.stopped
-	d.stop = make(chan struct{}) // for Close
+	d.stop = make(chan struct{}) // Close needs an open channel
 	d.cfg.Logger = slog.New(slog.NewTextHandler(&told, nil))
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
@@ -362,7 +365,8 @@ func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
 	}
 	m.churn(t, d, rand.New(rand.NewPCG(4, 4)), 400)
 	settle(t, d)
-	// The directory looks as if nothing had happened for long: only that the look failed brings the next one about.
+	// Make the directory appear long unchanged, so that only the failure can trigger the next
+	// refresh.
 	info, err := os.Stat(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -370,7 +374,7 @@ func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
 	d.looked, d.touched, d.changed = time.Time{}, info.ModTime(), time.Now().Add(-time.Hour)
 	old := d.current
 	none := before
-	none.Cur = 0 // no file can be opened any more
+	none.Cur = 0 // makes every open fail
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &none); err != nil {
 		t.Skip(err)
 	}

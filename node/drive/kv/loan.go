@@ -19,29 +19,30 @@ import (
 //  3. The drive's other writes release their own space from the ballast, or wait (writes.go).
 
 const (
-	// loanTimeout limits the wait for the table of a compaction, because Badger does not report
-	// that it failed to create one.
+	// loanTimeout limits the wait for a compaction's table, because Badger does not report a
+	// failure to create one.
 	loanTimeout = 30 * time.Second
-	// loanPoll is the interval of checking whether a loan has ended.
+	// loanPollInterval is how often a waiter checks whether a loan has ended.
 	loanPoll = 5 * time.Millisecond
-	// yieldFor is how long compactions do not borrow after a commit or a write had to wait.
+	// compactionYield is how long compactions may not borrow space after a commit or write had to
+	// wait.
 	yieldFor = 4 * loanPoll
 )
 
-// errOnLoan means that the ballast cannot be refilled before Badger has written its tables.
+// errOnLoan means that the ballast cannot be refilled until Badger has finished writing its tables.
 var errOnLoan = errors.New("kv: tables are being written")
 
-// loan is the state of the current loan, or zero.
+// loan tracks the space currently lent to tables. The zero value means that there is no loan.
 type loan struct {
-	tables  int             // that have received space
-	written map[uint64]bool // IDs of the tables that were seen complete
-	lastID  uint64          // of the newest table before the loan
+	tables  int             // number of tables that have received space
+	written map[uint64]bool // IDs of the tables known to be complete
+	lastID  uint64          // highest table ID before the loan started
 	flushed func() bool     // reports whether the flush has ended; nil if none is in progress
-	credit  int64           // bytes that are released, but not assigned to a table or a write
-	lentAt  time.Time       // of the last table
+	credit  int64           // bytes released but not yet assigned to a table or write
+	lentAt  time.Time       // when space was last lent to a table
 }
 
-// cover makes the ballast hold the space for a memtable whose table takes n bytes.
+// reserveForMemtable ensures that the ballast can cover a memtable flush of n bytes.
 func (b *Ballast) cover(n int64) error {
 	keep := b.piecesFor(n + marginBytes)
 	if keep <= b.keep {
@@ -59,9 +60,9 @@ func (b *Ballast) cover(n int64) error {
 	return nil
 }
 
-// lendToFlush releases n bytes for the flush of the memtable, and keeps next bytes for the table of
-// the following one. flushed reports whether the table is in the manifest: until then an error
-// makes Badger write it again. After an error the memtable must not be rotated.
+// lendToFlush releases n bytes for flushing the memtable, and keeps next bytes for the following
+// memtable. flushed must report whether the table is in the manifest, because until then Badger
+// rewrites it after an error. If lendToFlush fails, the memtable must not be rotated.
 func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,8 +79,8 @@ func (b *Ballast) lendToFlush(n, next int64, flushed func() bool) error {
 	return nil
 }
 
-// cancelFlush undoes lendToFlush after a commit that failed before it rotated the memtable, whose
-// table takes n bytes.
+// cancelFlush undoes lendToFlush after a commit failed without rotating the memtable. n is the size
+// of that memtable's table.
 func (b *Ballast) cancelFlush(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,10 +88,10 @@ func (b *Ballast) cancelFlush(n int64) {
 	if b.loan.tables--; b.loan.tables == 0 {
 		b.endLoan()
 	}
-	_ = b.reserve(b.keep) // refill retries
+	_ = b.reserve(b.keep) // on failure, refill retries
 }
 
-// lendToClose releases the space that cover has kept, for the flush that closes Badger.
+// lendToClose releases the space reserved for the memtable, for the final flush when Badger closes.
 func (b *Ballast) lendToClose(flushed func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,7 +103,7 @@ func (b *Ballast) lendToClose(flushed func() bool) {
 	b.addTable()
 }
 
-// lendToCompaction releases space for a table of n bytes. After an error the table must wait.
+// lendToCompaction releases space for a table of n bytes. If it fails, the compaction must wait.
 func (b *Ballast) lendToCompaction(n int64) error {
 	if b == nil {
 		return nil
@@ -121,7 +122,7 @@ func (b *Ballast) lendToCompaction(n int64) error {
 	return err
 }
 
-// lend releases space for a table of n bytes, and leaves at least that many pieces.
+// lend releases space for a table of n bytes, keeping at least leave pieces in the ballast.
 func (b *Ballast) lend(n, leave int64) error {
 	n += marginBytes
 	if b.loan.tables > 0 && b.release(n, leave) {
@@ -131,7 +132,7 @@ func (b *Ballast) lend(n, leave int64) error {
 	if !b.loanEnded() {
 		return errOnLoan
 	}
-	b.lending.Store(true) // first, so that each write either sees it or is counted in writing
+	b.lending.Store(true) // set this first, so that each write either sees it or is counted in b.writing
 	n += b.writing.Load()
 	if err := b.reserve(b.piecesFor(n) + leave); err != nil {
 		b.endLoan()
@@ -150,7 +151,7 @@ func (b *Ballast) addTable() {
 	b.loan.lentAt = time.Now()
 }
 
-// release adds n bytes to the loan, unless fewer than leave pieces would remain.
+// extendLoan adds n bytes to the loan. It returns false if fewer than leave pieces would remain.
 func (b *Ballast) release(n, leave int64) bool {
 	pieces := b.piecesFor(n - b.loan.credit)
 	if pieces > 0 && b.pieces()-pieces < leave {
@@ -164,7 +165,7 @@ func (b *Ballast) release(n, leave int64) bool {
 	return true
 }
 
-// free returns up to that many pieces to the file system.
+// freePieces returns up to the given number of pieces to the file system.
 func (b *Ballast) free(pieces int64) {
 	if b.pieces() > 0 {
 		b.shrink(max(0, b.pieces()-pieces))
@@ -172,8 +173,8 @@ func (b *Ballast) free(pieces int64) {
 	}
 }
 
-// checkLoan records which tables are complete. Each compaction calls it, because it may delete
-// tables that no other call has seen yet.
+// checkLoan records which tables are complete. Every compaction calls it, because it may delete
+// tables that have not been seen yet.
 func (b *Ballast) checkLoan() {
 	if b != nil {
 		b.mu.Lock()
@@ -182,7 +183,8 @@ func (b *Ballast) checkLoan() {
 	}
 }
 
-// loanEnded ends the loan if its tables are written, and reports whether there is none now.
+// tryEndLoan ends the loan if all of its tables have been written. It returns true if no loan is
+// outstanding.
 func (b *Ballast) loanEnded() bool {
 	l := &b.loan
 	if l.tables == 0 {
@@ -211,8 +213,8 @@ func (b *Ballast) endLoan() {
 	b.lending.Store(false)
 }
 
-// newestTable returns the highest table ID. If the directory cannot be read, it returns the highest
-// possible ID, so that the loan ends only by its timeout.
+// maxTableID returns the highest table ID. If the directory cannot be read, it returns the highest
+// possible ID, so that the loan can only end by timing out.
 func (b *Ballast) newestTable() uint64 {
 	ids := tableIDs(b.cfg.Dir)
 	if ids == nil {
@@ -221,7 +223,8 @@ func (b *Ballast) newestTable() uint64 {
 	return slices.Max(ids)
 }
 
-// tableIDs returns 0 and the IDs of the tables in dir, or nil if dir cannot be read.
+// tableIDs returns the IDs of the tables in dir, preceded by 0. It returns nil if dir cannot be
+// read.
 func tableIDs(dir string) []uint64 {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -236,8 +239,8 @@ func tableIDs(dir string) []uint64 {
 	return ids
 }
 
-// isWritten reports whether Badger has copied a whole table into its file. The last bytes that it
-// copies are the length of the checksum, which is never zero.
+// isWritten reports whether Badger has finished copying a table into its file. The last bytes
+// copied are the checksum length, which is never zero.
 func isWritten(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -65,7 +65,7 @@ func TestLoanLastsUntilEachTableIsWritten(t *testing.T) {
 		if b.refill(); ballastBytes(b) != lent {
 			t.Error("the ballast grew before table 1 was created")
 		}
-		if err := os.Remove(table.NewFilename(2, cfg.Dir)); err != nil { // as a compaction does
+		if err := os.Remove(table.NewFilename(2, cfg.Dir)); err != nil { // simulate a compaction deleting it
 			t.Fatal(err)
 		}
 		completeTable(t, b, 1)

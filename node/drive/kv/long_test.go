@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// TestLongWalkIsRemembered: many keys are set before, behind and in the range while it is walked.
+// Many keys are set before, after and inside the range during the scan.
 func TestLongWalkIsRemembered(t *testing.T) {
 	d := opened(t, t.TempDir())
 	each := func(count int, f func(txn *Txn, n int) error) {
-		for from := 0; from < count; from += 500 { // a transaction takes no more
+		for from := 0; from < count; from += 500 { // stay within the transaction size limit
 			write(t, d, func(txn *Txn) (err error) {
 				for n := from; n < from+500; n++ {
 					err = errors.Join(err, f(txn, n))
@@ -44,8 +44,9 @@ func TestLongWalkIsRemembered(t *testing.T) {
 	}
 }
 
-// TestLongWalksNeverHideAKey lets walks of any length overlap with writes and with each other. Each claims a range that
-// is empty as it sees it. No range may have a key that was set since, or call its end a key of interest that was written since.
+// Scans of any length overlap with writes and with each other, and each records a range that it saw
+// as empty. No recorded range may contain a key set since the scan started, or mark its end as
+// relevant if that key was written since.
 func TestLongWalksNeverHideAKey(t *testing.T) {
 	type walk struct {
 		watch
@@ -61,7 +62,7 @@ func TestLongWalksNeverHideAKey(t *testing.T) {
 		switch n := rng.IntN(max(1, len(walks))); {
 		case len(walks) < 6:
 			walks = append(walks, &walk{watch: watch{prefix: name(rng.IntN(30_000))[:rng.IntN(3)], settled: g.settled.Load()}, began: len(log)})
-		case !walks[n].watched: // perhaps too late
+		case !walks[n].watched: // the watch may start too late
 			walks[n].watched = true
 			g.startWatch(&walks[n].watch)
 		case rng.IntN(2) == 0:
@@ -79,7 +80,7 @@ func TestLongWalksNeverHideAKey(t *testing.T) {
 			g.committed(g.announce(sets, deleted))
 		default:
 			w := walks[n]
-			for range 3 { // in its prefix or not
+			for range 3 { // ranges both inside and outside the prefix
 				from := rng.IntN(30_000)
 				r := gap{name(from), name(from + 1 + rng.IntN(5000)), 1, true}
 				if len(w.prefix) > 0 && rng.IntN(2) == 0 {

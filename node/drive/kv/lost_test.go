@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestATableThatACompactionCouldNotWriteIsNoticed: Badger goes on without it, and deletes the tables that were merged into it.
+// Badger continues without the table and deletes the compaction's input.
 func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -24,7 +24,7 @@ func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
 	for _, p := range d.places() {
 		next = max(next, p.id+1)
 	}
-	for n := next + 2; n < next+300; n += 3 { // no file can be made in these places
+	for n := next + 2; n < next+300; n += 3 { // directories keep Badger from creating these tables
 		if err := os.Mkdir(table.NewFilename(n, dir), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
 	t.Log(d.Damage())
 }
 
-// TestTablesCompactedWhileOpeningAreNoDamage: Badger cuts their files to nothing, and nobody can check them any more.
+// Badger truncates their files, so they can no longer be verified.
 func TestTablesCompactedWhileOpeningAreNoDamage(t *testing.T) {
 	dir, m := filled(t)
 	var numbers []uint64
@@ -70,7 +70,7 @@ func TestTablesCompactedWhileOpeningAreNoDamage(t *testing.T) {
 	}
 }
 
-// churnUntilDamage is churn that does not mind damage.
+// writeIgnoringCorruption commits random writes, and tolerates a failure caused by corruption.
 func (m model) churnUntilDamage(t *testing.T, d *DB, rng *rand.Rand) {
 	t.Helper()
 	txn := d.Begin(true)

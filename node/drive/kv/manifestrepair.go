@@ -18,12 +18,12 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// If Badger cannot write or sync a record of its manifest, it deletes the new tables and retries
-// the flush or compaction. No data is lost, but the record or a part of it stays in the file, and
-// the database never opens again. A table that was really lost looks the same, so such records are
+// If Badger cannot write or sync a manifest record, it deletes the new tables and retries the flush
+// or compaction. No data is lost, but the full or partial record stays in the file and prevents the
+// database from opening again. A table that was really lost looks the same, so such records are
 // removed only if the failure was observed and marked.
 
-// failedManifestMark is the name of the empty file that marks the failure.
+// manifestFailedMarkerName is the name of the empty file that marks a failed manifest update.
 const failedManifestMark = "MANIFEST-FAILED"
 
 // MarkManifestFailed records that an update of the manifest in dir has failed.
@@ -112,7 +112,8 @@ func nextRecord(b []byte) (set *pb.ManifestChangeSet, start, end int) {
 	return nil, 0, 0
 }
 
-// changesAt returns the payload of the manifest record at the start of b, if it is complete.
+// parseManifestRecord returns the payload of the manifest record at the start of b. ok is false if
+// the record is incomplete or fails its checksum.
 func changesAt(b []byte) (payload []byte, ok bool) {
 	if len(b) < changeHead || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-changeHead) {
 		return nil, false

@@ -6,21 +6,22 @@ import (
 	"sort"
 )
 
-// Badger's iterators of a writing transaction copy and sort all that it has written, each time. Replicas open one for many
-// a command, and put thousands of commands into a transaction. So here the keys are kept in order as they come, and Badger
-// walks only what is committed.
+// Each Badger iterator in a write transaction copies and sorts all of the transaction's writes.
+// Replicas put thousands of commands into one transaction and open an iterator for many of them.
+// This package therefore keeps the pending keys sorted incrementally, and uses Badger's iterators
+// only for committed data.
 
-// ownKeys are the keys that a transaction has written, deleted ones included, in order.
+// pendingKeys is the sorted set of keys that a transaction has set or deleted.
 type ownKeys struct {
-	chunks [][][]byte // none is empty
-	sets   int        // how many of Txn.sets are in there
-	dels   int        // how many of Txn.dels
+	chunks [][][]byte // every chunk is nonempty
+	sets   int        // number of elements of Txn.sets already added
+	dels   int        // number of elements of Txn.dels already added
 }
 
-// ownChunk bounds what an insertion moves.
+// maxChunkLen limits the number of keys that an insertion has to move.
 const ownChunk = 256
 
-// ordered takes in what was written since, and returns the keys.
+// sortedPendingKeys adds any keys written since the last call, and returns the sorted set.
 func (t *Txn) ordered() *ownKeys {
 	for _, key := range t.sets[t.own.sets:] {
 		t.own.add(key)
@@ -32,7 +33,7 @@ func (t *Txn) ordered() *ownKeys {
 	return &t.own
 }
 
-// find is the first key at or behind key.
+// find returns the position of the first key greater than or equal to key.
 func (o *ownKeys) find(key []byte) (chunk, at int, found bool) {
 	chunk = sort.Search(len(o.chunks), func(n int) bool { c := o.chunks[n]; return bytes.Compare(c[len(c)-1], key) >= 0 })
 	if chunk == len(o.chunks) {
@@ -50,7 +51,7 @@ func (o *ownKeys) add(key []byte) {
 	case len(o.chunks) == 0:
 		o.chunks = [][][]byte{{key}}
 		return
-	case n == len(o.chunks): // behind all others
+	case n == len(o.chunks): // key is greater than all existing keys
 		n--
 		at = len(o.chunks[n])
 	}
@@ -62,7 +63,7 @@ func (o *ownKeys) add(key []byte) {
 	}
 }
 
-// first is the first key at or behind key, nil if there is none.
+// ceiling returns the first key greater than or equal to key, or nil if there is none.
 func (o *ownKeys) first(key []byte) []byte {
 	n, at, _ := o.find(key)
 	if n == len(o.chunks) {
@@ -71,8 +72,8 @@ func (o *ownKeys) first(key []byte) []byte {
 	return o.chunks[n][at]
 }
 
-// ownSource walks what the transaction has written. That counts as written at its ReadTs, and comes before what is committed
-// at the same time.
+// pendingSource iterates over a transaction's uncommitted writes. They have the transaction's
+// ReadTs as their version, and take precedence over committed entries with the same version.
 type ownSource struct {
 	head
 	t         *Txn

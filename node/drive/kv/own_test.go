@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestAWalkSeesWhatItsTransactionHasWritten: over what others have committed before and meanwhile, in tables and in memory.
+// Pending writes must override committed data, in both tables and memtables, while other
+// transactions commit.
 func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -23,7 +24,7 @@ func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
 		m.churn(t, d, rng, 20)
 		mine := maps.Clone(m)
 		txn := d.Begin(true)
-		m.churn(t, d, rng, 2) // which the transaction does not see
+		m.churn(t, d, rng, 2) // invisible to txn
 		for range 20 {
 			var errs []error
 			for range rng.IntN(30) {
@@ -59,13 +60,14 @@ func TestAWalkSeesWhatItsTransactionHasWritten(t *testing.T) {
 				t.Fatalf("from %s there are %d keys, want %d; %v", from, len(got), len(want), txn.Err())
 			}
 		}
-		txn.Discard() // the others' writes stay
+		txn.Discard() // keeps only the other transactions' writes
 	}
 }
 
-// TestAWalkCostsNoMoreAfterManyWrites: replicas put thousands of commands into a transaction, of which many need a walk.
+// Replicas put thousands of commands into one transaction, and many of them need an iterator.
 func TestAWalkCostsNoMoreAfterManyWrites(t *testing.T) {
-	d := openedAs(t, smallTables(t.TempDir()).WithMemTableSize(16<<20)) // a transaction takes a part of that
+	// a transaction is limited to a fraction of the memtable
+	d := openedAs(t, smallTables(t.TempDir()).WithMemTableSize(16<<20))
 	const walks = 200
 	cost := func(writes int) uint64 {
 		txn := d.Begin(true)
@@ -75,7 +77,7 @@ func TestAWalkCostsNoMoreAfterManyWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		txn.Iterate(nil).Close() // the first one puts them in order
+		txn.Iterate(nil).Close() // the first iterator sorts the pending keys
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for i := range walks {

@@ -9,16 +9,16 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestPinKeepsLogsAndTables: memory is mapped over the log of a pinned memtable, and pinned tables are read. Should Badger unmap
-// them all the same, that would write to, or read, whatever has come in their place.
+// DB maps memory over a pinned memtable log and reads pinned tables. If Badger unmapped them
+// anyway, DB would access whatever had reused those addresses.
 func TestPinKeepsLogsAndTables(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	dir, _ := filled(t)
 	d := opened(t, dir)
-	close(d.stop) // its own sets pin tables, too
+	close(d.stop) // stop the background refresh, whose table sets also pin tables
 	<-d.stopped
-	d.stop = make(chan struct{}) // for Close
+	d.stop = make(chan struct{}) // Close needs an open channel
 	kept := []string{filepath.Join(dir, "00001"+logSuffix), tablesIn(t, dir)[0]}
 	there := func() (n int) {
 		for _, path := range kept {

@@ -17,25 +17,25 @@ import (
 // DB estimates the garbage in the tables and runs the compactions itself.
 
 const (
-	// reclaimEvery is the pause between two estimates while space is short.
+	// reclaimInterval is the delay between garbage estimates while space is short.
 	reclaimEvery = 3 * time.Second
-	// garbageShare is the share of the tables, a 32nd, that must be garbage to justify rewriting
-	// them. At least half a memtable is required too.
+	// garbageShare requires at least 1/32 of the tables to be garbage before they are rewritten.
+	// The garbage must also amount to at least half a memtable.
 	garbageShare = 32
-	// mergeMargin is the share, a tenth, that is added to the estimated output of a compaction.
+	// mergeMargin adds a safety margin of 1/10 to the estimated output of a compaction.
 	mergeMargin = 10
-	// fillerKey is the key of the values that only fill memtables.
+	// fillerKey is the key of the dummy values used to fill a memtable.
 	fillerKey = "sz"
 	// lowestKey and highestKey enclose all keys in use, which start with a letter. They are never set.
 	lowestKey, highestKey = "\x00", "\xff"
-	// flushPoll is the interval of checking whether a memtable has been written.
+	// flushPollInterval is how often waitFor checks its condition.
 	flushPoll = 20 * time.Millisecond
 )
 
-// errReclaimDone ends a reclaim early: there is enough space, or the database is closing.
+// errReclaimDone stops reclaiming early because there is enough space or the database is closing.
 var errReclaimDone = errors.New("kv: no need to reclaim space")
 
-// checkSpace wakes reclaimLoop if space is short and there may be new garbage.
+// triggerReclaim wakes reclaimLoop if space is short and there may be new garbage.
 func (d *DB) checkSpace() {
 	if d.cfg.Spare == nil || !d.written.Load() {
 		return
@@ -45,7 +45,7 @@ func (d *DB) checkSpace() {
 	}
 }
 
-// reclaimLoop reclaims space whenever checkSpace requests it.
+// reclaimLoop reclaims space whenever triggerReclaim requests it.
 func (d *DB) reclaimLoop() {
 	var warned time.Time
 	for {
@@ -100,11 +100,12 @@ func (d *DB) reclaim() error {
 	return d.rewriteLastLevel()
 }
 
-// rewriteLastLevel drops values that reached the last level together with their deletions, because
-// a hold or a reader still needed them. Badger rewrites a table there only when a newer table
-// overlaps it, so this creates one that overlaps them all, by deleting two unused keys.
+// rewriteLastLevel drops values that reached the last level together with their tombstones, because
+// a version hold or a reader still needed them. Badger rewrites a last-level table only when a
+// newer table overlaps it, so this deletes two unused keys to create a table that overlaps them
+// all.
 //
-// That table can only be merged with the whole level, so it is created only if the result fits.
+// That table can only be merged with the entire level, so it is created only if the result fits.
 func (d *DB) rewriteLastLevel() error {
 	s := d.acquire()
 	n, err := s.mergedBytes()
@@ -142,7 +143,8 @@ func (d *DB) fillLevel0() error {
 	return d.waitFor("compact level 0", d.hasLowerLevel)
 }
 
-// waitFor polls until Badger has done something, for at most a minute.
+// waitFor polls until done returns true, for at most a minute, and then refreshes the table
+// handles.
 func (d *DB) waitFor(what string, done func() bool) error {
 	for deadline := time.Now().Add(time.Minute); !done(); {
 		if time.Now().After(deadline) {
@@ -157,8 +159,9 @@ func (d *DB) waitFor(what string, done func() bool) error {
 	return d.refresh()
 }
 
-// garbage returns the size of the tables, and about how many of these bytes are deleted or
-// overwritten: by writes that a compaction can apply now, and by newer ones.
+// estimateGarbage returns the total size of the tables and estimates how much of it is deleted or
+// overwritten. flushed is the part that a compaction can drop now, and unflushed is the part made
+// obsolete by newer writes.
 func (d *DB) garbage() (size, flushed, unflushed int64, err error) {
 	s := d.acquire()
 	defer d.release(s)
@@ -177,8 +180,8 @@ func (d *DB) garbage() (size, flushed, unflushed int64, err error) {
 	return totalBytes(slices.Concat(s.levels...)), flushed, unflushed, err
 }
 
-// FillMemtable makes Badger start writing its memtable to a table, by filling it with values that
-// the next compaction drops. Badger has no call for that except Close.
+// FillMemtable forces a memtable flush by filling the memtable with dummy values, which the next
+// compaction drops. Badger offers no way to flush other than Close.
 func (d *DB) FillMemtable() error {
 	opts := d.cfg.Badger.Opts()
 	filler := make([]byte, opts.ValueThreshold/2)
@@ -200,8 +203,8 @@ func (d *DB) FillMemtable() error {
 	return nil
 }
 
-// writeUnused commits n bytes of entries that are never read. Unlike a Txn, it does not cause another
-// estimate of the garbage.
+// writeFiller commits n bytes of entries that are never read. Unlike a Txn, it does not trigger
+// another garbage estimate.
 func (d *DB) writeUnused(n int64, write func(*badger.Txn) error) error {
 	txn := d.cfg.Badger.NewTransaction(true)
 	defer txn.Discard()
@@ -214,7 +217,7 @@ func (d *DB) writeUnused(n int64, write func(*badger.Txn) error) error {
 // flush forces the memtable to disk, and waits until the tables contain every transaction that was
 // committed before the call.
 func (d *DB) flush() error {
-	// Twice the table must fit, or there would be no space left to compact the filler away.
+	// Require twice the table size, so that there is space left to compact the filler away.
 	if err := d.checkSpare(2 * d.cfg.Badger.Opts().MemTableSize); err != nil {
 		return err
 	}
@@ -227,7 +230,7 @@ func (d *DB) flush() error {
 	return d.waitFor("flush the memtable", func() bool { return d.inTables(version) })
 }
 
-// checkSpare returns nil if reclaiming should continue with a step that writes n bytes.
+// checkSpareSpace returns nil if reclaiming should continue with a step that writes n bytes.
 func (d *DB) checkSpare(n int64) error {
 	spare, short := d.cfg.Spare()
 	switch {
@@ -240,7 +243,7 @@ func (d *DB) checkSpare(n int64) error {
 	return nil
 }
 
-// abortFlatten is the value of the panic that ends Flatten between two compactions.
+// abortFlatten is the panic value used to stop Flatten between two compactions.
 type abortFlatten struct{ err error }
 
 // flatten merges the levels one compaction at a time, for as long as space is short. A compaction
@@ -283,8 +286,8 @@ func (d *DB) checkNextMerge() error {
 	return d.checkSpare(n + n/mergeMargin + d.tableBytes(0))
 }
 
-// tableBytes returns about the largest size of a table with that many keys that a compaction can
-// write now. Badger reports neither the size nor the level.
+// maxTableBytes estimates the largest table with the given number of keys that a compaction could
+// write now. Badger reports neither the size nor the level of the table.
 func (d *DB) tableBytes(keys uint64) int64 {
 	levels := d.cfg.Badger.Levels()
 	n := levels[len(levels)-1].TargetFileSize

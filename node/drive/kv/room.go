@@ -10,18 +10,19 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// Badger writes through shared mappings of files that have holes. Where the file system has no block for a hole, the
-// kernel answers with SIGBUS, and that ends the process with all its drives. So:
+// Badger writes through shared mappings of sparse files. If the file system cannot allocate a
+// block, the kernel sends SIGBUS, which kills the process and all of its drives. Four measures
+// prevent this:
 //
-//   - Nothing is committed any more once Config.Room says that there is too little room for the tables of the memtables.
-//   - Compactions make tables whether anything is committed or not. They wait for room before each (Compactions).
-//   - The space of each table is allocated before Badger maps it, unless space is short (Ballast).
-//   - The logs of memtables go to the disk for a moment only (divert).
+//   - Commits are rejected once Config.CheckSpace reports too little space to flush the memtables.
+//   - Compactions, which run even without commits, wait for space before each table (Compactions).
+//   - The space for each table is allocated before Badger maps it, unless space is short (Ballast).
+//   - Memtable logs are redirected to memory right after they are created (redirectToMemory).
 
-// logSuffix ends the names of the memtables' logs.
+// logSuffix is the file name suffix of memtable logs.
 const logSuffix = ".mem"
 
-// Room returns an error if nothing may be written to the database now.
+// CheckSpace returns an error if there is too little free space to write to the database.
 func (d *DB) Room() error {
 	if d.cfg.Room == nil {
 		return nil
@@ -29,7 +30,8 @@ func (d *DB) Room() error {
 	return d.cfg.Room()
 }
 
-// logLimit reports whether the ballast is limited, and logs it if that differs from before.
+// logLimitChange reports whether the ballast is limited, and logs a message if that differs from
+// wasLimited.
 func (d *DB) logLimit(before bool) bool {
 	err := d.ballast.Limited()
 	if err != nil && !before {
@@ -40,7 +42,8 @@ func (d *DB) logLimit(before bool) bool {
 	return err != nil
 }
 
-// followLogs diverts the log of each new memtable. Compactions hears of it just before Badger makes it.
+// redirectLogsLoop redirects the log of each new memtable to memory. Compactions signals it just
+// before Badger creates the log.
 func (d *DB) followLogs() {
 	if d.cfg.Compactions == nil {
 		return
@@ -48,7 +51,7 @@ func (d *DB) followLogs() {
 	for {
 		select {
 		case <-d.cfg.Compactions.rotated:
-			d.pin()() // this returns when the log is there
+			d.pin()() // blocks until the new log exists
 			d.divertLog()
 		case <-d.stop:
 			return
@@ -56,16 +59,17 @@ func (d *DB) followLogs() {
 	}
 }
 
-// divertLog keeps what is written to the newest memtable's log from the disk.
+// redirectNewestLog redirects writes to the newest memtable's log to memory.
 func (d *DB) divertLog() {
 	err := vfs.Patiently(func() error {
 		newest, err := d.newestLog()
 		if err != nil {
 			return err
 		}
-		let := d.pin() // the memtables, too
+		let := d.pin() // this also pins the memtables
 		defer let()
-		if pinned, err := d.newestLog(); err != nil || newest != pinned { // there is a newer one, which followLogs hears of
+		// a newer log exists, which redirectLogsLoop will handle
+		if pinned, err := d.newestLog(); err != nil || newest != pinned {
 			return err
 		}
 		return divert(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
@@ -75,7 +79,7 @@ func (d *DB) divertLog() {
 	}
 }
 
-// newestLog is the highest number of a memtable's log, 0 without one.
+// newestLogNumber returns the highest memtable log number, or 0 if there are no logs.
 func (d *DB) newestLog() (newest int, err error) {
 	files, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/dgraph-io/badger/v4"
 )
 
-// TestCompactionsWaitForRoom although nothing is committed any more: a table that has none ends the process.
+// Compactions run even when commits have stopped, and writing a table without space would kill the
+// process.
 func TestCompactionsWaitForRoom(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
@@ -47,7 +48,7 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("no compaction asked for room")
 	}
-	time.Sleep(3 * roomPoll) // in which it would have been done
+	time.Sleep(3 * roomPoll) // long enough for the compaction to have finished
 	if merged() {
 		t.Error("a table was written without room")
 	}

@@ -7,19 +7,21 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// set is the tables at one time. Those of level 0 overlap, newest last or not; those of a level above
-// are in order and do not.
+// tableSet is a snapshot of Badger's tables. Level 0 tables may overlap and are in no particular
+// order. The tables of each other level are sorted and do not overlap.
 type set struct {
 	levels [][]*handle
-	users  int    // under DB.mu; the current one has one more
-	let    func() // lets the files go
+	users  int    // guarded by DB.mu; the current set has one extra reference
+	let    func() // allows Badger to delete the files
 
-	// The tables hold every transaction up to since. hold keeps Badger from dropping what came after it.
+	// The tables contain every transaction up to maxVersion. hold keeps Badger from dropping newer
+	// versions.
 	since uint64
 	hold  *hold
 }
 
-// newest looks for a key in every table that may hold a version above floor and at or below at.
+// newestVersion returns the newest version of key in the range (floor, readTs], or the zero value
+// if the tables hold none.
 func (s *set) newest(key []byte, floor, at uint64) (best version, err error) {
 	if len(s.levels) == 0 {
 		return version{}, nil
@@ -53,7 +55,7 @@ func (s *set) newest(key []byte, floor, at uint64) (best version, err error) {
 	return best, nil
 }
 
-// with are the tables of a level that may have keys with a prefix.
+// tablesWithPrefix returns the tables that may contain keys with the given prefix.
 func with(prefix []byte, tables []*handle) (out []*handle) {
 	for _, h := range tables {
 		if comparePrefix(y.ParseKey(h.t.Biggest()), prefix) >= 0 && comparePrefix(y.ParseKey(h.t.Smallest()), prefix) <= 0 {
@@ -63,7 +65,8 @@ func with(prefix []byte, tables []*handle) (out []*handle) {
 	return out
 }
 
-// comparePrefix is 0 if key begins with prefix, else on which side of all those it is.
+// comparePrefix returns 0 if key starts with prefix. Otherwise it returns -1 or +1 if key sorts
+// before or after all such keys.
 func comparePrefix(key, prefix []byte) int {
 	return bytes.Compare(key[:min(len(key), len(prefix))], prefix)
 }

@@ -11,14 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sinkBytes is the memory that takes in all that Badger writes to the logs of its memtables.
+// sinkBytes is the size of the memory region that absorbs Badger's memtable log writes.
 const sinkBytes = 1 << 20
 
-// divert has what Badger writes to the log of its memtable go to a little memory, over and over the same: nobody ever reads it, for
-// the drive's own logs hold it, too. A write to a mapping of a disk that hangs would not only wait: the runtime cannot stop a
-// thread that waits so, and at its next collection the whole process would stand still, with all other drives.
+// redirectToMemory maps one small memory region repeatedly over a memtable log, discarding what
+// Badger writes to it. The log is never read, because the drive's own logs hold the same data.
+// Writing to a mapping on a hung disk is dangerous: the Go runtime cannot preempt a thread in a
+// page fault, so the next garbage collection would stall the whole process.
 //
-// The log must be that of the newest memtable, and pinned: else the mapping might be gone, and something else in its place.
+// The log must belong to the newest memtable and be pinned. Otherwise its address range may have
+// been reused.
 func divert(log string) error {
 	from, to, err := mapping(log)
 	if err != nil || from == to {
@@ -28,12 +30,12 @@ func divert(log string) error {
 	if err != nil {
 		return fmt.Errorf("kv: memory for the log of a memtable: %w", err)
 	}
-	defer unix.Close(fd) // the mappings stay
+	defer unix.Close(fd) // the mappings outlive the descriptor
 	if err := unix.Ftruncate(fd, sinkBytes); err != nil {
 		return fmt.Errorf("kv: memory for the log of a memtable: %w", err)
 	}
 	for at := from; at < to; at += sinkBytes {
-		// Its own MmapFile unmaps all of it in the end, as one.
+		// Badger's MmapFile later unmaps the entire range with a single call.
 		_, err := unix.MmapPtr(fd, 0, *(*unsafe.Pointer)(unsafe.Pointer(&at)), min(sinkBytes, to-at),
 			unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED)
 		if err != nil {
@@ -43,8 +45,9 @@ func divert(log string) error {
 	return nil
 }
 
-// unload takes the pages of a table that Badger has just written out of the memory of the process. They stay in the system's cache,
-// but else the process would seem to need memory for all that it has ever written. The table must be pinned.
+// releasePages removes the pages of a newly written table from the process's resident set. They
+// stay in the page cache. Otherwise the reported memory use would include everything that the
+// process ever wrote. The table must be pinned.
 func unload(table string) error {
 	from, to, err := mapping(table)
 	if err != nil || from == to {
@@ -56,7 +59,8 @@ func unload(table string) error {
 	return nil
 }
 
-// mapping is where Badger has mapped a file, or nothing. Its mappings are shared; those of this package are private.
+// findMapping returns the address range at which Badger has mapped a file, or zeros if it has not.
+// Badger's mappings are shared, whereas this package's are private.
 func mapping(path string) (from, to uintptr, err error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {

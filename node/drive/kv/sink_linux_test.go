@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// TestNoMemtableWritesToTheDisk for long: should the disk hang, a thread in a write to a mapping of it would have the whole process
-// stand still.
+// If the disk hung, a thread writing to a mapping of it would stall the whole process.
 func TestNoMemtableWritesToTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	d := opened(t, dir)
@@ -45,13 +44,13 @@ func TestNoMemtableWritesToTheDisk(t *testing.T) {
 	}
 }
 
-// TestWrittenTablesLeaveTheProcess: else it would seem to need memory for all that it has ever written.
+// Otherwise the process's reported memory use would include everything that it ever wrote.
 func TestWrittenTablesLeaveTheProcess(t *testing.T) {
 	d := opened(t, t.TempDir())
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
 		write(t, d, func(txn *Txn) error { return txn.Set(key(n), make([]byte, 50<<10)) })
 	}
-	d.pin()() // this returns when no memtable waits for room
+	d.pin()() // blocks until any pending memtable rotation has finished
 	for end := time.Now().Add(time.Minute); ; time.Sleep(refreshEvery / 10) {
 		tables, loaded := loadedTables(t, d.cfg.Dir)
 		if tables > 0 && loaded < 256<<10 {
@@ -63,7 +62,8 @@ func TestWrittenTablesLeaveTheProcess(t *testing.T) {
 	}
 }
 
-// loadedTables is how many tables Badger has mapped, and how many bytes of these mappings are in memory.
+// residentTableBytes returns the number of tables that Badger has mapped, and how many bytes of
+// those mappings are resident.
 func loadedTables(t *testing.T, dir string) (tables, bytes int) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/smaps")

@@ -2,8 +2,8 @@
 
 package kv
 
-// divert does nothing: only Linux tells where a file is mapped.
+// redirectToMemory is a no-op, because only Linux exposes where a file is mapped.
 func divert(string) error { return nil }
 
-// unload does nothing, for the same reason.
+// releasePages is a no-op, because only Linux exposes where a file is mapped.
 func unload(string) error { return nil }

@@ -17,18 +17,19 @@ import (
 	"holdfast/internal/kind"
 )
 
-// bitDelete is Badger's mark of a deletion, in the meta byte of its stored form.
+// bitDelete is the bit that marks a tombstone in the meta byte of a stored Badger value.
 const bitDelete = 1
 
-// handle is an open table. It never lets go of its own reference to t, for that would delete the file.
+// tableHandle is an open table. It never releases its reference to t, because that would delete the
+// file.
 type handle struct {
 	t    *table.Table
 	path string
-	data []byte // the mapping
-	sets int    // how many sets it is in; under DB.mu
+	data []byte // the memory-mapped file
+	sets int    // number of table sets that contain it; guarded by DB.mu
 }
 
-// version is what a table holds of a key: its newest at or below some time, 0 if nothing.
+// keyVersion describes one version of a key. The zero value means that no version was found.
 type version struct {
 	ts      uint64
 	deleted bool
@@ -36,13 +37,13 @@ type version struct {
 
 var errBlock = errors.New("a block cannot be read")
 
-// openTable maps a table and checks its index.
+// openTable maps a table into memory and verifies its index.
 func openTable(path string) (h *handle, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // the mapping stays
+	defer f.Close() // the mapping outlives the descriptor
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -73,8 +74,9 @@ func openTable(path string) (h *handle, err error) {
 	return h, err
 }
 
-// own makes the end of a private mapping, from where the index begins, memory of its own: what happens to the file
-// does not reach it any more. A table ends with the index, its length, its checksum, and that one's length.
+// copyIndexToMemory overwrites the end of a private mapping, from the index onward, with the file's
+// contents, so that later changes to the file do not affect it. A table ends with the index, the
+// index length, the checksum and the checksum length.
 func own(f *os.File, data []byte) error {
 	end := len(data) - 4
 	sum := int(binary.BigEndian.Uint32(data[end:]))
@@ -86,15 +88,18 @@ func own(f *os.File, data []byte) error {
 	if index > end {
 		return errors.New("length of the index")
 	}
-	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil { // what is written to a private mapping stays in it
-		return fmt.Errorf("%w: %s", errBlock, err.Error()) // damage, and no failure of the machine: not wrapped
+	// writing to a private mapping creates private copies of its pages
+	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {
+		// not wrapped, so that it counts as corruption and not as a system error
+		return fmt.Errorf("%w: %s", errBlock, err.Error())
 	}
 	return nil
 }
 
 func damaged(path string, err error) error { return kind.Wrap(kind.Damaged, err, "kv: %s", path) }
 
-// guard turns a panic of Badger's reader, and a fault of the mapping, into an error.
+// catchFaults calls f, converting a panic in Badger's reader or a memory fault into a corruption
+// error.
 func guard(path string, f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -107,7 +112,7 @@ func guard(path string, f func() error) (err error) {
 
 func (h *handle) close() error { return syscall.Munmap(h.data) }
 
-// verify reads all of it.
+// verify checks the checksums of all blocks in the table.
 func (h *handle) verify() error {
 	return guard(h.path, func() error {
 		if err := h.t.VerifyChecksum(); err != nil {
@@ -117,7 +122,8 @@ func (h *handle) verify() error {
 	})
 }
 
-// Verify reads all of the table at path and checks it. The error has kind.Damaged if it is bad.
+// VerifyTable verifies the entire table at path. It returns a kind.Damaged error if the table is
+// corrupt.
 func Verify(path string) error {
 	if err := fetch(path); err != nil {
 		return err
@@ -129,11 +135,12 @@ func Verify(path string) error {
 	return errors.Join(h.verify(), h.close())
 }
 
-// fetchBytes is how much fetch reads at a time.
+// prefetchBufferBytes is the size of each read in prefetch.
 const fetchBytes = 256 << 10
 
-// fetch reads a file into the system's cache, from where the mapping has it then. Should the disk hang, a call waits for it: the
-// runtime cannot stop a thread that waits for a page of a mapping, and at its next collection the whole process would stand still.
+// prefetch reads a file into the page cache, so that a hung disk blocks a system call instead of a
+// page fault. The Go runtime cannot preempt a thread in a page fault, so the next garbage
+// collection would stall the whole process.
 func fetch(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -149,7 +156,8 @@ func fetch(path string) error {
 	}
 }
 
-// newest looks for a key, given with the highest time that counts. hash is Badger's of the key alone.
+// newestVersion returns the newest version of a key in the table. key must end with the highest
+// version to consider, and hash is Badger's hash of the key without that suffix.
 func (h *handle) newest(key []byte, hash uint32) (v version, err error) {
 	if y.CompareKeys(key, h.t.Biggest()) > 0 || h.t.DoesNotHave(hash) {
 		return version{}, nil
@@ -157,7 +165,7 @@ func (h *handle) newest(key []byte, hash uint32) (v version, err error) {
 	it := h.t.NewIterator(table.NOCACHE)
 	defer it.Close()
 	it.Seek(key)
-	if !it.Valid() { // there is one at or behind the key: the biggest
+	if !it.Valid() { // the table's largest key is not below key, so Seek must find an entry
 		return version{}, damaged(h.path, errBlock)
 	}
 	if y.SameKey(key, it.Key()) {

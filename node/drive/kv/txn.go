@@ -8,39 +8,41 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Txn is a transaction. For one goroutine.
+// Txn is a transaction. It is not safe for concurrent use.
 type Txn struct {
 	db   *DB
 	txn  *badger.Txn
-	gone map[string]struct{} // deleted by it
-	sets [][]byte            // keys that it has set
-	dels [][]byte            // keys that it has deleted
-	own  ownKeys             // both, in order, as far as an iterator has needed them
-	size int64               // at least the bytes that its writes take in a memtable
+	gone map[string]struct{} // keys that are currently deleted in this transaction
+	sets [][]byte            // keys passed to Set, in call order
+	dels [][]byte            // keys passed to Delete, in call order
+	own  ownKeys             // sets and dels in sorted order, built lazily for iterators
+	size int64               // upper bound on the memtable size of the writes
 	err  error
 
-	committed *badger.Txn // what the iterators of a writing transaction read in; nil before the first
+	committed *badger.Txn // read transaction for iterators, created lazily after the first write
 
 	write   bool
-	settled uint64 // of the gaps' writes, those below it are seen
+	settled uint64 // writes with a lower gapCache sequence number are visible
 }
 
-// Begin opens a transaction. A writing one sees its own writes.
+// Begin starts a transaction. A write transaction sees its own writes.
 func (d *DB) Begin(write bool) *Txn {
-	settled := d.gaps.settled.Load() // before the transaction begins
+	settled := d.gaps.settled.Load() // must be read before the transaction starts
 	return &Txn{db: d, txn: d.cfg.Badger.NewTransaction(write), err: d.Damage(), write: write, settled: settled}
 }
 
-// wrote reports whether the transaction has changed anything.
+// hasWrites reports whether the transaction has set or deleted any key.
 func (t *Txn) wrote() bool { return len(t.sets) > 0 || len(t.gone) > 0 }
 
-// Err is the damage that the transaction met; what was read in it must not be used then.
+// Err returns the corruption error that the transaction encountered, if any. If it is not nil,
+// nothing read in the transaction may be used.
 func (t *Txn) Err() error { return t.err }
 
-// ReadTs is the version up to which it sees.
+// ReadTs returns the highest version visible to the transaction.
 func (t *Txn) ReadTs() uint64 { return t.txn.ReadTs() }
 
-// Commit makes the writes visible, unless the transaction met damage or there is no room.
+// Commit makes the writes visible. It fails if the transaction encountered corruption or there is
+// not enough free space.
 func (t *Txn) Commit() error {
 	if t.err != nil {
 		return t.err
@@ -55,7 +57,7 @@ func (t *Txn) Commit() error {
 	return t.db.commit(t.txn, t.size)
 }
 
-// Discard drops it; after Commit it changes nothing.
+// Discard aborts the transaction and releases its resources. It is safe to call after Commit.
 func (t *Txn) Discard() {
 	t.txn.Discard()
 	if t.committed != nil {
@@ -63,8 +65,9 @@ func (t *Txn) Discard() {
 	}
 }
 
-// reader is what Badger's iterators are opened in: not a transaction that has written, for they would sort all of that.
-// It may see later versions, which are passed.
+// iteratorTxn returns the Badger transaction in which to open iterators. After the first write this
+// is a separate read transaction, because Badger would sort all pending writes for each iterator.
+// It may see newer versions, which the caller must skip.
 func (t *Txn) reader() *badger.Txn {
 	if !t.wrote() {
 		return t.txn
@@ -75,10 +78,10 @@ func (t *Txn) reader() *badger.Txn {
 	return t.committed
 }
 
-// Set writes a pair, which must not change until the transaction ends.
+// Set stores a key-value pair. Neither slice may be modified until the transaction ends.
 func (t *Txn) Set(key, value []byte) error { return t.SetEntry(badger.NewEntry(key, value)) }
 
-// SetEntry is Set with what else Badger keeps of a pair.
+// SetEntry is like Set, but takes a Badger entry, which can carry user metadata.
 func (t *Txn) SetEntry(e *badger.Entry) error {
 	delete(t.gone, string(e.Key))
 	t.sets = append(t.sets, e.Key)
@@ -86,7 +89,7 @@ func (t *Txn) SetEntry(e *badger.Entry) error {
 	return t.txn.SetEntry(e)
 }
 
-// Delete removes a key, which must not change until the transaction ends.
+// Delete deletes a key, which must not be modified until the transaction ends.
 func (t *Txn) Delete(key []byte) error {
 	if err := t.txn.Delete(key); err != nil {
 		return err
@@ -100,7 +103,8 @@ func (t *Txn) Delete(key []byte) error {
 	return nil
 }
 
-// Get returns nil if the key is not there. The item is valid until the transaction ends.
+// Get returns the item for key, or nil if the key does not exist. The item is valid until the
+// transaction ends.
 func (t *Txn) Get(key []byte) (*badger.Item, error) {
 	if t.err != nil {
 		return nil, t.err
@@ -127,7 +131,7 @@ func (t *Txn) Get(key []byte) (*badger.Item, error) {
 	return item, nil
 }
 
-// ask is Badger's answer.
+// getUnverified returns Badger's result for key without checking it against the tables.
 func (t *Txn) ask(key []byte) (item *badger.Item, err error) {
 	err = guard(t.db.cfg.Dir, func() error {
 		item, err = t.txn.Get(key)
@@ -142,7 +146,7 @@ func (t *Txn) ask(key []byte) (item *badger.Item, err error) {
 	return item, err
 }
 
-// held is what the tables hold of a key above a version.
+// newestInTables returns the newest visible version of key in the tables that is higher than above.
 func (t *Txn) held(key []byte, above uint64) (v version, err error) {
 	s := t.db.acquire()
 	defer t.db.release(s)
@@ -153,17 +157,18 @@ func (t *Txn) held(key []byte, above uint64) (v version, err error) {
 	return v, err
 }
 
-// met ends the transaction, for it met damage.
+// failCorrupt records a corruption error and fails the transaction with it.
 func (t *Txn) met(err error) error {
 	t.err = t.db.found(err)
 	return t.err
 }
 
-// sortTries is how often the tables may change under sort.
+// maxResolveAttempts limits how often resolveMismatch retries while the tables are changing.
 const sortTries = 5
 
-// sort decides why the tables hold a version of a key above the one that Badger answered, 0 for none: because it was
-// deleted in memory, or in tables that are not known yet; else because Badger cannot read it.
+// resolveMismatch determines why the tables hold a newer version of key than Badger found (0 if it
+// found none). It returns nil if the key was deleted in a memtable or in a table that had no handle
+// yet. Otherwise Badger cannot read that version, which is reported as corruption.
 func (t *Txn) sort(key []byte, answered uint64, held version) error {
 	for range sortTries {
 		shown, err := t.shown(key)
@@ -193,8 +198,9 @@ func (t *Txn) refused(err error) error {
 	return err
 }
 
-// shown is the newest version of a key that Badger has for the transaction, deletions included. It reads in a transaction of
-// its own, for a writing one has room for one iterator; this one keeps Badger from dropping anything that it can see.
+// newestInBadger returns the newest visible version of key in Badger, including tombstones. It uses
+// a separate transaction, because a write transaction allows only one iterator. t itself keeps
+// Badger from dropping any version visible to it.
 func (t *Txn) shown(key []byte) (v version, err error) {
 	txn := t.db.cfg.Badger.NewTransaction(false)
 	defer txn.Discard()

@@ -9,7 +9,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 )
 
-// BenchmarkVerify reads and checks tables of small records.
+// BenchmarkVerify verifies tables that contain small records.
 func BenchmarkVerify(b *testing.B) {
 	tables := benchTables(b)
 	for n := range b.N {
@@ -19,7 +19,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// BenchmarkOpenTable reads the indexes of the same tables, as a start does; Badger does so once more.
+// BenchmarkOpenTable reads the table indexes, as startup does before Badger reads them again.
 func BenchmarkOpenTable(b *testing.B) {
 	tables := benchTables(b)
 	for n := range b.N {

@@ -5,20 +5,22 @@ import (
 	"slices"
 )
 
-// watch lets an Iterator record ranges however long it walks. It has the keys with the iterator's prefix that were set since
-// the transaction began and are no longer among the latest writes. To stay small it may also cover keys that were not set:
-// that costs a part of a range, and hides nothing. The mutex of gaps guards it.
+// writeWatch lets an Iterator record gaps no matter how long it runs. It tracks the keys with the
+// iterator's prefix that were set since the transaction started and have dropped out of the recent
+// writes. To stay small it may also cover keys that were not set, which shrinks the recorded gaps
+// but never hides a key. It is guarded by gapCache.mu.
 type watch struct {
 	prefix  []byte
-	settled uint64 // of its transaction
+	settled uint64 // copied from the iterator's transaction
 	set     []span
 }
 
-// span is a range [from, to) in which keys were set. Its bytes do not change.
+// span is an immutable range [from, to) in which keys were set.
 type span struct{ from, to []byte }
 
-// maxSpans bounds the spans of a watch. At most 256 places between them have the shortest common prefix, which is less than
-// half of those that coarsen looks at: it never closes these.
+// maxSpans is the maximum number of spans in a writeWatch. At most 256 adjacent pairs can share the
+// shortest common prefix. That is less than half of the pairs that coarsenSpans considers, so it
+// never merges them.
 const maxSpans = 1024
 
 func spanOf(key []byte) span {
@@ -26,7 +28,7 @@ func spanOf(key []byte) span {
 	return span{to[:len(key):len(key)], to}
 }
 
-// startWatch has writers tell w, unless it has missed a key already.
+// startWatch registers w to receive writes, unless it has already missed one.
 func (g *gaps) startWatch(w *watch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -43,7 +45,8 @@ func (g *gaps) endWatch(w *watch) {
 	}
 }
 
-// watchOf is a watch over all of a range since a number of writes; nil if there is none.
+// findWatch returns a watch that covers all of r and started at committedBelow, or nil if there is
+// none.
 func (g *gaps) watchOf(r *gap, settled uint64) *watch {
 	for _, w := range g.watches {
 		if w.settled == settled && bytes.HasPrefix(r.from, w.prefix) && (bytes.HasPrefix(r.to, w.prefix) || bytes.Equal(r.to, behind(w.prefix))) {
@@ -53,7 +56,7 @@ func (g *gaps) watchOf(r *gap, settled uint64) *watch {
 	return nil
 }
 
-// keep takes the key that write number n has set, before the latest writes forget it.
+// recordSet records the key set by write number n, just before it drops out of the recent writes.
 func (w *watch) keep(n uint64, key []byte) {
 	if n < w.settled || !bytes.HasPrefix(key, w.prefix) {
 		return
@@ -63,14 +66,15 @@ func (w *watch) keep(n uint64, key []byte) {
 	}
 }
 
-// united sorts spans, and joins those that overlap or touch.
+// mergeOverlapping sorts spans and merges those that overlap or touch.
 func united(spans []span) []span {
 	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.from, b.from) })
 	return join(spans, func(a, b span) bool { return bytes.Compare(a.to, b.from) >= 0 })
 }
 
-// coarsen halves united spans, if they are many. It joins the neighbours that have the longest prefixes in common, such as the
-// keys of a busy directory: a range of deleted keys is more likely to lie between the others.
+// coarsenSpans halves a long list of sorted, disjoint spans. It merges the neighbors with the
+// longest common prefixes, such as keys in a busy directory, because a run of tombstones is more
+// likely to lie between the others.
 func coarsen(spans []span) []span {
 	if len(spans) <= maxSpans*3/4 {
 		return spans
@@ -84,7 +88,8 @@ func coarsen(spans []span) []span {
 	return join(spans, func(a, b span) bool { return common(a.to, b.from) >= median })
 }
 
-// join makes one span of sorted neighbours that are near, and of all between them.
+// mergeSpans merges adjacent sorted spans for which shouldMerge returns true. The result also
+// covers the keys between them.
 func join(spans []span, near func(a, b span) bool) []span {
 	joined := spans[:0]
 	for _, s := range spans {
@@ -98,7 +103,7 @@ func join(spans []span, near func(a, b span) bool) []span {
 	return joined
 }
 
-// common is the length of the prefix that two keys share.
+// commonPrefixLen returns the length of the longest common prefix of a and b.
 func common(a, b []byte) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++

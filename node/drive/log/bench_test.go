@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// BenchmarkAppend appends records of 5 KB; it reports how many fdatasyncs each took.
+// BenchmarkAppend appends 5 KB records and reports the number of fdatasyncs per record.
 func BenchmarkAppend(b *testing.B) {
 	for _, writers := range []int{1, 8, 64} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {

@@ -13,12 +13,12 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// memConfig is a log in memory with small segments.
+// memConfig returns the configuration of an in-memory log with small segments.
 func memConfig(fs vfs.FS) Config {
 	return Config{FS: fs, Dir: "/log", Identity: "test", SegmentBytes: 4096, Spares: 2}
 }
 
-// sample writes a log of several segments and returns its records and files.
+// writeSampleLog writes records of the given sizes, and returns them with the log's files.
 func sample(t testing.TB, sizes ...int) ([]rec, map[string][]byte) {
 	t.Helper()
 	m := vfs.NewMem()
@@ -49,7 +49,7 @@ func contents(t testing.TB, fs vfs.FS) map[string][]byte {
 	return files
 }
 
-// restore makes a file system that holds the files.
+// newMemFS creates an in-memory file system that contains the given log files.
 func restore(t testing.TB, files map[string][]byte) *vfs.Mem {
 	t.Helper()
 	m := vfs.NewMem()
@@ -74,7 +74,7 @@ func restore(t testing.TB, files map[string][]byte) *vfs.Mem {
 	return m
 }
 
-// flipped is files with one byte of one of them changed.
+// withFlippedByte returns a copy of files in which byte i of the named file is corrupt.
 func flipped(files map[string][]byte, name string, i int) map[string][]byte {
 	bad := map[string][]byte{}
 	for n, b := range files {
@@ -113,7 +113,7 @@ func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
 			}
 		}
 	}
-	if found < used-headerLen { // but for the mark, whose loss costs nothing
+	if found < used-headerLen { // excluding the mark, whose loss is harmless
 		t.Errorf("%d flips were found, of %d bytes that are not zero", found, used)
 	}
 }
@@ -185,19 +185,19 @@ func TestNoAcknowledgedRecordIsLostInAPowerCut(t *testing.T) {
 	}
 }
 
-// powerCut appends from several goroutines, cuts the power three times in the middle of it, and
-// checks each time that what was acknowledged is there, and nothing that was never written.
+// runPowerCutTest repeatedly appends records and simulates a power failure partway through. After
+// each one, all acknowledged records must exist, and no record that was never written.
 func powerCut(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	config := func(fs vfs.FS) Config {
 		cfg := memConfig(fs)
-		cfg.SegmentBytes *= int64(1 + seed%3) // more than a page: behind the tail lies what was there before
+		cfg.SegmentBytes *= int64(1 + seed%3) // more than one page, so that old data remains after the tail
 		return cfg
 	}
 	m := vfs.NewMem()
 	acked := map[Pos][]byte{}
 	written := map[string]bool{}
-	var floor uint64 // segments below it were given up
+	var floor uint64 // segments below this one were removed
 	for round := range 4 {
 		faulty := vfs.NewFaulty(m, nil)
 		cut := make(chan *vfs.Mem, 1)
@@ -210,7 +210,7 @@ func powerCut(t *testing.T, seed uint64) {
 		var mu sync.Mutex
 		faulty.Decide(func(c vfs.Call) vfs.Fault {
 			if c.Op == op && c.N == at {
-				mu.Lock() // first, for more may be acknowledged while the crash is made
+				mu.Lock() // snapshot first, because more records may be acknowledged during the crash
 				for p, d := range acked {
 					ackedThen[p] = d
 				}
@@ -236,7 +236,7 @@ func powerCut(t *testing.T, seed uint64) {
 			if r.IntN(3) == 0 {
 				all.Wait()
 			}
-			if r.IntN(6) == 0 { // segments are removed, and used again
+			if r.IntN(6) == 0 { // remove segments, so that they are reused
 				if segments := l.Segments(); len(segments) > 0 {
 					floor = max(floor, segments[r.IntN(len(segments))].ID)
 					_ = l.RemoveBefore(floor)
@@ -248,7 +248,7 @@ func powerCut(t *testing.T, seed uint64) {
 		select {
 		case m = <-cut:
 			acked = ackedThen
-		default: // it took fewer calls
+		default: // the crash point was not reached
 			m = m.Crash(crash)
 		}
 		l, got, err := tryOpen(config(m), Pos{})
@@ -331,7 +331,7 @@ func TestAFullFileSystemRefusesAndThenGoesOn(t *testing.T) {
 	same(t, got, want)
 }
 
-// putBatch appends records which share one write, and returns the place of the last.
+// putBatch appends records in a single write and returns the position of the last one.
 func putBatch(l *Log, records ...[]byte) Pos {
 	var wait sync.WaitGroup
 	wait.Add(len(records))
@@ -349,9 +349,9 @@ func putBatch(l *Log, records ...[]byte) Pos {
 }
 
 func TestATornTailIsNeverTakenForARecordLater(t *testing.T) {
-	// A batch of two is torn so that its second record alone survives; then the first is written
-	// again, byte for byte. The second must not come back behind it. The first ends with a page, so
-	// that what is laid behind it up to the next one does not hide the second.
+	// A batch of two records is torn so that only the second survives. The first is then rewritten
+	// byte for byte, and the second must not reappear after it. The first record ends on a page
+	// boundary, so that padding does not overwrite the second.
 	m := vfs.NewMem()
 	l, _ := open(t, pagesConfig(m), Pos{})
 	put(t, l, 1, []byte("base"))
@@ -383,8 +383,8 @@ func TestATornTailIsNeverTakenForARecordLater(t *testing.T) {
 }
 
 func TestAStaleRecordInTheMiddleIsDamage(t *testing.T) {
-	// Two histories of one log; a record of one in the place of its peer in the other is whole and
-	// where it belongs, but not what was written before its successor.
+	// Splice in a record from a different history of the same log. It is intact and at the right
+	// position, but its successor does not reference it.
 	history := func(version uint64) ([]rec, map[string][]byte) {
 		m := vfs.NewMem()
 		l, _ := open(t, memConfig(m), Pos{})

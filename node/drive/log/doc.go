@@ -1,57 +1,62 @@
-// Package log is the one append-only log of Holdfast: a drive keeps its small shards in one and
-// the entries of its Raft replicas in another.
+// Package log implements an append-only log. Each drive has one log for its small shards and
+// another for the entries of its Raft replicas.
 //
-// Nouns. A log is a directory of segments, a segment a file NNNNNN.log, a segment holds records.
-// A record has a kind, which means something to the caller alone, and a payload. A batch is what
-// one write and one fdatasync made durable together.
+// A log is a directory of segment files named NNNNNN.log, each holding a sequence of records. A
+// record has a payload and a kind, whose meaning is up to the caller. A batch is a group of records
+// made durable by one write and one fdatasync.
 //
 // # Format
 //
-// The segments of a log are the files 000001.log and so on in its directory: at least six decimal digits.
-// All integers are little endian. Records start at multiples of 8; the bytes between are zero.
+// Segments are named 000001.log, 000002.log and so on, with at least six decimal digits. All
+// integers are little endian. Records start at multiples of 8 and are padded with zeros.
 //
 //	offset  len
 //	0       4    magic "HFL1"
 //	4       1    kind
 //	5       1    form: 0 data, 1 head, 2 end, 3 mark
 //	6       2    zero
-//	8       4    length of the payload, at most MaxPayload
-//	12      4    synced: how far this segment was on stable storage before this batch was written
+//	8       4    payload length, at most MaxPayload
+//	12      4    synced: the offset up to which the segment was durable before this batch was written
 //	16      8    xxh3 of the payload
-//	24      8    sum of the record before (chain); 0 for the first record of a log
-//	32      8    sum: XXH3-64 of bytes 0 to 31, number of the segment (8), offset in it (8); the seed
-//	             is the XXH3-64 of the log's identity, the text DRIVE ID/shards or DRIVE ID/raft
+//	24      8    header checksum of the previous record (the chain); 0 for the first record of a log
+//	32      8    header checksum: XXH3-64 of bytes 0 to 31, the segment number (8) and the offset (8);
+//	             the seed is the XXH3-64 of the log's identity, the string DRIVE ID/shards or DRIVE ID/raft
 //	40      n    payload
 //
 //	segment:  head | data | data | … | end            sealed: another segment follows
-//	          head | data | … | (mark) | no records … the last one
+//	          head | data | … | (mark) | no records … the last segment
 //
-//	head's payload: version u32, zero u32, previous segment u64, where that one ended u64
+//	head payload: version u32, zero u32, previous segment u64, end offset of that segment u64
 //
-// # A torn tail and damage
+// # Torn writes and corruption
 //
-// A batch is acknowledged after its fdatasync, and the next one is written after that. A power cut
-// can therefore leave any mix of old and new pages, but only behind the last acknowledged record.
-// Every record says how far the segment was synced when its batch was written. So, at the first
-// record that does not check out:
+// A batch is acknowledged after its fdatasync, and only then is the next batch written. A power
+// failure can therefore leave any mix of old and new pages, but only after the last acknowledged
+// record. Every record stores how much of the segment was synced when its batch was written. At the
+// first invalid record, there are two cases:
 //
-//   - if anything behind it (a record, or a later segment) proves that this place had been
-//     synced, then acknowledged bytes were lost: ErrDamaged;
-//   - else it is the torn tail of a batch that nobody was told of: it is cut, and its headers are zeroed.
+//   - If a later record or segment proves that this position had been synced, acknowledged data was
+//     lost. The error is ErrCorrupt.
+//   - Otherwise it is the torn tail of an unacknowledged batch. The tail is discarded and its
+//     headers are zeroed.
 //
-// When the queue runs dry the writer leaves a mark behind the last record, without an fdatasync
-// of its own, so that soon the last batch has such a witness too. Close syncs it. What remains
-// undetectable is damage to the very last batch in the seconds after it if the power fails as well.
+// When the queue is empty, the writer appends a mark record without syncing it, so that the last
+// batch soon has such proof too. Close syncs the mark. The only undetectable case is corruption of
+// the very last batch combined with a power failure in the seconds after it was written.
 //
 // # Invariants
 //
-//   - One writer goroutine; one fdatasync in flight; done callbacks in the order of Append.
-//   - After a failed write or fdatasync nothing is acknowledged any more. Full is not a failure: what was
-//     refused is as if it had never been asked for, and the log goes on when there is room.
-//     The exception is a log with Config.Contiguous, which fails at the first rejected record.
-//   - Segments are filled with zeros before they are used, off the writer's goroutine: to
-//     overwrite is twice as fast to fdatasync as to grow. They grow from 1 MiB to SegmentBytes, so
-//     that a young log is small. With Config.Spares removed segments are overwritten instead
-//     (recycle.go): what lies behind the last record is then not zero, but no record either.
-//   - No record is larger than MaxPayload, no batch than maxBatch or one record.
+//   - There is one writer goroutine and at most one fdatasync in flight. Callbacks run in Append
+//     order.
+//   - After a failed write or fdatasync, no further record is acknowledged. A full file system is
+//     not a failure: the rejected records leave no trace, and the log resumes when space is
+//     available. The exception is a log with Config.Contiguous, which fails at the first rejected
+//     record.
+//   - Segments are filled with zeros in the background before use, because fdatasync is twice as
+//     fast after overwriting a file as after extending it. Segment sizes grow from 1 MiB to
+//     SegmentBytes, so a new log is small. With Config.Spares, removed segments are reused instead
+//     (recycle.go). The bytes after the last record are then not zero, but never form a valid
+//     record.
+//   - A payload is at most MaxPayload bytes. A batch is at most maxBatchBytes, unless it consists
+//     of a single record.
 package log

@@ -12,21 +12,21 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// maxOpen bounds the sealed segments a log keeps open for reading: a large drive has thousands.
+// maxOpenSegments limits the number of segment files kept open. A large drive has thousands.
 const maxOpen = 64
 
-// segment is one file of the log. Its fields are guarded by files.mu.
+// segment is one file of the log. Its fields are guarded by segmentSet.mu.
 type segment struct {
 	id      uint64
-	end     int64 // bytes in use; for a sealed segment at most this
+	end     int64 // bytes in use; an upper bound for a sealed segment
 	sealed  bool
 	file    vfs.File // nil while closed
 	refs    int
 	removed bool
-	used    uint64 // of files.clock, for eviction
+	used    uint64 // value of segmentSet.clock at the last use, for LRU eviction
 }
 
-// files is the set of segments, and which of them are open.
+// segmentSet tracks the segments of a log and caches their open files.
 type files struct {
 	fs    vfs.FS
 	dir   string
@@ -34,9 +34,9 @@ type files struct {
 	byID  map[uint64]*segment
 	open  []*segment
 	clock uint64
-	ended bool // closeAll was called
+	ended bool // whether closeAll has been called
 
-	spares    []string // names of segments that may be overwritten; see recycle.go
+	spares    []string // file names of segments available for reuse; see recycle.go
 	maxSpares int
 	spareSize int64
 }
@@ -48,7 +48,7 @@ func (f *files) init(c *Config) {
 
 func (f *files) path(id uint64) string { return filepath.Join(f.dir, fmt.Sprintf("%06d.log", id)) }
 
-// parseName is the segment number of a file name.
+// parseSegmentName extracts the segment number from a file name.
 func parseName(name string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, ".log")
 	if !ok || len(digits) < 6 {
@@ -70,7 +70,7 @@ func (f *files) add(id uint64, file vfs.File, end int64, sealed bool) *segment {
 	return s
 }
 
-// acquire opens a segment, or finds it open, and pins it until release.
+// acquire returns a segment with its file open, and pins it until release is called.
 func (f *files) acquire(id uint64) (*segment, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,7 +96,7 @@ func (f *files) acquire(id uint64) (*segment, error) {
 	return s, nil
 }
 
-// evict closes the longest unused sealed segment when too many are open; not keep.
+// evict closes the least recently used sealed segment other than keep if too many are open.
 func (f *files) evict(keep *segment) {
 	if len(f.open) <= maxOpen {
 		return
@@ -115,12 +115,12 @@ func (f *files) evict(keep *segment) {
 	}
 }
 
-// shut closes a segment's file.
+// closeFile closes a segment's file if it is open.
 func (f *files) shut(s *segment) {
 	if s.file == nil {
 		return
 	}
-	_ = s.file.Close() // whatever mattered was synced
+	_ = s.file.Close() // all acknowledged data is already synced
 	s.file = nil
 	f.open = slices.DeleteFunc(f.open, func(o *segment) bool { return o == s })
 }
@@ -134,15 +134,15 @@ func (f *files) release(s *segment) {
 	}
 }
 
-// update sets how much of a segment is in use, and whether it is sealed.
+// update sets the used size of a segment and whether it is sealed.
 func (f *files) update(s *segment, end int64, sealed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.end, s.sealed = end, sealed
 }
 
-// remove takes out the first sealed segment for which pick is true, and reports whether there was one; the caller syncs
-// the directory.
+// removeFirst removes the oldest sealed segment for which pick returns true, and reports whether
+// there was one. The caller must sync the directory.
 func (f *files) remove(pick func(id uint64) bool) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -166,7 +166,7 @@ func (f *files) remove(pick func(id uint64) bool) (bool, error) {
 	return true, nil
 }
 
-// drop deletes a segment that holds nothing, and whose number is given out again.
+// deleteUnused deletes a segment that holds no acknowledged records. Its number will be reused.
 func (f *files) drop(id uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,12 +194,13 @@ func (f *files) list() []SegmentInfo {
 	return all
 }
 
-// closeAll closes all files, but does not set them to nil: a reader that still holds a segment gets an error instead of a panic.
+// closeAll closes all files. It does not set them to nil, so that a reader that still holds a
+// segment gets an error instead of a panic.
 func (f *files) closeAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, s := range f.open {
-		_ = s.file.Close() // whatever mattered was synced
+		_ = s.file.Close() // all acknowledged data is already synced
 	}
 	f.open, f.ended = nil, true
 }

@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestFormatIsWhatItWas holds the bytes of a small log against those of version 1.
+// The test compares the bytes of a small log with the version 1 test vector.
 func TestFormatIsWhatItWas(t *testing.T) {
 	m := vfs.NewMem()
 	l, _ := open(t, memConfig(m), Pos{})

@@ -11,25 +11,26 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// The errors of a log. Others are those of the file system.
+// Errors returned by a Log. All other errors come from the file system.
 var (
-	// ErrDamaged: bytes that had been synced do not check out.
+	// ErrCorrupt means that data that had been synced is invalid or missing.
 	ErrDamaged = errors.New("log: damaged")
-	// ErrClosed: the log was closed.
+	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log: closed")
-	// ErrFailed: a write or fdatasync failed before; the log takes nothing any more.
+	// ErrFailed means that an earlier write or fdatasync failed, so the log accepts no more
+	// records.
 	ErrFailed = errors.New("log: failed")
-	// ErrNoSegment: the segment of a position is not there (any more).
+	// ErrNoSegment means that the requested segment does not exist.
 	ErrNoSegment = errors.New("log: no such segment")
 )
 
-// Pos is the place of a record. The zero Pos is before every record.
+// Pos is the position of a record in a log. The zero Pos precedes every record.
 type Pos struct {
 	Segment uint64
 	Offset  int64
 }
 
-// Less orders positions.
+// Less reports whether p precedes q.
 func (p Pos) Less(q Pos) bool {
 	if p.Segment != q.Segment {
 		return p.Segment < q.Segment
@@ -42,46 +43,49 @@ func (p Pos) IsZero() bool { return p == Pos{} }
 
 func (p Pos) String() string { return fmt.Sprintf("%d:%d", p.Segment, p.Offset) }
 
-// Config says how a log is kept.
+// Config configures a Log.
 type Config struct {
-	// FS is the file system; vfs.OS outside tests.
+	// FS is the file system. It is vfs.OS except in tests.
 	FS vfs.FS
-	// Dir is the log's own directory; made if it is missing.
+	// Dir is the directory that holds the log's segments. It is created if it does not exist.
 	Dir string
-	// Identity is bound into every checksum, so that a segment of another log is refused: the ID
-	// of the drive, and which of its logs this is.
+	// Identity seeds every header checksum, so that segments from other logs are rejected. It
+	// consists of the drive ID and the name of the log.
 	Identity string
-	// SegmentBytes is the size of a segment; the first ones are smaller. Default 64 MiB.
+	// SegmentBytes is the full size of a segment. The first few segments are smaller. The default
+	// is 64 MiB.
 	SegmentBytes int64
-	// Spares is how many removed segments of full size are kept to be overwritten, instead of
-	// filling new ones with zeros. Default none.
+	// Spares is the number of removed full-size segments to keep for reuse, which avoids filling
+	// new ones with zeros. The default is 0.
 	Spares int
-	// QueueBytes bounds what waits for the writer; Append blocks beyond it. Default 64 MiB.
+	// QueueBytes is the amount of queued data above which Append blocks. The default is 64 MiB.
 	QueueBytes int64
-	// Gaps allows segments to be missing in the middle (a log whose segments are collected in
-	// any order). Without it a missing segment is damage.
+	// AllowGaps permits missing segments, for a log whose segments are removed in any order.
+	// Otherwise a missing segment is treated as corruption.
 	Gaps bool
 	// Contiguous is for records that depend on their predecessors. After one record is rejected for
 	// any reason, including a full file system, the log fails and rejects all later records until
 	// it is reopened. The stored records are therefore always a prefix of the appended ones.
 	Contiguous bool
-	// Salvage, if set, is told of each damaged range [from, to) that Open finds, and Open goes
-	// on behind it. Without it Open fails with ErrDamaged. It is told of a lost end, too.
+	// Salvage, if set, is called for each corrupt range [from, to) that Open finds, and Open
+	// continues after the range. If it is nil, Open fails with ErrCorrupt. It is also called if the
+	// end of the log was lost.
 	Salvage func(from, to Pos, err error)
-	// OnFailure is called once, by the goroutine that saw it, when a write or fdatasync fails.
+	// OnFailure is called once when a write or fdatasync fails, on the goroutine that detected the
+	// failure.
 	OnFailure func(error)
-	// Logger takes warnings; default none.
+	// Logger receives warnings. By default, nothing is logged.
 	Logger *slog.Logger
 }
 
 const (
 	defaultSegmentBytes = 64 << 20
 	defaultQueueBytes   = 64 << 20
-	// firstSegmentBytes is the size of a log's first segment; each is segmentGrowth times the
-	// one before until SegmentBytes is reached.
+	// firstSegmentBytes is the size of a log's first segment. Each later segment is segmentGrowth
+	// times as large, up to SegmentBytes.
 	firstSegmentBytes = 1 << 20
 	segmentGrowth     = 4
-	// maxSegmentBytes keeps offsets within the 32 bits of a header.
+	// maxSegmentBytes ensures that offsets fit in the header's 32-bit field.
 	maxSegmentBytes = 1 << 30
 )
 
@@ -104,30 +108,33 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Log is an open log. Safe for concurrent use.
+// Log is an open append-only log. It is safe for concurrent use.
 type Log struct {
 	cfg  Config
 	seed uint64
 
 	queue queue
 	files files
-	next  chan prepared // the segment being filled ahead; see prepare.go
+	next  chan prepared // delivers the segment being prepared; see prepare.go
 
 	w       writer
-	stopped chan struct{} // closed when the writer has ended
+	stopped chan struct{} // closed when the writer goroutine exits
 
 	failOnce sync.Once
 }
 
-// Open opens the log in cfg.Dir, or makes one, and hands every record at or behind from (zero: the
-// oldest) to replay, in order; the payload is valid during the call only. Segments before from's
-// are not read; from's must be there unless Config.Gaps. A torn tail is cut. Damage is an error that wraps
-// ErrDamaged; what came before it has been replayed.
+// Open opens or creates the log in cfg.Dir and calls replay, in order, for every record at or after
+// from. A zero from replays the entire log. The payload is valid only during the call.
+//
+// Segments before from.Segment are not read, and that segment must exist unless Config.AllowGaps is
+// set. A torn tail is discarded. On corruption, Open returns an error that wraps ErrCorrupt, after
+// replaying the preceding records.
 func Open(cfg Config, from Pos, replay func(p Pos, kind uint8, payload []byte) error) (*Log, error) {
 	return begin(cfg, func(l *Log) error { return l.recover(from, replay) })
 }
 
-// begin has find set the writer behind the last record.
+// openLog creates a Log, calls findEnd to position the writer after the last record, and starts the
+// writer goroutine.
 func begin(cfg Config, find func(*Log) error) (*Log, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -151,10 +158,12 @@ func begin(cfg Config, find func(*Log) error) (*Log, error) {
 	return l, nil
 }
 
-// Append hands a record to the writer and returns; done gets its place after the record is on
-// stable storage, or the error. The parts are gathered into one payload and must not change before
-// done. done is called in the order of Append, on the writer's goroutine, and must not block.
-// Append blocks while Config.QueueBytes wait. After Close done is called at once with ErrClosed.
+// Append queues a record whose payload is the concatenation of the given slices. done is called
+// with the record's position once it is durable, or with an error. The slices must not be modified
+// until then. Callbacks run in Append order on the writer goroutine, and must not block.
+//
+// Append blocks while more than Config.QueueBytes are queued. After Close, it calls done
+// immediately with ErrClosed.
 func (l *Log) Append(kind uint8, payload [][]byte, done func(Pos, error)) {
 	size := 0
 	for _, p := range payload {
@@ -166,7 +175,7 @@ func (l *Log) Append(kind uint8, payload [][]byte, done func(Pos, error)) {
 	}
 }
 
-// Close writes what waits, syncs, and closes the files. Appends after it fail.
+// Close writes and syncs the queued records, and closes the files. Later calls to Append fail.
 func (l *Log) Close() error {
 	l.queue.close()
 	<-l.stopped
@@ -177,7 +186,7 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// fail records the first failure and tells the owner.
+// fail wraps err in ErrFailed. The first failure is also logged and passed to Config.OnFailure.
 func (l *Log) fail(err error) error {
 	l.failOnce.Do(func() {
 		l.cfg.Logger.Error("log failed", "dir", l.cfg.Dir, "error", err)

@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// rec is a record as a test sees it.
+// testRecord is a record together with its position.
 type rec struct {
 	pos  Pos
 	kind uint8
@@ -21,7 +21,7 @@ func config(dir string) Config {
 	return Config{FS: vfs.OS{}, Dir: dir, Identity: "test", SegmentBytes: 64 << 10}
 }
 
-// open opens a log and returns what it replayed.
+// open opens a log and returns the records that it replayed.
 func open(t testing.TB, cfg Config, from Pos) (*Log, []rec) {
 	t.Helper()
 	l, got, err := tryOpen(cfg, from)
@@ -40,7 +40,7 @@ func tryOpen(cfg Config, from Pos) (*Log, []rec, error) {
 	return l, got, err
 }
 
-// put appends one record and waits for it.
+// put appends one record and waits until it is durable.
 func put(t testing.TB, l *Log, kind uint8, parts ...[]byte) Pos {
 	t.Helper()
 	p, err := tryPut(l, kind, parts...)

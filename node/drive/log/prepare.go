@@ -7,16 +7,16 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// fillStep is how many zeros are written and synced at a time: little enough that the fdatasync of
-// another file, which may have to wait for the same journal commit, is not held up for long.
+// zeroSyncBytes is the number of zeros written between syncs. It is small so that it barely delays
+// an fdatasync of another file that waits for the same journal commit.
 const fillStep = 1 << 20
 
-// fillWrite is how many of them are written at a time. The system caches a file in pieces as large as the writes that made
-// them (ext4 since Linux 6.16), and a record costs the more CPU the larger the piece that it goes to: measured, a write and
-// fdatasync of 8 KiB takes 40 % more after writes of 1 MiB.
+// zeroWriteBytes is the number of zeros per write. The page cache uses folios as large as the
+// writes that created them (ext4 since Linux 6.16), and writing to a larger folio costs more CPU.
+// In measurements, writing and syncing 8 KiB cost 40% more after 1 MiB writes.
 const fillWrite = 64 << 10
 
-// prepared is a segment ready for use, or why there is none.
+// preparedSegment is a segment that is ready for use, or the error from preparing it.
 type prepared struct {
 	id   uint64
 	size int64
@@ -24,7 +24,7 @@ type prepared struct {
 	err  error
 }
 
-// segmentSize is the size of the segment after one of the given size.
+// nextSegmentSize returns the size of the segment that follows one of prevSize bytes.
 func (l *Log) segmentSize(before int64) int64 {
 	if before == 0 {
 		return min(firstSegmentBytes, l.cfg.SegmentBytes)
@@ -32,11 +32,12 @@ func (l *Log) segmentSize(before int64) int64 {
 	return min(before*segmentGrowth, l.cfg.SegmentBytes)
 }
 
-// prepare makes a segment in the background; its result arrives on l.next. One at a time.
+// prepareSegment creates a segment in the background and sends the result to l.next. Only one may
+// be in progress at a time.
 func (l *Log) prepare(id uint64, size int64) {
 	go func() {
 		p := prepared{id: id, size: size}
-		p.err = vfs.Patiently(func() (err error) { // nothing is in the segment yet: what failed is made anew
+		p.err = vfs.Patiently(func() (err error) { // safe to retry, because the segment holds no records yet
 			if p.file, err = l.files.reuse(id, size); p.file == nil && err == nil {
 				p.file, err = l.fill(id, size)
 			}
@@ -64,7 +65,7 @@ func (l *Log) fill(id uint64, size int64) (vfs.File, error) {
 	}
 	if err != nil {
 		f.Close()
-		_ = l.cfg.FS.Remove(path) // it holds nothing
+		_ = l.cfg.FS.Remove(path) // it holds no records
 		return nil, fmt.Errorf("log: fill segment %d: %w", id, err)
 	}
 	return f, nil

@@ -6,22 +6,22 @@ import (
 	"holdfast/internal/beat"
 )
 
-// entry is a record that waits for the writer.
+// entry is a record waiting to be written.
 type entry struct {
 	kind  uint8
 	parts [][]byte
-	size  int    // of the payload
-	sum   uint64 // of the payload
+	size  int    // payload size
+	sum   uint64 // payload checksum
 	done  func(Pos, error)
 }
 
-// queue hands entries from many goroutines to the writer, bounded in bytes.
+// queue passes entries from many goroutines to the writer. Its size is limited in bytes.
 type queue struct {
 	mu      sync.Mutex
-	room    sync.Cond // something was taken
+	room    sync.Cond // signaled when the writer takes the entries
 	wake    chan struct{}
 	entries []entry
-	spare   []entry // the slice that the writer has finished with
+	spare   []entry // the writer's previous slice, kept for reuse
 	bytes   int64
 	limit   int64
 	closed  bool
@@ -33,7 +33,7 @@ func (q *queue) init(limit int64) {
 	q.limit = limit
 }
 
-// put appends e, waiting for room; false if the queue is closed.
+// push appends e, blocking while the queue is full. It returns false if the queue is closed.
 func (q *queue) put(e entry) bool {
 	q.mu.Lock()
 	for q.bytes > q.limit && !q.closed {
@@ -50,8 +50,8 @@ func (q *queue) put(e entry) bool {
 	return true
 }
 
-// take returns all that waits; it blocks until there is something, and returns nil when the queue
-// is closed and empty. The slice is valid until the next take.
+// takeAll removes and returns all entries, blocking until there is at least one. It returns nil
+// once the queue is closed and empty. The slice is valid until the next call.
 func (q *queue) take() []entry {
 	for {
 		if all, closed := q.tryTake(); len(all) > 0 || closed {
@@ -74,7 +74,7 @@ func (q *queue) tryTake() (all []entry, closed bool) {
 	return all, false
 }
 
-// empty reports whether nothing waits.
+// isEmpty reports whether no entries are queued.
 func (q *queue) empty() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -11,18 +11,18 @@ import (
 	"holdfast/internal/touch"
 )
 
-// SegmentInfo describes a segment. Bytes is what it holds; for sealed segments found on Open it
-// is the length of the file, which may be a record more.
+// SegmentInfo describes a segment. Bytes is the size of its records. For a segment that was already
+// sealed at Open, it is the file size, which may be larger by up to one record.
 type SegmentInfo struct {
 	ID     uint64
 	Bytes  int64
 	Sealed bool
 }
 
-// Segments lists the segments in ascending order.
+// Segments returns the log's segments in ascending order.
 func (l *Log) Segments() []SegmentInfo { return l.files.list() }
 
-// Read returns the record at p, verified. The payload lies in dst if its capacity suffices.
+// Read reads and verifies the record at p. The payload is stored in dst if it has enough capacity.
 func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	s, err := l.files.acquire(p.Segment)
 	if err != nil {
@@ -54,8 +54,8 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	return h.kind, dst, nil
 }
 
-// ReadPart fills the buffers, one after the other, with the payload's bytes from off on, without
-// checking anything: for callers whose payload holds checksums of its own.
+// ReadPart fills bufs, in order, with the payload of the record at p, starting at off. It verifies
+// nothing, so it is only suitable for payloads that contain their own checksums.
 func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	s, err := l.files.acquire(p.Segment)
 	if err != nil {
@@ -83,18 +83,19 @@ func readFull(s *segment, dst []byte, off int64) error {
 	return fmt.Errorf("log: read segment %d: %w", s.id, err)
 }
 
-// RemoveBefore deletes the sealed segments below segment. Durable before it returns.
+// RemoveBefore durably deletes the sealed segments with numbers below segment.
 func (l *Log) RemoveBefore(segment uint64) error {
 	return l.remove(func(id uint64) bool { return id < segment })
 }
 
-// Remove deletes one sealed segment (Config.Gaps). Durable before it returns.
+// Remove durably deletes one sealed segment. It requires Config.AllowGaps.
 func (l *Log) Remove(segment uint64) error {
 	return l.remove(func(id uint64) bool { return id == segment })
 }
 
-// remove makes each removal durable before the next: a power cut between two of them must not leave the earlier segment
-// without the later one, which would look like damage.
+// remove deletes the sealed segments selected by pick, oldest first, and syncs after each one.
+// Otherwise a power failure could keep a segment while removing its successor, which would look
+// like corruption.
 func (l *Log) remove(pick func(uint64) bool) error {
 	for {
 		removed, err := l.files.remove(pick)
@@ -107,8 +108,8 @@ func (l *Log) remove(pick func(uint64) bool) error {
 	}
 }
 
-// Scan calls visit with each whole record of a sealed segment in order; the payload is valid during
-// the call. Damaged records are left out.
+// Scan calls visit for each intact record of a sealed segment, in order, and skips corrupt records.
+// The payload is valid only during the call.
 func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte) error) error {
 	seg, err := l.files.acquire(segment)
 	if err != nil {

@@ -12,42 +12,44 @@ import (
 const (
 	// headerLen is the length of a record's header in bytes.
 	headerLen = 40
-	// align is what records start on, so that a search for them can step by it.
+	// recordAlign is the alignment of records, which lets a search for a header step by that
+	// amount.
 	align = 8
-	// magic begins every header; "HFL1" read as little endian.
+	// magic is the first field of every header: "HFL1" in little-endian order.
 	magic = 0x314c4648
-	// MaxPayload bounds one record, in bytes: what a damaged length can make a reader allocate.
+	// MaxPayload is the maximum payload size in bytes. It also limits what a corrupt length can
+	// make a reader allocate.
 	MaxPayload = 8 << 20
 )
 
-// The forms of a record.
+// Record forms, which distinguish the caller's data from the log's own records.
 const (
-	formData = 0 // a caller's record
+	formData = 0 // a record appended by the caller
 	formHead = 1 // the first record of a segment
-	formEnd  = 2 // the last record of a segment: another one follows
-	formMark = 3 // proof that all before it was synced; the next record takes its place
+	formEnd  = 2 // the last record of a sealed segment
+	formMark = 3 // proves that all earlier records were synced; overwritten by the next record
 )
 
-// header is the fixed part of a record. See doc.go for the layout.
+// header is the fixed-size part of a record. The package comment describes its layout.
 type header struct {
 	kind     uint8
 	form     uint8
-	length   uint32 // of the payload
-	synced   uint32 // offset up to which the segment was on stable storage before this was written
+	length   uint32 // payload length
+	synced   uint32 // offset up to which the segment was durable before this batch was written
 	payload  uint64 // checksum of the payload
-	previous uint64 // sum of the record before
-	sum      uint64 // of the header itself, its place and the log's identity
+	previous uint64 // header checksum of the previous record
+	sum      uint64 // checksum of the header, its position and the log's identity
 }
 
-// size is the length of the whole record in the file.
+// size returns the size of the entire record on disk.
 func (h header) size() int64 { return RecordSize(int(h.length)) }
 
-// RecordSize is how many bytes a record with a payload of the given length takes in the log.
+// RecordSize returns the size on disk of a record with the given payload length.
 func RecordSize(payload int) int64 {
 	return int64(headerLen+payload+align-1) / align * align
 }
 
-// encode writes the header into b[:headerLen] and fills in its sum.
+// encode writes the header to b[:headerLen] and sets h.sum.
 func (h *header) encode(b []byte, seed uint64, p Pos) {
 	binary.LittleEndian.PutUint32(b[0:], magic)
 	b[4], b[5], b[6], b[7] = h.kind, h.form, 0, 0
@@ -59,8 +61,8 @@ func (h *header) encode(b []byte, seed uint64, p Pos) {
 	binary.LittleEndian.PutUint64(b[32:], h.sum)
 }
 
-// decode reads a header that stands at p. It fails if the bytes are not a header that was written
-// for this very place of this very log.
+// decodeHeader decodes the header at p. It fails unless the header was written at that exact
+// position in this log.
 func decode(b []byte, seed uint64, p Pos) (header, error) {
 	var h header
 	if len(b) < headerLen {
@@ -81,8 +83,8 @@ func decode(b []byte, seed uint64, p Pos) (header, error) {
 	return h, nil
 }
 
-// headerSum covers the place as well as the bytes, so that a record copied to another place, or
-// left over from another log, is none.
+// headerChecksum returns the checksum of a header and its position. A record that was copied to
+// another position or left by another log therefore fails verification.
 func headerSum(b []byte, seed uint64, p Pos) uint64 {
 	var in [32 + 16]byte
 	copy(in[:32], b[:32])
@@ -91,7 +93,7 @@ func headerSum(b []byte, seed uint64, p Pos) uint64 {
 	return xxh3.HashSeed(in[:], seed)
 }
 
-// payloadSum is the checksum of a payload handed over in parts.
+// payloadChecksum returns the checksum of the concatenation of parts.
 func payloadSum(parts [][]byte) uint64 {
 	for _, p := range parts {
 		touch.Reads(p)
@@ -111,8 +113,8 @@ func payloadSum(parts [][]byte) uint64 {
 
 // headInfo is the payload of a segment's first record.
 type headInfo struct {
-	version  uint32 // of the format
-	previous Pos    // where the segment before ended; zero for the first
+	version  uint32 // format version
+	previous Pos    // end of the previous segment; zero for the first segment
 }
 
 const (

@@ -8,26 +8,28 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// tornMax bounds what one unfinished write can have left behind the last acknowledged record.
+// maxTornBytes is the most that one interrupted write can leave after the last acknowledged record.
 const tornMax = max(maxBatch, MaxPayload) + 1<<20
 
-// chain is what the next record's header must refer to; unknown at the start and behind damage.
+// checksumChain holds the checksum that the next record's header must reference. It is unknown at
+// the start and after a corrupt range.
 type chain struct {
 	sum   uint64
 	known bool
 }
 
-// recovery is the state of one Open.
+// recovery holds the state of one Open call.
 type recovery struct {
 	*Log
 	ids    []uint64
 	from   Pos
 	replay func(Pos, uint8, []byte) error
 	chain  chain
-	synced int64 // offset at which the batch of the last record starts
+	synced int64 // start offset of the batch that contains the last record
 }
 
-// recover finds the segments, replays the records from from on and sets the writer behind the last.
+// recover lists the segments, replays the records starting at from, and positions the writer after
+// the last one.
 func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 	r := &recovery{Log: l, from: from, replay: replay}
 	if err := r.find(); err != nil {
@@ -52,8 +54,8 @@ func (l *Log) recover(from Pos, replay func(Pos, uint8, []byte) error) error {
 	return nil
 }
 
-// goBehind sees to it that new records come behind everything the caller has seen, the record at from
-// included, should the end of the log have been lost: it goes on in a new segment.
+// ensureAppendsAfter handles a log whose end was lost. It makes the writer start a new segment, so
+// that new records come after from and every other position that the caller has seen.
 func (r *recovery) goBehind(from Pos) {
 	w := &r.w
 	if w.seg == nil || from.IsZero() {
@@ -71,7 +73,7 @@ func (r *recovery) goBehind(from Pos) {
 	}
 }
 
-// find lists the segments and drops those that were filled ahead and never used.
+// listSegments finds the segment files and deletes trailing ones that were prepared but never used.
 func (r *recovery) find() error {
 	names, err := r.cfg.FS.ReadDir(r.cfg.Dir)
 	if err != nil {
@@ -111,8 +113,8 @@ func (r *recovery) find() error {
 	return nil
 }
 
-// unused reports whether nothing in a segment was ever acknowledged: no head, and no witness that
-// there had been one.
+// isUnused reports whether no record in a segment was ever acknowledged. That is the case if it has
+// no head record, and no other record proves that it once had one.
 func (r *recovery) unused(id uint64) (bool, error) {
 	s, done, err := r.scanner(id)
 	if err != nil {
@@ -141,23 +143,23 @@ func (r *recovery) scanner(id uint64) (*scanner, func(), error) {
 	return &scanner{file: seg.file, seed: r.seed, id: id, size: size}, func() { r.files.release(seg) }, nil
 }
 
-// start is the index of the segment in which the replay begins.
+// firstSegmentIndex returns the index in r.ids of the segment where the replay starts.
 func (r *recovery) start() (int, error) {
 	i, found := slices.BinarySearch(r.ids, r.from.Segment)
 	if r.from.IsZero() || found {
 		return i, nil
 	}
-	// The caller has seen records of a segment that is gone.
+	// The caller has seen records from a segment that no longer exists.
 	if !r.cfg.Gaps {
 		return 0, fmt.Errorf("%w: segment %d is missing", ErrDamaged, r.from.Segment)
 	}
-	if i == len(r.ids) { // new records must come behind those seen before
+	if i == len(r.ids) { // new records must come after those that the caller has seen
 		r.w.before = r.from
 	}
 	return i, nil
 }
 
-// segment checks one segment and replays it; last is the one that the writer continues.
+// replaySegment verifies and replays one segment. If last is true, the writer continues in it.
 func (r *recovery) segment(id uint64, last bool) error {
 	s, done, err := r.scanner(id)
 	if err != nil {
@@ -200,7 +202,8 @@ func (r *recovery) segment(id uint64, last bool) error {
 	}
 }
 
-// check holds a whole record against the one before.
+// checkSequence verifies that an intact record follows the previous one, and that a head record
+// appears only at the start of a segment.
 func (r *recovery) check(h header, payload []byte, p Pos) error {
 	if r.chain.known && h.previous != r.chain.sum {
 		return fmt.Errorf("%w: chain broken at %s", ErrDamaged, p)
@@ -215,8 +218,8 @@ func (r *recovery) check(h header, payload []byte, p Pos) error {
 	return err
 }
 
-// bad decides what a record that does not check out means: the end of the log, a torn tail, or
-// damage. It returns the place to go on from, or -1 at the end.
+// handleInvalidRecord determines whether an invalid record is the end of the log, a torn tail, or
+// corruption. It returns the offset at which to continue, or -1 at the end of the segment.
 func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) (int64, error) {
 	if last {
 		witness, err := s.find(off, s.size, func(h header) bool { return int64(h.synced) > off })
@@ -228,7 +231,7 @@ func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) 
 		}
 	}
 	next := off + align
-	if h.sum != 0 { // the header is whole: its payload is not searched
+	if h.sum != 0 { // the header is intact, so skip its payload
 		next = off + h.size()
 	}
 	next, err := s.find(next, s.size, func(h header) bool { return h.form != formMark || last })
@@ -250,9 +253,9 @@ func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) 
 	return next, nil
 }
 
-// tail ends the log at off: the headers that a batch which was never acknowledged left behind are
-// zeroed, so that they can never be taken for records that follow. What else lies there is no record:
-// parts of one, or of another segment.
+// truncateTail ends the log at off. It zeroes any headers left by an unacknowledged batch, so that
+// they cannot later be mistaken for new records. Other leftover bytes, such as partial records or
+// the contents of a reused segment, are harmless.
 func (r *recovery) tail(s *scanner, off int64, mark header, last bool) error {
 	if !last {
 		_, err := r.bad(s, off, header{}, last, fmt.Errorf("%w: segment %d ends early at %d", ErrDamaged, s.id, off))
@@ -314,10 +317,10 @@ func zero(s *scanner, from, to int64) error {
 	return nil
 }
 
-// resume sets the writer to go on at off of the last segment.
+// positionWriter sets the writer to continue at offset off in the last segment.
 func (r *recovery) resume(s *scanner, off int64, sealed, marked bool) {
 	seg, err := r.files.acquire(s.id)
-	if err != nil { // it is open and pinned by the scan
+	if err != nil { // cannot happen, because the scanner has the segment pinned
 		panic(err)
 	}
 	w := &r.w

@@ -9,21 +9,21 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// A log that is cut as fast as it grows would fill as many segments with zeros as it writes. Instead
-// a removed segment is set aside under another name and overwritten as a later one. That is sound
-// because a record's checksum covers the number of its segment: what is left of the old one is no
-// record in the new one, wherever it lies.
+// A log that is truncated as fast as it grows would write as many zeros as data. To avoid that, a
+// removed segment is renamed to a spare and later overwritten as a new segment. This is safe
+// because each header checksum covers the segment number, so old records are never valid in the new
+// segment.
 //
-// Only a segment whose number will never be given out again may be set aside: recovery, which drops
-// the segments that nothing was acknowledged in and gives their numbers out again, deletes them.
+// A segment may only become a spare if its number will never be reused. Recovery does reuse the
+// numbers of segments without acknowledged records, so it deletes those.
 
-// sparePrefix begins the name of a segment that is set aside.
+// sparePrefix is the file name prefix of spare segments.
 const sparePrefix = "spare-"
 
 func (f *files) sparePath(name string) string { return filepath.Join(f.dir, name) }
 
-// adoptSpare takes over what an earlier process set aside, or removes it. Where a power cut leaves a file under both
-// names of a renaming, it is a segment still: to overwrite it would be to lose that.
+// adoptSpare keeps or removes a spare left by an earlier run. A power failure during a rename can
+// leave a file under both names. It is then still a live segment, and must not be overwritten.
 func (f *files) adoptSpare(name string, size int64) error {
 	_, err := f.fs.Stat(f.sparePath(strings.TrimPrefix(name, sparePrefix) + ".log"))
 	if twice := err == nil; !twice && len(f.spares) < f.maxSpares && size == f.spareSize {
@@ -38,7 +38,8 @@ func (f *files) adoptSpare(name string, size int64) error {
 
 func isSpare(name string) bool { return strings.HasPrefix(name, sparePrefix) }
 
-// discard sets a removed segment aside, or deletes its file. The caller holds mu and syncs the directory.
+// recycleOrDelete turns a removed segment into a spare, or deletes its file. The caller must hold
+// f.mu and sync the directory.
 func (f *files) discard(s *segment) error {
 	path := f.path(s.id)
 	if len(f.spares) < f.maxSpares && s.refs == 0 {
@@ -57,7 +58,8 @@ func (f *files) discard(s *segment) error {
 	return nil
 }
 
-// reuse gives a spare the name of a new segment; nil if there is none of that size.
+// reuseSpare renames a spare to segment id and opens it. It returns nil if there is no spare of the
+// given size.
 func (f *files) reuse(id uint64, size int64) (vfs.File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestRemovedSegmentsAreUsedAgain: a log that is cut as it grows stops making files, and nothing of
-// what a segment held before comes back.
+// A log that is truncated as it grows must stop creating files, and old records must never
+// reappear.
 func TestRemovedSegmentsAreUsedAgain(t *testing.T) {
 	m := vfs.NewMem()
 	made := 0
@@ -52,8 +52,8 @@ func TestRemovedSegmentsAreUsedAgain(t *testing.T) {
 	}
 }
 
-// TestATailInAUsedSegmentIsCutLikeAnyOther: behind the last record lies what the segment held before.
-// A torn batch there is cut, however little of it arrived, and what follows is read.
+// In a reused segment, old data follows the last record. A torn batch must still be discarded,
+// however little of it was written, and later appends must be readable.
 func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 	files, last := usedSegment(t)
 	name := fmt.Sprintf("%06d.log", last.pos.Segment)
@@ -63,7 +63,7 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 	start := last.pos.Offset
 	for cut := start; cut < start+RecordSize(len(last.data)); cut += 8 {
 		torn := bytes.Clone(files[name])
-		copy(torn[cut:], random(uint64(cut), 64)) // and no mark
+		copy(torn[cut:], random(uint64(cut), 64)) // tear the record, then erase the mark
 		clear(torn[start+RecordSize(len(last.data)):][:headerLen])
 		with := map[string][]byte{}
 		for n, b := range files {
@@ -84,8 +84,8 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 	}
 }
 
-// TestADroppedSegmentIsNotUsedAgain: its number is given out once more, so what a torn first batch
-// left in it would be whole there.
+// The segment's number is reused, so the remains of a torn first batch would be valid records in
+// it.
 func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
 	m := vfs.NewMem()
 	l, _ := open(t, pagesConfig(m), Pos{})
@@ -96,8 +96,8 @@ func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
 	}
 	l.Close()
 	torn := bytes.Clone(contents(t, m)["000001.log"])
-	clear(torn[:pageBytes])                                     // of the batch only the second record arrived,
-	clear(torn[pageBytes+RecordSize(len(second)):][:headerLen]) // and no mark
+	clear(torn[:pageBytes])                                     // only the second record of the batch was written
+	clear(torn[pageBytes+RecordSize(len(second)):][:headerLen]) // the mark was not written either
 	l, got := open(t, pagesConfig(restore(t, map[string][]byte{"000001.log": torn})), Pos{})
 	if len(got) != 0 {
 		t.Fatalf("%d records of a segment without a head", len(got))
@@ -108,7 +108,8 @@ func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
 	l.Close()
 }
 
-// usedSegment is a log whose last segment was used before, and its last record.
+// writeLogWithReusedSegment returns the files of a log whose last segment is a reused one, and its
+// last record.
 func usedSegment(t *testing.T) (map[string][]byte, rec) {
 	m := vfs.NewMem()
 	l, _ := open(t, pagesConfig(m), Pos{})
@@ -124,14 +125,14 @@ func usedSegment(t *testing.T) (map[string][]byte, rec) {
 	return contents(t, m), last
 }
 
-// pagesConfig has segments of several pages.
+// multiPageConfig returns a configuration whose segments span several pages.
 func pagesConfig(fs vfs.FS) Config {
 	cfg := memConfig(fs)
 	cfg.SegmentBytes = 4 * pageBytes
 	return cfg
 }
 
-// TestAPowerCutAmongRemovalsLeavesNoGap: whichever of them it undoes, no segment stays without the one behind it.
+// Whichever removals are undone, no segment may survive without its successor.
 func TestAPowerCutAmongRemovalsLeavesNoGap(t *testing.T) {
 	for seed := range uint64(200) {
 		m := vfs.NewMem()

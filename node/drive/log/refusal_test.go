@@ -98,7 +98,7 @@ func TestContiguousLogFailsAfterOversizedRecord(t *testing.T) {
 	}
 }
 
-// A segment is prepared long before it is needed. An error from that time says nothing about now.
+// A segment is prepared long before it is needed, so an error from that time may no longer apply.
 func TestFailedPreparationIsRetriedWhenSegmentIsNeeded(t *testing.T) {
 	faulty := vfs.NewFaulty(vfs.NewMem(), nil)
 	l, _ := open(t, contiguousConfig(faulty), Pos{})

@@ -5,18 +5,19 @@ import (
 	"fmt"
 )
 
-// ErrNoTail: a log does not end where it is said to. Open finds its end.
+// ErrTailMismatch means that a log does not end at the expected Tail. Use Open to find its end.
 var ErrNoTail = errors.New("log: ends elsewhere")
 
-// Tail is the end of a log that was closed.
+// Tail identifies the end of a closed log.
 type Tail struct {
-	// At is the place of the mark behind the last record.
+	// At is the position of the mark after the last record.
 	At Pos
-	// Sum is that of the last record.
+	// Sum is the header checksum of the last record.
 	Sum uint64
 }
 
-// Tail is where the log ends, for Resume. Call it after Close; it is false if only Open can find the end.
+// Tail returns the end of the log for a later Resume. It must be called after Close, and returns
+// false if the log has to be opened with Open.
 func (l *Log) Tail() (Tail, bool) {
 	w := &l.w
 	if w.failed != nil || w.seg == nil || w.fresh || w.sealed || !w.marked {
@@ -25,8 +26,9 @@ func (l *Log) Tail() (Tail, bool) {
 	return Tail{Pos{w.seg.id, w.pos}, w.previous}, true
 }
 
-// Resume opens a log at its end, and reads nothing else of it: what the caller must know of the records it has kept beside
-// the Tail. The mark there proves that nothing was appended since. The error wraps ErrNoTail if the log ends elsewhere.
+// Resume opens a log at a known end without replaying it. The caller must have saved any state that
+// it needs along with the Tail. The mark at that position proves that nothing has been appended
+// since. If the log ends elsewhere, the error wraps ErrTailMismatch.
 func Resume(cfg Config, end Tail) (*Log, error) {
 	return begin(cfg, func(l *Log) error { return l.resumeAt(end) })
 }

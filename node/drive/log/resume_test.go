@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestResumeGoesOnAtTheEnd: it reads next to nothing, and what is appended then follows what was there.
+// Resume must read very little, and new records must follow the existing ones.
 func TestResumeGoesOnAtTheEnd(t *testing.T) {
 	slowtest.Integration(t)
 	read := 0
@@ -58,7 +58,7 @@ func TestResumeGoesOnAtTheEnd(t *testing.T) {
 	same(t, got, want)
 }
 
-// TestResumeNoticesWhatItWasNotTold: an older program may have used the log in between.
+// An older release may have modified the log in the meantime.
 func TestResumeNoticesWhatItWasNotTold(t *testing.T) {
 	for name, change := range map[string]func(l *Log){
 		"nothing":            func(*Log) {},

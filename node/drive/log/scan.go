@@ -11,21 +11,22 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// window is how much of a segment a scan reads at a time.
+// scanBufferBytes is the number of bytes that a scanner reads at a time.
 const window = 1 << 20
 
-// scanner walks over one segment.
+// scanner reads the records of one segment through a buffer.
 type scanner struct {
 	file vfs.File
 	seed uint64
 	id   uint64
-	size int64 // of the file
+	size int64 // file size
 
 	buf []byte
-	off int64 // of buf in the file
+	off int64 // file offset of buf
 }
 
-// bytes returns up to n bytes at off, fewer at the end of the file. Valid until the next call.
+// peek returns n bytes at off, or fewer at the end of the file. The result is valid until the next
+// call.
 func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	n = int(min(int64(n), s.size-off))
 	if n <= 0 {
@@ -48,8 +49,8 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[:min(n, got)], nil
 }
 
-// record reads the record at off. A damaged one is an error that wraps ErrDamaged, together with
-// the header if that much was whole.
+// readRecord reads the record at off. For a corrupt record it returns an error that wraps
+// ErrCorrupt, along with the header if that is intact.
 func (s *scanner) record(off int64) (h header, payload []byte, err error) {
 	b, err := s.bytes(off, headerLen)
 	if err != nil {
@@ -69,7 +70,8 @@ func (s *scanner) record(off int64) (h header, payload []byte, err error) {
 	return h, payload, nil
 }
 
-// find returns the first place in [off, limit) with a whole header that want accepts, or -1.
+// findHeader returns the offset of the first intact header in [off, limit) for which want returns
+// true, or -1 if there is none.
 func (s *scanner) find(off, limit int64, want func(header) bool) (int64, error) {
 	var mark [4]byte
 	binary.LittleEndian.PutUint32(mark[:], magic)
@@ -105,7 +107,7 @@ func (s *scanner) find(off, limit int64, want func(header) bool) (int64, error) 
 	return -1, nil
 }
 
-// leftover returns the end of the last whole header in [off, limit), or off.
+// lastHeaderEnd returns the end of the last intact header in [off, limit), or off if there is none.
 func (s *scanner) leftover(off, limit int64) (int64, error) {
 	end := off
 	for {

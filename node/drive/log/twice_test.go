@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestASegmentThatIsAlsoASpareIsNotOverwritten: a power cut in the middle of a renaming may leave both names.
+// A power failure during a rename can leave the file under both names.
 func TestASegmentThatIsAlsoASpareIsNotOverwritten(t *testing.T) {
 	cfg := memConfig(vfs.OS{})
 	cfg.Dir = t.TempDir()
@@ -33,7 +33,7 @@ func TestASegmentThatIsAlsoASpareIsNotOverwritten(t *testing.T) {
 	}
 	l, got := open(t, cfg, Pos{})
 	same(t, got, want)
-	write(12) // takes new segments
+	write(12) // needs new segments
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 	"io/fs"
 )
 
-// Verify reads all that is on stable storage, and checks it as Open would. Damage is an error that
-// wraps ErrDamaged. The log goes on meanwhile; what is appended or removed during the call may be
-// left out.
+// Verify reads all durable records and checks them as Open would. On corruption, it returns an
+// error that wraps ErrCorrupt. The log remains usable, and records appended or removed during the
+// call may be skipped.
 func (l *Log) Verify(ctx context.Context) error {
 	if err := l.Deleted(); err != nil {
 		return err
@@ -29,8 +29,8 @@ func (l *Log) Verify(ctx context.Context) error {
 	return nil
 }
 
-// Deleted says that the file of a segment was deleted, by an error that wraps ErrDamaged, or returns nil. What is open is read and
-// written as before, but no later start finds it.
+// CheckFilesExist returns an error that wraps ErrCorrupt if a segment file was deleted externally.
+// An open file keeps working after deletion, but its contents are gone after a restart.
 func (l *Log) Deleted() error {
 	for _, info := range l.Segments() {
 		if l.files.deleted(info.ID) {
@@ -53,8 +53,8 @@ func (f *files) deleted(id uint64) bool {
 	return f.byID[id] != nil && gone()
 }
 
-// verifySegment checks a segment and returns its last sum. Of the one that is written to, what is
-// synced is checked; a sealed one has to have its end.
+// verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
+// sealed segment must have an end record.
 func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c chain) (chain, error) {
 	seg, err := l.files.acquire(info.ID)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// filled is a log with a few sealed segments.
+// openPopulatedLog returns a log with several sealed segments.
 func filled(t *testing.T) (*Log, Config) {
 	t.Helper()
 	cfg := Config{FS: vfs.OS{}, Dir: filepath.Join(t.TempDir(), "log"), Identity: "test", SegmentBytes: 4096}
@@ -39,7 +39,7 @@ func mustAppend(t *testing.T, l *Log, n int) {
 	}
 }
 
-// TestAReaderBesideCloseGetsAnError: a scrub may verify a log while its drive is closed to be opened again.
+// A scrub may be verifying a log while its drive is closed for reopening.
 func TestAReaderBesideCloseGetsAnError(t *testing.T) {
 	l, _ := filled(t)
 	seg, err := l.files.acquire(l.Segments()[0].ID)
@@ -69,10 +69,10 @@ func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The end record of a sealed segment is the last that counts; Bytes is where it ends.
+		// Only bytes up to the end record are verified, and Bytes is where that record ends.
 		for off := int64(0); off < seg.Bytes; off += 37 {
 			flip(t, f, off)
-			// Padding behind a payload is not covered by any checksum, nor by any reader.
+			// Padding after a payload is not covered by a checksum and is never read.
 			if err := l.Verify(t.Context()); !errors.Is(err, ErrDamaged) && !isPadding(off) {
 				t.Errorf("segment %d (sealed %v), flip at %d of %d: %v", seg.ID, seg.Sealed, off, seg.Bytes, err)
 			}
@@ -87,8 +87,8 @@ func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 	}
 }
 
-// isPadding reports whether an offset is between two records: they are of 340 bytes, aligned to 344,
-// behind a head of 64.
+// isPadding reports whether an offset falls between two records. Records are 340 bytes, padded to
+// 344, and follow a 64-byte head.
 func isPadding(off int64) bool { return off >= 64 && (off-64)%344 >= 340 }
 
 func flip(t *testing.T, f *os.File, off int64) {

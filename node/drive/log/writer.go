@@ -9,36 +9,37 @@ import (
 )
 
 const (
-	// maxBatch bounds what one write and fdatasync carry, so that the first record of a burst
-	// does not wait for all of it, and so that a torn tail is short.
+	// maxBatchBytes limits the data covered by one write and fdatasync. It keeps the first record
+	// of a burst from waiting for all the others, and limits the size of a torn tail.
 	maxBatch = 4 << 20
-	// copyBelow is the length of a part under which it is copied next to its neighbours instead
-	// of taking an entry of the write vector.
+	// copyThreshold is the size below which a payload part is copied to the staging buffer instead
+	// of getting its own entry in the write vector.
 	copyBelow = 16 << 10
-	// pageBytes is the unit in which the system caches files.
+	// pageBytes is the page size of the operating system's file cache.
 	pageBytes = 4096
 )
 
-// writer is the state of the writer goroutine; nobody else touches it between Open and Close.
+// writer holds the state of the writer goroutine, which has exclusive access to it between Open and
+// Close.
 type writer struct {
-	seg       *segment // pinned; nil before the first segment is there
-	size      int64    // the segment's nominal size: no record starts behind it
-	pos       int64    // where the next record goes; all before it is synced
-	previous  uint64   // sum of the last record
-	fresh     bool     // the segment has no head yet
-	before    Pos      // where the segment before ended
-	sealed    bool     // the segment has its end record
+	seg       *segment // pinned; nil until the first segment exists
+	size      int64    // nominal segment size; no record starts beyond it
+	pos       int64    // offset of the next record; everything before it is synced
+	previous  uint64   // header checksum of the last record
+	fresh     bool     // whether the head record has yet to be written
+	before    Pos      // end of the previous segment
+	sealed    bool     // whether the end record has been written
 	preparing bool
 	marked    bool
 	failed    error
 
-	stage   []byte   // headers and small parts of a batch
-	flushed int      // how much of stage is in vec
-	vec     [][]byte // the batch as it is written
+	stage   []byte   // staging buffer for the headers and small parts of a batch
+	flushed int      // number of bytes of stage already in vec
+	vec     [][]byte // write vector of the current batch
 	places  []Pos
 }
 
-// run is the writer goroutine.
+// run is the main loop of the writer goroutine.
 func (l *Log) run() {
 	defer close(l.stopped)
 	for {
@@ -57,10 +58,10 @@ func (l *Log) run() {
 	l.finish()
 }
 
-// commit makes the first records of batch durable and returns the others.
+// commit writes and syncs as many entries of batch as fit in one write, and returns the rest.
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
-	if size := batch[0].size; size > MaxPayload { // fit never puts such a record after another
+	if size := batch[0].size; size > MaxPayload { // planBatch never places such a record after another
 		refuse(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes is over the limit of %d", size, MaxPayload)))
 		return batch[1:]
 	}
@@ -110,8 +111,8 @@ func (l *Log) reject(err error) error {
 	return err
 }
 
-// unwritten handles a failed write. Unless the log is contiguous, a full file system is not fatal:
-// the header is erased, the batch is rejected, and the next batch is written in its place.
+// handleWriteError handles a failed write. Unless the log is contiguous, a full file system is not
+// fatal: the header is erased, the batch is rejected, and the next batch overwrites it.
 func (l *Log) unwritten(batch []entry, b gathered, err error) []entry {
 	w := &l.w
 	if vfs.IsFull(err) && !l.cfg.Contiguous {
@@ -123,14 +124,14 @@ func (l *Log) unwritten(batch []entry, b gathered, err error) []entry {
 	return refuse(batch, w.failed)
 }
 
-// refused fails the entries of one gathered batch and returns the others.
+// failEncodedBatch fails the entries that were encoded in b, and returns the rest.
 func refused(batch []entry, b gathered, err error) []entry {
 	n := max(b.entries, 1)
 	refuse(batch[:n], fmt.Errorf("log: write: %w", err))
 	return batch[n:]
 }
 
-// room sees to it that the writer has a segment that takes records.
+// ensureActiveSegment switches to the next segment if there is no current one or it is sealed.
 func (l *Log) room() error {
 	w := &l.w
 	if w.seg != nil && !w.sealed {
@@ -147,7 +148,7 @@ func (l *Log) room() error {
 		l.prepare(id, l.segmentSize(w.size))
 	}
 	p := <-l.next
-	if ahead && vfs.IsFull(p.err) { // the error may be old
+	if ahead && vfs.IsFull(p.err) { // space may have been freed since the attempt
 		l.prepare(id, l.segmentSize(w.size))
 		p = <-l.next
 	}
@@ -171,7 +172,7 @@ func (l *Log) room() error {
 	return nil
 }
 
-// gathered is a batch made ready for the disk.
+// encodedBatch describes a batch that is ready to be written.
 type gathered struct {
 	entries  int
 	end      int64
@@ -179,8 +180,8 @@ type gathered struct {
 	sealed   bool
 }
 
-// gather lays the first entries of batch out in w.vec and w.places: as many as the segment and
-// maxBatch take, at least one into a fresh segment.
+// encodeBatch encodes the first entries of batch into w.vec and w.positions. It takes as many as
+// fit in the segment and in maxBatchBytes, and at least one if the segment is empty.
 func (l *Log) gather(batch []entry) gathered {
 	w := &l.w
 	b := gathered{end: w.pos, previous: w.previous}
@@ -209,8 +210,8 @@ func (l *Log) gather(batch []entry) gathered {
 	return b
 }
 
-// fit counts the entries that go into the next write, the bytes of them that are staged, and
-// whether the segment is full then.
+// planBatch returns the number of entries that fit in the next write, the staging space that they
+// need, and whether they fill the segment.
 func (w *writer) fit(batch []entry) (n, stage int, full bool) {
 	pos, empty := w.pos, w.fresh
 	if w.fresh {
@@ -238,7 +239,8 @@ func (w *writer) fit(batch []entry) (n, stage int, full bool) {
 	return n, stage, false
 }
 
-// lay puts one record at b.end. w.stage never grows here: earlier vectors point into it.
+// encodeRecord encodes one record at b.end. It must not reallocate w.stage, because the write
+// vector points into it.
 func (l *Log) lay(b *gathered, h header, parts [][]byte) {
 	w := &l.w
 	for _, p := range parts {
@@ -263,8 +265,8 @@ func (l *Log) lay(b *gathered, h header, parts [][]byte) {
 	b.previous = h.sum
 }
 
-// pad lays zeros up to the next page: the system then has no reason to read what a segment that is
-// used again holds there.
+// padToPage appends zeros up to the next page boundary, so that the kernel need not read the old
+// contents of a reused segment.
 func (w *writer) pad(end int64) {
 	n := min((end+pageBytes-1)/pageBytes*pageBytes, w.size) - end
 	if n <= 0 {
@@ -283,8 +285,9 @@ func (w *writer) flushStage() {
 	}
 }
 
-// mark leaves the witness that all so far is synced. It needs no fdatasync: it protects against
-// damage that comes later, and a later write carries it.
+// writeMark writes a mark record, which proves that all earlier records were synced. It needs no
+// fdatasync of its own, because it only helps to detect later corruption and is flushed by a later
+// sync.
 func (l *Log) mark() {
 	w := &l.w
 	if w.failed != nil || w.seg == nil || w.fresh || w.sealed || w.marked {
@@ -300,7 +303,7 @@ func (l *Log) mark() {
 	w.marked = true
 }
 
-// finish ends the writer: the mark is made durable, the segment filled ahead is dropped.
+// stopWriter writes and syncs the final mark, and removes the segment that was prepared in advance.
 func (l *Log) finish() {
 	w := &l.w
 	l.mark()
@@ -312,7 +315,7 @@ func (l *Log) finish() {
 	if w.preparing {
 		if p := <-l.next; p.err == nil {
 			p.file.Close()
-			_ = l.cfg.FS.Remove(l.files.path(p.id)) // empty; the next Open would drop it
+			_ = l.cfg.FS.Remove(l.files.path(p.id)) // on failure, the next Open removes the empty segment
 		}
 	}
 	if w.seg != nil {
