@@ -54,7 +54,7 @@ func TestABlockIsKeptFromItsSecondReadOn(t *testing.T) {
 		n, off int
 	}{{shard(2), 5, 0}, {shard(1), 4, 0}, {shard(1), 5, 1}} {
 		if c.Read(id.Drive{}, miss.s, miss.n, miss.off, dst) {
-			t.Errorf("%v: an answer to what is not here", miss)
+			t.Errorf("%v: unexpected cache hit", miss)
 		}
 	}
 	if s := c.Stats(); s != (Stats{Hits: 2, Misses: 4, Bytes: 3000}) {

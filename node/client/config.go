@@ -30,7 +30,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Pool == nil || c.Address == "" || c.Drive.IsZero() {
-		return errors.New("client: Config needs Pool, Address and Drive")
+		return errors.New("client: Config requires Pool, Address and Drive")
 	}
 	for _, d := range []struct {
 		field *time.Duration
@@ -47,7 +47,7 @@ func (c *Config) validate() error {
 		c.MaxWrites = 32
 	}
 	if c.BlockTimeout < 0 || c.CallTimeout < 0 || c.VerifyTimeout < 0 || c.MaxReads < 1 || c.MaxWrites < 1 {
-		return errors.New("client: Config has a bound below its least")
+		return errors.New("client: timeouts and limits in Config must not be negative")
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func TestDrivesAreFoundByTheirID(t *testing.T) {
 		t.Error("an unknown drive is found")
 	}
 	if _, ok := d.Drive(id.Drive{}); ok {
-		t.Error("no drive is found")
+		t.Error("the zero drive ID was found")
 	}
 	d.Add(b)
 	again := nodetest.NewDrive(id.Drive{1})

@@ -39,7 +39,7 @@ func NewRemote(cfg Config) (*Remote, error) {
 		cfg: cfg, calls: cfg.Pool.Conn(cfg.Address),
 		reads: make(chan struct{}, cfg.MaxReads), writes: make(chan struct{}, cfg.MaxWrites),
 	}
-	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "its node was not heard of yet"})
+	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "no status received from its node yet"})
 	return r, nil
 }
 
@@ -56,7 +56,7 @@ func (r *Remote) SetStatus(s node.Status) {
 // checkOnline returns an error if the drive is known to be offline, so that calls fail fast.
 func (r *Remote) admit() error {
 	if s := r.status.Load(); s.Out && r.heard.Load() {
-		return kind.New(kind.Unavailable, "client: drive %s at %s is out: %s", r.cfg.Drive, r.cfg.Address, s.Reason)
+		return kind.New(kind.Unavailable, "client: drive %s at %s is offline: %s", r.cfg.Drive, r.cfg.Address, s.Reason)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (r *Remote) request(s node.Shard) *nodepb.ShardRequest {
 func (r *Remote) spec(m *nodepb.Spec) (node.Spec, error) {
 	s, err := messages.ToSpec(m)
 	if err != nil {
-		return node.Spec{}, kind.Wrap(kind.Unavailable, err, "client: the node at %s answers what makes no sense", r.cfg.Address)
+		return node.Spec{}, kind.Wrap(kind.Unavailable, err, "client: invalid response from the node at %s", r.cfg.Address)
 	}
 	return s, nil
 }
@@ -169,7 +169,7 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	var answer nodepb.ReadAnswer
 	a := rpc.Bulk{Message: &answer, Room: func(got int) ([]byte, error) {
 		if got != len(dst) {
-			return nil, kind.New(kind.Unavailable, "client: the node at %s answers %d bytes, not %d", r.cfg.Address, got, len(dst))
+			return nil, kind.New(kind.Unavailable, "client: the node at %s returned %d bytes, want %d", r.cfg.Address, got, len(dst))
 		}
 		return dst, nil
 	}}
@@ -186,7 +186,7 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	}
 	sum = node.SumOf(dst)
 	if answer.Sum != nil && *answer.Sum != sum {
-		return 0, fmt.Errorf("client: %s: block %d was changed on its way from drive %s at %s: its checksum is another; check the memory and the network of both nodes if this happens again",
+		return 0, fmt.Errorf("client: %s: checksum mismatch in block %d received from drive %s at %s; if this recurs, check the memory and network of both nodes",
 			want.Shard, n, r.cfg.Drive, r.cfg.Address)
 	}
 	return sum, nil
@@ -198,7 +198,7 @@ func (r *Remote) enter(ctx context.Context, slots chan struct{}) error {
 	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return ended(ctx, "client: %d blocks are on their way between here and drive %s at %s", cap(slots), r.cfg.Drive, r.cfg.Address)
+		return ended(ctx, "client: waiting for one of %d block transfers in flight to drive %s at %s", cap(slots), r.cfg.Drive, r.cfg.Address)
 	}
 }
 
@@ -226,7 +226,7 @@ func Ask(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
 	r := Report{Drives: make([]node.Status, len(a.GetDrives()))}
 	for i, m := range a.GetDrives() {
 		if r.Drives[i], err = messages.ToStatus(m); err != nil {
-			return Report{}, kind.Wrap(kind.Unavailable, err, "client: a status that makes no sense")
+			return Report{}, kind.Wrap(kind.Unavailable, err, "client: invalid drive status in response")
 		}
 	}
 	if ms := a.GetClockMs(); ms != 0 {

@@ -82,7 +82,7 @@ func badgerOptions(dir string, drive id.Drive, memTable int64) badger.Options {
 func (d *Drive) openBadger(ctx context.Context) error {
 	dir := filepath.Join(d.cfg.Path, badgerName)
 	if err := d.cfg.FS.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("drive: make %s: %w", dir, err)
+		return fmt.Errorf("drive: create %s: %w", dir, err)
 	}
 	manifest := filepath.Join(dir, badger.ManifestFilename)
 	if _, err := d.cfg.FS.Stat(manifest); errors.Is(err, fs.ErrNotExist) {
@@ -122,9 +122,9 @@ func marked(dir string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("drive: read the mark of damage: %w", err)
+		return fmt.Errorf("drive: read corruption marker: %w", err)
 	}
-	return kind.New(kind.Damaged, "drive: found while it was in use: %s", strings.TrimSpace(string(why)))
+	return kind.New(kind.Damaged, "drive: database was marked as corrupt while in use: %s", strings.TrimSpace(string(why)))
 }
 
 func (d *Drive) openKV(ctx context.Context, dir string) (*kv.DB, error) {
@@ -181,7 +181,7 @@ func dropMemtables(dir string) error {
 			continue
 		}
 		if err := os.Remove(filepath.Join(dir, n.Name())); err != nil {
-			return fmt.Errorf("drive: drop memtable log: %w", err)
+			return fmt.Errorf("drive: remove memtable log: %w", err)
 		}
 	}
 	return nil
@@ -212,17 +212,17 @@ func (d *Drive) replaceBadger(ctx context.Context, dir string, cause error) (*kv
 		old = aside
 	}
 	if err := os.RemoveAll(old); err != nil {
-		return nil, fmt.Errorf("drive: clear %s: %w", old, err)
+		return nil, fmt.Errorf("drive: remove %s: %w", old, err)
 	}
 	if old == aside {
 		if err := d.cfg.FS.Rename(dir, aside); err != nil {
-			return nil, fmt.Errorf("drive: move %s aside: %w", dir, err)
+			return nil, fmt.Errorf("drive: quarantine %s: %w", dir, err)
 		}
 	}
 	d.fresh = true
 	db, err := d.openKV(ctx, dir)
 	if err != nil {
-		return nil, fmt.Errorf("drive: open a new database after %w: %w", cause, err)
+		return nil, fmt.Errorf("drive: open replacement database (the old one failed with %w): %w", cause, err)
 	}
 	return db, nil
 }

@@ -25,7 +25,7 @@ func TestAnFsyncThatFailsInsideTheDatabaseTakesTheDriveOut(t *testing.T) {
 	log := d.db.Badger().Opts().Logger
 	log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrap(fmt.Errorf("a table: %w", syscall.ENOMEM), "while"))
 	if err := d.Failed(); err != nil {
-		t.Fatalf("it is out for what is the machine's: %v", err)
+		t.Fatalf("a transient system error took the drive offline: %v", err)
 	}
 	log.Errorf("error flushing memtable to disk: %v, retrying", y.Wrapf(syscall.EIO, "while calling msync on %s", "a table"))
 	wantOut(t, d)
@@ -47,7 +47,7 @@ func TestRetriesOfTheDatabaseAreToldOnce(t *testing.T) {
 	closeDrive(t, d)
 	for _, what := range []string{"flushing memtable", "another matter"} {
 		if n := strings.Count(told.String(), what); n != 1 {
-			t.Errorf("%q was told %d times", what, n)
+			t.Errorf("%q was logged %d times", what, n)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
 	t.Parallel()
 	for _, e := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EACCES, syscall.ENOSPC, syscall.EIO} {
 		if !ofMachine(y.Wrapf(fmt.Errorf("open a table: %w", e), "While opening memtable: %s", "00001.mem")) {
-			t.Errorf("%s counts as damage", e)
+			t.Errorf("%s is treated as corruption", e)
 		}
 	}
 	for _, err := range []error{
@@ -65,7 +65,7 @@ func TestAnErrorOfTheMachineIsNoDamage(t *testing.T) {
 		kind.New(kind.Damaged, "a block cannot be read: %s", syscall.EIO.Error()),
 	} {
 		if ofMachine(err) {
-			t.Errorf("%v counts as the machine's", err)
+			t.Errorf("%v is treated as a system error", err)
 		}
 	}
 }
@@ -84,14 +84,14 @@ func TestADatabaseThatTheMachineDoesNotOpenStays(t *testing.T) {
 	check(t, os.Mkdir(registry, 0o700)) // even root cannot open a directory as a file
 	if d, err := Open(t.Context(), cfg); err == nil {
 		_ = d.Close()
-		t.Fatal("it was opened")
+		t.Fatal("Open succeeded, want an error")
 	}
 	check(t, os.Remove(registry))
 	check(t, os.Rename(registry+".kept", registry))
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	if d.Fresh() {
-		t.Error("the database was begun anew")
+		t.Error("the database was replaced")
 	}
 	wantShard(t, d, s, content(s, 1))
 }

@@ -50,14 +50,14 @@ func TestDeviceErrorsTakeTheDriveOut(t *testing.T) {
 	for _, e := range deviceErrors {
 		d, err := read(e)
 		if !kind.Is(err, kind.Unavailable) || d.Failed() == nil {
-			t.Errorf("%v: the read answers %v, the drive is out for %v", e, err, d.Failed())
+			t.Errorf("%v: read error = %v, drive failure = %v", e, err, d.Failed())
 		}
 		_ = d.Close()
 	}
 	for _, e := range processErrors {
 		d, err := read(e)
 		if err == nil || d.Failed() != nil {
-			t.Errorf("%v: the read answers %v, the drive is out for %v", e, err, d.Failed())
+			t.Errorf("%v: read error = %v, drive failure = %v", e, err, d.Failed())
 		}
 		closeDrive(t, d)
 	}
@@ -68,10 +68,10 @@ func TestDeviceErrorsHideInNoJoin(t *testing.T) {
 	t.Parallel()
 	err := fmt.Errorf("close: %w", errors.Join(syscall.EINVAL, &fs.PathError{Op: "write", Path: "x", Err: syscall.ENODATA}))
 	if !Broken(err) {
-		t.Errorf("%v is not the device's", err)
+		t.Errorf("%v is not treated as a device error", err)
 	}
 	if Broken(errors.New("no data available")) {
-		t.Error("an error without a number is the device's")
+		t.Error("an error without an errno is treated as a device error")
 	}
 }
 
@@ -85,12 +85,12 @@ func TestDatabaseTellsDeviceErrorsAsText(t *testing.T) {
 	}
 	for _, e := range deviceErrors {
 		if told(e) == nil {
-			t.Errorf("%v does not take the drive out", e)
+			t.Errorf("%v did not take the drive offline", e)
 		}
 	}
 	for _, e := range processErrors {
 		if err := told(e); err != nil {
-			t.Errorf("%v takes the drive out: %v", e, err)
+			t.Errorf("%v took the drive offline: %v", e, err)
 		}
 	}
 }

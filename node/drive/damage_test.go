@@ -76,14 +76,14 @@ func TestEveryFlippedByteOfAShardIsFound(t *testing.T) {
 			for at := from; at < to; at++ {
 				flip(t, f, at)
 				if err := d.Verify(context.Background(), s.Shard, nil); !kind.Is(err, kind.Damaged) {
-					t.Fatalf("byte %d: Verify says %v", at-from, err)
+					t.Fatalf("byte %d: Verify returned %v", at-from, err)
 				}
 				got, err := tryRead(d, s)
 				switch {
 				case kind.Is(err, kind.Damaged):
 					seenByRead++
 				case err != nil || string(got) != string(data):
-					t.Fatalf("byte %d: ReadBlock says %v, or wrong bytes", at-from, err)
+					t.Fatalf("byte %d: ReadBlock returned corrupt data or an unexpected error: %v", at-from, err)
 				}
 				flip(t, f, at)
 			}
@@ -127,7 +127,7 @@ func TestStaleSwappedAndForeignBlocksAreDamage(t *testing.T) {
 		other := a
 		other.Length--
 		if _, err := d.ReadBlock(context.Background(), other, 0, 0, make([]byte, 10)); !kind.Is(err, kind.Damaged) {
-			t.Errorf("length %d: a shard of another geometry was read: %v", length, err)
+			t.Errorf("length %d: read with the wrong geometry returned %v", length, err)
 		}
 		if err := d.Delete(context.Background(), []node.Shard{a.Shard, b.Shard}); err != nil {
 			t.Fatal(err)
@@ -143,7 +143,7 @@ func TestReadsOutOfRangeAreRefused(t *testing.T) {
 	put(t, d, s, content(s, 1))
 	for _, c := range []struct{ n, off, len int }{{-1, 0, 1}, {3, 0, 1}, {0, -1, 1}, {0, 1000, 1}, {2, 400, 200}, {2, 0, 501}} {
 		if _, err := d.ReadBlock(context.Background(), s, c.n, c.off, make([]byte, c.len)); err == nil {
-			t.Errorf("read %+v of 3 blocks", c)
+			t.Errorf("out-of-range read %+v succeeded on a shard of 3 blocks", c)
 		}
 	}
 	dst := make([]byte, 100)
@@ -331,7 +331,7 @@ func TestADamagedDatabaseNeverGivesWrongShards(t *testing.T) {
 		}
 	}
 	if replaced == 0 {
-		t.Error("no damage made a new database necessary")
+		t.Error("no corruption caused the database to be replaced")
 	}
 }
 
@@ -367,7 +367,7 @@ func TestDamageInTheShardLogCostsOnlyTheShardsInIt(t *testing.T) {
 	wantNone(t, after, all[4])
 	wantAll(t, after, append(all[:4:4], all[5:]...))
 	if !after.LostShards() {
-		t.Error("the drive does not say that it has lost a shard")
+		t.Error("the drive does not report lost shards")
 	}
 	put(t, after, all[4], content(all[4], 1))
 	wantAll(t, after, all)
@@ -383,7 +383,7 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	closeDrive(t, d)
 	d = open(t, d.cfg)
 	if d.LostShards() {
-		t.Fatal("a drive that is whole says that it has lost shards")
+		t.Fatal("an intact drive reports lost shards")
 	}
 	closeDrive(t, d)
 	if err := os.Remove(path); err != nil {
@@ -392,7 +392,7 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	for range 2 { // the node may restart before the shard is rebuilt
 		d = open(t, d.cfg)
 		if !d.LostShards() {
-			t.Error("a file of the shard log is gone, and the drive does not say so")
+			t.Error("the drive does not report lost shards although a log file is missing")
 		}
 		closeDrive(t, d)
 	}
@@ -403,7 +403,7 @@ func TestFilesOfTheShardLogThatAreGoneAreNoticed(t *testing.T) {
 	d = open(t, d.cfg)
 	defer closeDrive(t, d)
 	if d.LostShards() {
-		t.Error("the shard is back, and the drive still says that it has lost some")
+		t.Error("the drive still reports lost shards after the repair")
 	}
 	wantAll(t, d, []node.Spec{lost})
 }

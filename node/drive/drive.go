@@ -29,7 +29,7 @@ var (
 	// ErrWrongCluster means that the drive belongs to a different cluster.
 	ErrForeign = errors.New("drive: belongs to another cluster")
 	// ErrFormat means that the drive was written by a newer release.
-	ErrFormat = errors.New("drive: format is newer than this program")
+	ErrFormat = errors.New("drive: format is newer than this program supports")
 	// ErrLocked means that another process is using the drive.
 	ErrLocked = errors.New("drive: in use by another process")
 	// ErrNotFormatted means that the directory is not a drive. With Config.Create, it means that
@@ -106,7 +106,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Path == "" {
-		return errors.New("drive: Config needs Path")
+		return errors.New("drive: Config requires Path")
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS{}
@@ -115,13 +115,13 @@ func (c *Config) validate() error {
 		c.BlobBytes = defaultBlobBytes
 	}
 	if c.BlobBytes < 1 || c.BlobBytes > maxBlobBytes {
-		return fmt.Errorf("drive: BlobBytes of %d", c.BlobBytes)
+		return fmt.Errorf("drive: BlobBytes %d is out of range", c.BlobBytes)
 	}
 	if c.MemTableBytes == 0 {
 		c.MemTableBytes = defaultMemTable
 	}
 	if c.MemTableBytes < minMemTable {
-		return fmt.Errorf("drive: MemTableBytes of %d", c.MemTableBytes)
+		return fmt.Errorf("drive: MemTableBytes %d is too small", c.MemTableBytes)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -221,7 +221,7 @@ func attempt(ctx context.Context, cfg Config) (*Drive, error) {
 func (d *Drive) open(ctx context.Context) error {
 	if d.cfg.Create {
 		if err := d.cfg.FS.MkdirAll(d.cfg.Path, 0o700); err != nil {
-			return fmt.Errorf("drive: make %s: %w", d.cfg.Path, err)
+			return fmt.Errorf("drive: create %s: %w", d.cfg.Path, err)
 		}
 	}
 	if err := d.takeLock(); err != nil {
@@ -285,7 +285,7 @@ func (d *Drive) takeClean() error {
 		err = d.cfg.FS.SyncDir(d.cfg.Path)
 	}
 	if err != nil {
-		return fmt.Errorf("drive: remove the mark of a clean stop of %s: %w", d.cfg.Path, err)
+		return fmt.Errorf("drive: remove clean shutdown marker in %s: %w", d.cfg.Path, err)
 	}
 	d.clean = true
 	d.before = decodeRest(b)
@@ -319,7 +319,7 @@ func (d *Drive) OpenRaftLog(replay func(p log.Pos, kind uint8, payload []byte) e
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	if d.raft != nil {
-		return nil, errors.New("drive: raft log is open already")
+		return nil, errors.New("drive: raft log is already open")
 	}
 	l, err := log.Open(d.raftConfig(), log.Pos{}, replay)
 	if err != nil {
@@ -344,15 +344,15 @@ func (d *Drive) ResetRaftLog() error {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
 	if d.raft != nil {
-		return errors.New("drive: raft log is open")
+		return errors.New("drive: cannot reset the raft log while it is open")
 	}
 	dir := filepath.Join(d.cfg.Path, raftName)
 	aside := dir + quarantineSuffix
 	if err := os.RemoveAll(aside); err != nil {
-		return fmt.Errorf("drive: clear %s: %w", aside, err)
+		return fmt.Errorf("drive: remove %s: %w", aside, err)
 	}
 	if err := d.cfg.FS.Rename(dir, aside); err != nil {
-		return fmt.Errorf("drive: move raft log aside: %w", err)
+		return fmt.Errorf("drive: quarantine raft log: %w", err)
 	}
 	if err := d.cfg.FS.SyncDir(d.cfg.Path); err != nil {
 		return d.fail(fmt.Errorf("drive: sync %s: %w", d.cfg.Path, err))

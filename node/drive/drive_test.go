@@ -144,7 +144,7 @@ func TestShardsReadBackAtOnceAndAfterReopen(t *testing.T) {
 	closeDrive(t, d)
 	d = open(t, cfg)
 	if !d.Clean() {
-		t.Error("a clean stop was not noticed")
+		t.Error("the clean shutdown was not detected")
 	}
 	for i, size := range sizes {
 		s := spec(i, 65536, size)

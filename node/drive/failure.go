@@ -77,15 +77,15 @@ func (d *Drive) hung() error {
 	hangs := took >= d.cfg.hungAfter
 	if d.hangs.Swap(hangs) != hangs {
 		if hangs {
-			d.log.Error("a disk does not respond; check it, and replace it if it does not recover", "for", took.Round(time.Second).String())
+			d.log.Error("disk is not responding; check it, and replace it if it does not recover", "for", took.Round(time.Second).String())
 		} else {
-			d.log.Info("the disk responds again")
+			d.log.Info("disk is responding again")
 		}
 	}
 	if !hangs {
 		return nil
 	}
-	return kind.New(kind.Unavailable, "the disk hangs: it owes an answer for %s", took.Round(time.Second))
+	return kind.New(kind.Unavailable, "the disk has not responded for %s", took.Round(time.Second))
 }
 
 // beginOp registers an operation, or returns an error if the drive is offline or closed. On
@@ -108,7 +108,7 @@ func (d *Drive) leave() { d.underway.Done() }
 // checkOnline returns a kind.Unavailable error if the drive is offline.
 func (d *Drive) admit() error {
 	if err := d.Failed(); err != nil {
-		return kind.Wrap(kind.Unavailable, err, "drive %s is out", d.ID())
+		return kind.Wrap(kind.Unavailable, err, "drive %s is offline", d.ID())
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (d *Drive) answer(err error) error {
 	switch {
 	case errors.As(err, &syncErr) || Broken(err):
 		d.Fail(err)
-		return kind.Wrap(kind.Unavailable, err, "drive %s is out", d.ID())
+		return kind.Wrap(kind.Unavailable, err, "drive %s is offline", d.ID())
 	case errors.Is(err, shard.ErrDamaged) || errors.Is(err, log.ErrDamaged):
 		return kind.Wrap(kind.Damaged, err, "drive %s", d.ID())
 	case vfs.IsFull(err):

@@ -71,7 +71,7 @@ func TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged(t *testing.T) {
 			cfg.FS = vfs.OS{}
 			d = reopen(t, cfg)
 			if d.Clean() {
-				t.Error("a drive that went out was called clean")
+				t.Error("a failed drive reports a clean shutdown")
 			}
 			for _, s := range holds {
 				wantShard(t, d, s, content(s, 1))
@@ -97,7 +97,7 @@ func wantOut(t *testing.T, d *Drive) {
 		d.Verify(ctx, s.Shard, nil), d.Delete(ctx, []node.Shard{s.Shard}),
 	} {
 		if !kind.Is(err, kind.Unavailable) {
-			t.Errorf("a drive that is out answers %v", err)
+			t.Errorf("offline drive returned %v, want kind.Unavailable", err)
 		}
 	}
 	if s := d.Status(); !s.Out || s.Reason == "" {
@@ -273,7 +273,7 @@ func TestADriveNearItsReserveDoesNotComeAndGo(t *testing.T) {
 		fs.Decide(func(vfs.Call) vfs.Fault { return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: c.free}} })
 		d.space.forget()
 		if got := d.Status().ReadOnly; got != c.readOnly || d.ReadOnly() != got {
-			t.Errorf("with %d bytes free it is read-only: %t", c.free, got)
+			t.Errorf("with %d bytes free, ReadOnly = %t", c.free, got)
 		}
 	}
 }
@@ -328,7 +328,7 @@ func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
 	until := func(out bool) {
 		for end := time.Now().Add(10 * time.Second); d.Status().Out != out; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
-				t.Errorf("after 10 s the drive is not out, or is it still: %+v", d.Status())
+				t.Errorf("the offline state did not change within 10s: %+v", d.Status())
 				return
 			}
 		}
@@ -336,7 +336,7 @@ func TestADriveIsOutWhileItsDiskHangs(t *testing.T) {
 	until(true)
 	close(hold)
 	if err := <-put; err != nil {
-		t.Errorf("what was asked of the drive meanwhile: %v", err)
+		t.Errorf("put during the hang: %v", err)
 	}
 	until(false)
 	wantShard(t, d, s, content(s, 1))

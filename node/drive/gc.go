@@ -70,7 +70,7 @@ func (c *collector) run(ctx context.Context) {
 		case <-c.kick:
 		}
 		if err := c.d.shortenReplay(); err != nil {
-			c.d.log.Warn("pushing the index into Badger's tables failed", "error", c.d.answer(err))
+			c.d.log.Warn("failed to flush the shard index to Badger's tables", "error", c.d.answer(err))
 		}
 		for ctx.Err() == nil {
 			again, err := c.d.collect(ctx)
@@ -178,7 +178,7 @@ func (d *Drive) collectSegment(ctx context.Context, c candidate) error {
 	}
 	if left := d.index.Figures()[c.ID].Shards; left > 0 {
 		d.gc.damaged[c.ID] = left
-		d.log.Warn("segment of the shard log is kept for records that are damaged", "segment", c.ID, "bytes", left)
+		d.log.Warn("keeping shard log segment because it contains corrupt records", "segment", c.ID, "bytes", left)
 		return nil
 	}
 	if err := d.shard.Remove(c.ID); err != nil {

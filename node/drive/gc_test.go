@@ -114,7 +114,7 @@ func TestADeletionOutlivesItsSegmentWhileTheShardsRecordIsThere(t *testing.T) {
 	first := d.shard.Segments()[0].ID
 	collectAll(t, d)
 	if s := d.shard.Segments(); s[0].ID != first || len(s) > 3 {
-		t.Fatalf("segments left: %v; the first should be, those of junk not", s)
+		t.Fatalf("remaining segments: %v; want the first kept and the junk segments removed", s)
 	}
 	d = crash(t, d, func(path string) bool { return !strings.HasPrefix(path, "/badger/") })
 	defer closeDrive(t, d)
@@ -376,7 +376,7 @@ func TestTheReplayIsKeptShort(t *testing.T) {
 	}
 	want := d.index.Applied()
 	if !d.gc.tables.held(d).Less(want) {
-		t.Fatal("the tables hold the index before they were asked to")
+		t.Fatal("the index was flushed too early")
 	}
 	d.gc.written.Add(maxReplay)
 	if err := d.shortenReplay(); err != nil {

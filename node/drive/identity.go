@@ -48,23 +48,23 @@ func ReadIdentity(fsys vfs.FS, path string) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: %s", ErrNotFormatted, path)
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("drive: read %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: read %s in %s: %w", identityName, path, err)
 	}
 	var f identityFile
 	if err := json.Unmarshal(b, &f); err != nil {
-		return Identity{}, fmt.Errorf("drive: %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: parse %s in %s: %w", identityName, path, err)
 	}
 	if f.Format < 1 || f.Format > FormatVersion {
-		return Identity{}, fmt.Errorf("%w: %s has format %d, this program knows up to %d",
+		return Identity{}, fmt.Errorf("%w: %s has format %d, but the highest supported format is %d",
 			ErrFormat, path, f.Format, FormatVersion)
 	}
 	cluster, err := id.Parse[id.Cluster](f.Cluster)
 	if err != nil {
-		return Identity{}, fmt.Errorf("drive: cluster ID in %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: invalid cluster ID in %s of %s: %w", identityName, path, err)
 	}
 	drive, err := id.Parse[id.Drive](f.Drive)
 	if err != nil {
-		return Identity{}, fmt.Errorf("drive: drive ID in %s of %s: %w", identityName, path, err)
+		return Identity{}, fmt.Errorf("drive: invalid drive ID in %s of %s: %w", identityName, path, err)
 	}
 	return Identity{Format: f.Format, Cluster: cluster, Drive: drive, Created: f.Created, Mark: f.Mark}, nil
 }
@@ -80,7 +80,7 @@ func (d *Drive) identify() error {
 		return err
 	}
 	if !d.cfg.Cluster.IsZero() && got.Cluster != d.cfg.Cluster {
-		return fmt.Errorf("%w: %s is of cluster %s", ErrForeign, d.cfg.Path, got.Cluster)
+		return fmt.Errorf("%w: %s is part of cluster %s", ErrForeign, d.cfg.Path, got.Cluster)
 	}
 	d.identity = got
 	return nil

@@ -40,7 +40,7 @@ func (s *space) left() string {
 	defer s.mu.Unlock()
 	text := quantity.Text(max(0, s.last.Free-s.taken)) + " free"
 	if s.inodes > 0 {
-		text += fmt.Sprintf(" by the number of free inodes (%d)", s.inodes)
+		text += fmt.Sprintf(" (limited by %d free inodes)", s.inodes)
 	}
 	return text
 }

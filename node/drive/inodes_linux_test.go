@@ -29,7 +29,7 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=3000,size=1g"); err != nil {
-		t.Skip("no file system in memory:", err)
+		t.Skip("cannot mount tmpfs:", err)
 	}
 	t.Cleanup(func() { check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	cfg := config(filepath.Join(dir, "drive"))
@@ -59,10 +59,10 @@ func TestAFileSystemWithoutInodesIsFull(t *testing.T) {
 	leave(300)
 	_ = d.tableRoom()
 	if !d.OutOfRoom() {
-		t.Errorf("with 300 inodes it goes on: %v", d.Failed())
+		t.Errorf("the drive is not out of space with 300 free inodes: %v", d.Failed())
 	}
 	if err := Room(d.cfg); !kind.Is(err, kind.Full) {
-		t.Errorf("with 300 inodes it has room: %v", err)
+		t.Errorf("CheckSpace with 300 free inodes = %v, want kind.Full", err)
 	}
 	for n := range files {
 		check(t, os.Remove(filepath.Join(dir, fmt.Sprint(n))))
@@ -87,7 +87,7 @@ func inNamespace(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case err != nil && len(out) == 0:
-		t.Skip("no namespace here:", err)
+		t.Skip("cannot create a namespace:", err)
 	case err != nil:
 		t.Errorf("%v\n%s", err, out)
 	case strings.Contains(string(out), "--- SKIP"):

@@ -47,7 +47,7 @@ func (l *landing) await(ctx context.Context, shards []node.Shard) error {
 		select {
 		case <-landed:
 		case <-ctx.Done():
-			return kind.Wrap(kind.Timeout, ctx.Err(), "drive: waiting for shards that are being committed")
+			return kind.Wrap(kind.Timeout, ctx.Err(), "drive: waiting for pending shard commits")
 		}
 	}
 }

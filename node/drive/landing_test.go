@@ -70,7 +70,7 @@ func TestAShardThatIsDeletedWhileItIsCommittedStaysAway(t *testing.T) {
 		}
 		close(h.open)
 		if err := <-committed; !kind.Is(err, kind.Timeout) && !kind.Is(err, kind.Canceled) {
-			t.Errorf("commit that was given up: %v", err)
+			t.Errorf("canceled commit: %v", err)
 		}
 		if err := <-deleted; err != nil {
 			t.Error(err)

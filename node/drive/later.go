@@ -72,7 +72,7 @@ func (d *Drive) verifyStored(ctx context.Context) {
 	case kind.Is(err, kind.Damaged):
 		d.db.Report(err)
 	default:
-		d.log.Warn("could not verify the metadata after the start; the next scrub does it", "error", d.answer(err))
+		d.log.Warn("failed to verify metadata after startup; the next scrub will verify it", "error", d.answer(err))
 	}
 }
 
@@ -92,6 +92,6 @@ func (d *Drive) sweepBlobs(ctx context.Context) {
 	case err == nil:
 		d.later.owed.Store(false)
 	case ctx.Err() == nil:
-		d.log.Warn("could not remove files of unfinished uploads; the next start tries again", "error", d.answer(err))
+		d.log.Warn("failed to remove files of unfinished uploads; will retry at the next start", "error", d.answer(err))
 	}
 }

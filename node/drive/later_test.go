@@ -64,10 +64,10 @@ func TestOpenLeavesTablesUnread(t *testing.T) {
 	select {
 	case err := <-told:
 		if !kind.Is(err, kind.Damaged) || d.KV().Damage() == nil {
-			t.Errorf("it was told of %v, and the database says %v", err, d.KV().Damage())
+			t.Errorf("reported error = %v, database error = %v", err, d.KV().Damage())
 		}
 	case <-time.After(aMinute):
-		t.Error("nobody found the damage")
+		t.Error("the corruption was not detected")
 	}
 	closeDrive(t, d)
 	if d = open(t, cfg); !d.Fresh() {

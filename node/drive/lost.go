@@ -30,7 +30,7 @@ func (d *Drive) FoundShards() {
 		return
 	}
 	if err := d.writeFile(lostName, []byte(d.damagedTo.String())); err != nil {
-		d.log.Warn("could not note that lost shards were found; after the next start they are searched for once more", "error", d.answer(err))
+		d.log.Warn("failed to record that the scrub for lost shards finished; it will be repeated after the next start", "error", d.answer(err))
 	}
 }
 
@@ -59,6 +59,6 @@ func (d *Drive) noteLoss() {
 		return
 	}
 	if err := d.writeFile(lostName, nil); err != nil {
-		d.Fail(fmt.Errorf("drive: note that shards were lost: %w", err))
+		d.Fail(fmt.Errorf("drive: record shard loss: %w", err))
 	}
 }

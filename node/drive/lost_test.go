@@ -31,18 +31,18 @@ func TestALossIsKnownUntilItsShardsAreFound(t *testing.T) {
 	for range 2 {
 		closeDrive(t, d)
 		if d = open(t, d.cfg); !d.LostShards() {
-			t.Fatal("after a restart, the drive has forgotten that it has lost a shard")
+			t.Fatal("the shard loss was not reported after a restart")
 		}
 	}
 	d.FoundShards()
 	if d.LostShards() {
-		t.Error("they were found, and are still called lost")
+		t.Error("lost shards are still reported after ClearLostShards")
 	}
 	closeDrive(t, d)
 	d = open(t, d.cfg)
 	defer closeDrive(t, d)
 	if d.LostShards() {
-		t.Error("they were found, and are lost again after a restart")
+		t.Error("lost shards are reported again after a restart")
 	}
 }
 
@@ -69,7 +69,7 @@ func TestALostEndOfTheShardLogIsNoticed(t *testing.T) {
 		f.Close()
 		d = open(t, d.cfg)
 		if !d.LostShards() {
-			t.Errorf("the last %d records of the log are gone, and the drive does not say so", gone)
+			t.Errorf("the loss of the last %d log records was not reported", gone)
 		}
 		again := spec(100, 4096, 3000)
 		put(t, d, again, content(again, 1))

@@ -103,7 +103,7 @@ func crash(t testing.TB, d *Drive, with func(path string) bool) *Drive {
 	closeDrive(t, d)
 	after := open(t, cfg)
 	if after.Clean() {
-		t.Fatal("a crash was taken for a clean stop")
+		t.Fatal("a crash was reported as a clean shutdown")
 	}
 	return after
 }
@@ -167,7 +167,7 @@ func (m *model) reopen(*rapid.T) {
 	closeDrive(m.t, m.d)
 	m.d = open(m.t, m.d.cfg)
 	if !m.d.Clean() {
-		m.t.Fatal("a clean stop was not noticed")
+		m.t.Fatal("the clean shutdown was not detected")
 	}
 	m.all()
 }

@@ -92,10 +92,10 @@ func newLoop(t *testing.T) *loop {
 	}
 	image.Close()
 	if out, err := exec.Command("mkfs.ext4", "-q", "-F", f.image).CombinedOutput(); err != nil {
-		t.Skipf("no ext4 to be made here: power cuts are not tested: %v %s", err, out)
+		t.Skipf("cannot create an ext4 file system; power cuts are not tested: %v %s", err, out)
 	}
 	if out, err := exec.Command("mount", "-o", "loop", f.image, f.dir).CombinedOutput(); err != nil {
-		t.Skipf("no loop mounts here: power cuts are not tested: %v %s", err, out)
+		t.Skipf("cannot mount a loop device; power cuts are not tested: %v %s", err, out)
 	}
 	f.unmount(t)
 	return f
@@ -126,7 +126,7 @@ func (f *loop) cut(t *testing.T) {
 	flag := uint32(noLogFlush)
 	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, dir.Fd(), ext4Shutdown, uintptr(unsafe.Pointer(&flag)))
 	if errno != 0 {
-		t.Skipf("no shutdown of ext4 here: power cuts are not tested: %v", errno)
+		t.Skipf("cannot shut down ext4; power cuts are not tested: %v", errno)
 	}
 }
 

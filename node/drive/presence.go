@@ -92,18 +92,18 @@ func (d *Drive) displaced() error {
 	case ofProcess(err):
 		return nil
 	case err != nil:
-		return fmt.Errorf("the identity of the drive cannot be read any more: %w", err)
+		return fmt.Errorf("the drive's identity file is no longer readable: %w", err)
 	case got.Drive != d.identity.Drive || got.Cluster != d.identity.Cluster:
-		return fmt.Errorf("%s holds another drive now (%s of cluster %s)", d.cfg.Path, got.Drive, got.Cluster)
+		return fmt.Errorf("%s now holds a different drive (%s in cluster %s)", d.cfg.Path, got.Drive, got.Cluster)
 	}
 	info, err := d.cfg.FS.Stat(d.cfg.Path)
 	if err == nil && deviceOf(info) != d.presence.device {
-		return fmt.Errorf("%s is on another file system now: it was unmounted, or another one was mounted over it", d.cfg.Path)
+		return fmt.Errorf("%s is now on a different file system: it was unmounted, or another file system was mounted over it", d.cfg.Path)
 	}
 	// A manually deleted lock file is harmless as long as no other process has created a new one.
 	lock, err := d.cfg.FS.Stat(filepath.Join(d.cfg.Path, lockName))
 	if err == nil && os.SameFile(d.presence.lock, d.presence.lock) && !os.SameFile(d.presence.lock, lock) {
-		return fmt.Errorf("%s was replaced by a copy, or another process uses it", d.cfg.Path)
+		return fmt.Errorf("%s was replaced by a copy, or another process is using it", d.cfg.Path)
 	}
 	return nil
 }

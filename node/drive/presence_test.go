@@ -61,7 +61,7 @@ func TestDisplacedDriveGoesOut(t *testing.T) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Mkdir(path, 0o700))
 		}},
-		{"another drive", "holds another drive", func(t *testing.T, path string, _ *moved) {
+		{"another drive", "holds a different drive", func(t *testing.T, path string, _ *moved) {
 			closeDrive(t, open(t, config(path+".other")))
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.Rename(path+".other", path))
@@ -70,10 +70,10 @@ func TestDisplacedDriveGoesOut(t *testing.T) {
 			check(t, os.Rename(path, path+".old"))
 			check(t, os.CopyFS(path, os.DirFS(path+".old")))
 		}},
-		{"no JSON", "cannot be read", func(t *testing.T, path string, _ *moved) {
+		{"no JSON", "no longer readable", func(t *testing.T, path string, _ *moved) {
 			check(t, os.WriteFile(filepath.Join(path, identityName), []byte("{"), 0o600))
 		}},
-		{"another file system", "another file system", func(_ *testing.T, _ string, m *moved) { m.now.Store(true) }},
+		{"another file system", "different file system", func(_ *testing.T, _ string, m *moved) { m.now.Store(true) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(vfstest.MemoryDir(t), "drive")
@@ -83,7 +83,7 @@ func TestDisplacedDriveGoesOut(t *testing.T) {
 			s := spec(1, 4096, 1000)
 			put(t, d, s, content(s, 1))
 			if d.checkPresence(); d.Failed() != nil {
-				t.Fatalf("a drive in its place: %v", d.Failed())
+				t.Fatalf("an untouched drive failed: %v", d.Failed())
 			}
 			c.displace(t, path, m)
 			d.checkPresence()
@@ -122,7 +122,7 @@ func TestDeletedDriveIsNoticedUnasked(t *testing.T) {
 	select {
 	case <-d.wentOut:
 	case <-time.After(10 * presentEvery):
-		t.Error("the drive is not out")
+		t.Error("the drive is still online")
 	}
 }
 
@@ -147,10 +147,10 @@ func TestDeletedRaftLogIsDamage(t *testing.T) {
 	select {
 	case err := <-told:
 		if !kind.Is(err, kind.Damaged) {
-			t.Errorf("told of %v", err)
+			t.Errorf("reported error: %v", err)
 		}
 	case <-time.After(10 * presentEvery):
-		t.Error("nobody hears of it")
+		t.Error("the deletion was not reported")
 	}
 	if err := d.VerifyRaftLog(t.Context()); !kind.Is(err, kind.Damaged) {
 		t.Errorf("verified: %v", err)

@@ -44,7 +44,7 @@ func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error)
 			return op, err
 		}
 		if h.Blob == 0 && len(payload) != loggedSize(h.Spec) || h.Blob != 0 && len(payload) != shard.HeaderLen {
-			return op, fmt.Errorf("%w: record of %d bytes for %s", shard.ErrDamaged, len(payload), h.Shard)
+			return op, fmt.Errorf("%w: invalid record size %d for %s", shard.ErrDamaged, len(payload), h.Shard)
 		}
 		op.Shard = h
 		if !h.Origin.IsZero() {
@@ -53,7 +53,7 @@ func decodeRecord(p log.Pos, recordKind uint8, payload []byte) (index.Op, error)
 		return op, nil
 	case kindDelete:
 		if len(payload)%deletionLen != 0 {
-			return op, fmt.Errorf("%w: deletions of %d bytes", shard.ErrDamaged, len(payload))
+			return op, fmt.Errorf("%w: invalid deletion record size %d", shard.ErrDamaged, len(payload))
 		}
 		op.Kind = index.Delete
 		op.Deleted = decodeDeletions(p, payload)

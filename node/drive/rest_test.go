@@ -60,7 +60,7 @@ func TestSummaryIsBelievedAfterACleanStopAlone(t *testing.T) {
 			t.Errorf("after %s the summary is %q, want %q", name, got, row.want)
 		}
 		if shown(d) != "" {
-			t.Errorf("after %s the summary is shown twice", name)
+			t.Errorf("after %s the summary is returned twice", name)
 		}
 		closeDrive(t, d)
 	}
@@ -94,7 +94,7 @@ func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 		t.Error("the log was not resumed")
 	}
 	if err := <-told; !kind.Is(err, kind.Damaged) {
-		t.Errorf("told of %v", err)
+		t.Errorf("reported error: %v", err)
 	}
 	d.KeepRaftSummary([]byte("all is well"))
 	closeDrive(t, d)

@@ -92,7 +92,7 @@ func (d *Drive) blockRoom() error { return d.free(d.space.reserve - d.space.rese
 func (d *Drive) free(least int64) error {
 	free, err := d.space.free(roomFor)
 	if err != nil {
-		return fmt.Errorf("drive: room of %s: %w", d.cfg.Path, err)
+		return fmt.Errorf("drive: get free space of %s: %w", d.cfg.Path, err)
 	}
 	if free < least {
 		return kind.New(kind.Full, "drive: %s: %s; at least %s are needed", d.cfg.Path, d.space.left(), quantity.Text(least))
@@ -151,7 +151,7 @@ func AwaitRoom(ctx context.Context, cfg Config) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: wait for room on %s", cfg.Path)
+			return kind.Wrap(kind.Canceled, ctx.Err(), "drive: wait for free space on %s", cfg.Path)
 		case <-tick.C:
 		}
 		if err := Room(cfg); !kind.Is(err, kind.Full) {

@@ -73,12 +73,12 @@ func TestSlowUploadsLeaveTheReserve(t *testing.T) {
 		d.space.forget() // simulate a long delay in which nothing is written
 	}
 	if len(writers) != 2 {
-		t.Errorf("%d shards of 20 MiB were taken for 60 MiB", len(writers))
+		t.Errorf("%d shards of 20 MiB were accepted with 60 MiB available", len(writers))
 	}
 	writers[0].Abort()
 	w, err := begin(d, 10)
 	if err != nil {
-		t.Fatalf("after one was given up: %v", err)
+		t.Fatalf("create after an abort: %v", err)
 	}
 	block := node.AllocBlock(1 << 20)
 	for _, w := range append(writers[1:], w) {
@@ -92,10 +92,10 @@ func TestSlowUploadsLeaveTheReserve(t *testing.T) {
 		}
 	}
 	if err := errors.Join(d.index.Flush(), d.Delete(context.Background(), []node.Shard{spec(10, 1, 1).Shard})); err != nil {
-		t.Errorf("a drive that was filled by shards takes no deletions: %v", err)
+		t.Errorf("delete on a drive filled by shards: %v", err)
 	}
 	if d.space.owed != 0 {
-		t.Errorf("%d bytes are kept for nobody", d.space.owed)
+		t.Errorf("%d bytes are still allocated", d.space.owed)
 	}
 }
 
@@ -113,10 +113,10 @@ func TestAShardUnderWayEndsBeforeItTakesTheDriveOut(t *testing.T) {
 	c.free.Store(60 << 20) // another process used the space; the drive goes offline at 50 MiB
 	d.space.forget()       // force a new statfs
 	if err := w.WriteBlock(context.Background(), node.AllocBlock(1<<20), node.SumOf(node.AllocBlock(1<<20))); !kind.Is(err, kind.Full) {
-		t.Errorf("it goes on: %v", err)
+		t.Errorf("WriteBlock = %v, want kind.Full", err)
 	}
 	if err := d.Failed(); err != nil {
-		t.Errorf("the drive is out: %v", err)
+		t.Errorf("the drive is offline: %v", err)
 	}
 }
 
@@ -141,20 +141,20 @@ func TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem(t *testing.T) {
 	select {
 	case err := <-told:
 		if !kind.Is(err, kind.Full) || !d.OutOfRoom() {
-			t.Errorf("it went out by %v", err)
+			t.Errorf("the drive went offline with %v", err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Fatal("the database went on with 1 MiB free")
+		t.Fatal("the drive stayed online with 1 MiB free")
 	}
 	if now := d.Version(); now != version {
-		t.Errorf("the database went on to version %d from %d", now, version)
+		t.Errorf("the database advanced to version %d from %d", now, version)
 	}
 	tables, _ := filepath.Glob(filepath.Join(cfg.Path, badgerName, "*.sst"))
 	if err := d.Close(); !errors.Is(err, ErrStillOpen) {
-		t.Errorf("close without room: %v", err)
+		t.Errorf("Close without free space: %v", err)
 	}
 	if after, _ := filepath.Glob(filepath.Join(cfg.Path, badgerName, "*.sst")); len(after) != len(tables) {
-		t.Error("a table was written without room for it")
+		t.Error("a table was written without enough free space")
 	}
 }
 
@@ -175,7 +175,7 @@ func TestADriveThatWentOutForWantOfRoomIsOpenedAnewWithAllThatItHeld(t *testing.
 	}
 	_ = d.index.Flush()
 	if !d.OutOfRoom() {
-		t.Fatalf("it goes on: %v", d.Failed())
+		t.Fatalf("the drive is not out of space: %v", d.Failed())
 	}
 	if _, err := Open(t.Context(), cfg); !errors.Is(err, ErrLocked) {
 		t.Errorf("opened twice: %v", err)
@@ -205,16 +205,16 @@ func TestADriveWithoutRoomIsNotOpenedAndNotTouched(t *testing.T) {
 	closeDrive(t, open(t, cfg))
 	c.free.Store(1 << 20)
 	if _, err := Open(t.Context(), cfg); !kind.Is(err, kind.Full) {
-		t.Errorf("open without room: %v", err)
+		t.Errorf("Open without free space: %v", err)
 	}
 	if err := Room(cfg); !kind.Is(err, kind.Full) {
-		t.Errorf("room: %v", err)
+		t.Errorf("CheckSpace: %v", err)
 	}
 	c.free.Store(1 << 30)
 	d := open(t, cfg)
 	defer closeDrive(t, d)
 	if !d.Clean() {
-		t.Error("the mark of a clean stop is gone")
+		t.Error("the clean shutdown marker was removed")
 	}
 }
 
@@ -246,7 +246,7 @@ func TestNobodyWaitsForAStatfsThatHangs(t *testing.T) {
 		}
 		all.Wait()
 		if took := time.Since(began); took > spacePatience {
-			t.Errorf("three who asked waited for %s", took)
+			t.Errorf("three concurrent Status calls took %s", took)
 		}
 	})
 }
@@ -282,19 +282,19 @@ func TestADriveClosesAsSoonAsThereIsRoom(t *testing.T) {
 				c.free.Store(1 << 20)
 				time.Sleep(2 * roomFor)
 				if d.room() == nil {
-					t.Fatal("it has room")
+					t.Fatal("the space check passed unexpectedly")
 				}
 				for range refusals {
 					if err := d.Close(); !errors.Is(err, ErrStillOpen) || !kind.Is(err, kind.Full) {
-						t.Errorf("out by %v, close without room: %v", why, err)
+						t.Errorf("offline with %v: Close without free space: %v", why, err)
 					}
 					if _, err := Open(t.Context(), cfg); !errors.Is(err, ErrLocked) {
-						t.Errorf("out by %v, opened twice: %v", why, err)
+						t.Errorf("offline with %v: second Open: %v", why, err)
 					}
 				}
 				c.free.Store(1 << 30)
 				if err := d.Close(); errors.Is(err, ErrStillOpen) {
-					t.Fatalf("out by %v, close with room after %d refusals: %v", why, refusals, err)
+					t.Fatalf("offline with %v: Close with free space after %d failed attempts: %v", why, refusals, err)
 				}
 				d = open(t, cfg)
 				defer closeDrive(t, d)

@@ -50,7 +50,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 			return
 		}
 		d.noteLoss()
-		d.log.Error("the shard log is corrupt; its shards are rebuilt from other drives", "from", from.String(), "to", to.String(), "error", err)
+		d.log.Error("the shard log is corrupt; affected shards will be rebuilt from other drives", "from", from.String(), "to", to.String(), "error", err)
 	}
 	d.gc.tables.pos = d.index.Applied() // everything in a newly opened database is already in tables
 	d.shard, err = log.Open(cfg, d.index.Applied(), d.replay)
@@ -96,7 +96,7 @@ func (d *Drive) retainSegments() {
 	}
 	if lost := d.index.Retain(func(segment uint64) bool { return there[segment] }); len(lost) > 0 {
 		d.noteLoss()
-		d.log.Error("files of the shard log are gone; their shards are rebuilt from other drives", "segments", lost)
+		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost)
 	}
 }
 
@@ -105,7 +105,7 @@ func (d *Drive) replay(p log.Pos, recordKind uint8, payload []byte) error {
 	op, err := decodeRecord(p, recordKind, payload)
 	if errors.Is(err, shard.ErrDamaged) { // the log checksums matched, so the record was already corrupt when written
 		d.noteLoss()
-		d.log.Error("record of the shard log makes no sense", "at", p.String(), "error", err)
+		d.log.Error("skipping invalid record in the shard log", "at", p.String(), "error", err)
 		return nil
 	}
 	if err != nil {
@@ -126,7 +126,7 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	err = d.at(ctx, want.Shard, func(e index.Entry) (err error) {
 		switch {
 		case e.Spec != want:
-			return fmt.Errorf("%w: %s is stored with another geometry", shard.ErrDamaged, want.Shard)
+			return fmt.Errorf("%w: %s is stored with a different geometry", shard.ErrDamaged, want.Shard)
 		case e.Blob != 0:
 			sum, err = d.blobs.ReadBlock(e.Blob, want, n, off, dst)
 		default:
@@ -154,7 +154,7 @@ func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) err
 			return d.fail(err)
 		}
 		if !ok {
-			return kind.New(kind.NotFound, "drive %s: no shard %s", d.ID(), s)
+			return kind.New(kind.NotFound, "drive %s: shard %s not found", d.ID(), s)
 		}
 		err = read(e)
 		if !errors.Is(err, log.ErrNoSegment) && !errors.Is(err, blob.ErrGone) && !errors.Is(err, shard.ErrDamaged) {
@@ -164,11 +164,11 @@ func (d *Drive) at(ctx context.Context, s node.Shard, read func(index.Entry) err
 			if kind.Of(d.answer(err)) == kind.Damaged {
 				return d.answer(err)
 			}
-			return kind.Wrap(kind.Damaged, err, "drive %s: %s has lost its bytes", d.ID(), s)
+			return kind.Wrap(kind.Damaged, err, "drive %s: the data of shard %s is missing", d.ID(), s)
 		}
 		last = e
 	}
-	return kind.New(kind.Unavailable, "drive %s: %s keeps moving", d.ID(), s)
+	return kind.New(kind.Unavailable, "drive %s: shard %s was moved repeatedly during the read", d.ID(), s)
 }
 
 // Stat implements node.Drive.
@@ -182,7 +182,7 @@ func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
 		return node.Spec{}, d.fail(err)
 	}
 	if !ok {
-		return node.Spec{}, kind.New(kind.NotFound, "drive %s: no shard %s", d.ID(), s)
+		return node.Spec{}, kind.New(kind.NotFound, "drive %s: shard %s not found", d.ID(), s)
 	}
 	return e.Spec, nil
 }
@@ -276,7 +276,7 @@ func (d *Drive) append(ctx context.Context, recordKind uint8, payload [][]byte, 
 	case err := <-done:
 		return err
 	case <-ctx.Done(): // the record may or may not become durable
-		return kind.Wrap(kind.Timeout, ctx.Err(), "drive %s: waiting for the log", d.ID())
+		return kind.Wrap(kind.Timeout, ctx.Err(), "drive %s: waiting for the shard log to sync", d.ID())
 	}
 }
 
@@ -289,7 +289,7 @@ func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.S
 	entries, err := d.index.List(ctx, after, limit)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil, kind.Wrap(kind.Canceled, err, "drive: list")
+			return nil, kind.Wrap(kind.Canceled, err, "drive: list shards")
 		}
 		return nil, d.fail(err)
 	}
@@ -308,7 +308,7 @@ func (d *Drive) Status() node.Status {
 		Shards: d.index.Shards(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve,
 	}
 	if s.ReadOnly {
-		s.Reason = fmt.Sprintf("%s, %s are reserved; it takes shards again with %s free", d.space.left(), quantity.Text(d.space.reserve), quantity.Text(d.space.eased()))
+		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.left(), quantity.Text(d.space.reserve), quantity.Text(d.space.eased()))
 	}
 	if err := d.ballast.Limited(); err != nil {
 		s.ReadOnly, s.Reason = true, err.Error()

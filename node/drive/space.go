@@ -58,7 +58,7 @@ func (s *space) init(cfg Config) error {
 		s.last, err = s.blocks()
 	}
 	if err != nil {
-		return fmt.Errorf("drive: room of %s: %w", s.path, err)
+		return fmt.Errorf("drive: get free space of %s: %w", s.path, err)
 	}
 	if s.reserve == 0 {
 		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)
@@ -190,7 +190,7 @@ func (s *space) admit(n int64) error {
 		return s.failed
 	}
 	if s.last.Free-s.taken-s.owed-n < s.reserve {
-		return kind.New(kind.Full, "drive: %s: %d bytes free, %d of them for shards under way, %d are reserved",
+		return kind.New(kind.Full, "drive: %s: %d bytes free, of which %d are allocated to writes in progress and %d are reserved",
 			s.path, s.last.Free-s.taken, s.owed, s.reserve)
 	}
 	s.owed += n

@@ -57,7 +57,7 @@ type sweepCounts struct{ recovered, removed int }
 
 func (d *Drive) logSweep(swept sweepCounts) {
 	if swept.recovered > 0 {
-		d.log.Info("recovered data files that the log did not list", "files", swept.recovered)
+		d.log.Info("recovered data files that were missing from the shard log", "files", swept.recovered)
 	}
 	if swept.removed > 0 {
 		d.log.Info("removed the data files of unfinished uploads", "files", swept.removed)
@@ -95,7 +95,7 @@ func (d *Drive) judgeBlob(ctx context.Context, n uint64, swept *sweepCounts) err
 		err = d.blobs.Verify(n, spec, nil)
 	}
 	if err != nil && !errors.Is(err, shard.ErrDamaged) && !errors.Is(err, blob.ErrGone) {
-		return fmt.Errorf("drive: look at blob %d: %w", n, err)
+		return fmt.Errorf("drive: inspect blob %d: %w", n, err)
 	}
 	if err == nil {
 		_, there, gerr := d.index.Get(spec.Shard)
@@ -126,7 +126,7 @@ func (d *Drive) adopt(ctx context.Context, n uint64, spec node.Spec) error {
 		op.Kind, op.Shard = index.Put, h
 	}, nil)
 	if err != nil && kind.Of(err) == kind.Unknown {
-		return fmt.Errorf("drive: take in blob %d: %w", n, err)
+		return fmt.Errorf("drive: recover blob %d: %w", n, err)
 	}
 	return err
 }

@@ -115,7 +115,7 @@ func tablesOf(dir string) (map[uint64]badger.TableManifest, error) {
 	defer f.Close()
 	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir).WithLogger(nil))
 	if err != nil {
-		return nil, kind.Wrap(kind.Damaged, err, "drive: manifest of %s", dir)
+		return nil, kind.Wrap(kind.Damaged, err, "drive: read manifest in %s", dir)
 	}
 	return m.Tables, nil
 }

@@ -43,7 +43,7 @@ func TestEveryFlippedByteOfATableIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := verifyTables(t.Context(), dir, math.MaxInt64); err != nil {
-		t.Fatalf("a sound table: %v", err)
+		t.Fatalf("intact table: %v", err)
 	}
 	for i := range whole {
 		bad := append([]byte(nil), whole...)
@@ -75,7 +75,7 @@ func TestATableInTheMakingIsNoDamage(t *testing.T) {
 	d = open(t, cfg)
 	defer d.Close()
 	if moved, _ := filepath.Glob(filepath.Join(cfg.Path, "*.damaged")); len(moved) > 0 {
-		t.Errorf("the database was begun anew: %v", moved)
+		t.Errorf("the database was replaced: %v", moved)
 	}
 	if err := os.WriteFile(half, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 }
 
 // errWriterClosed is returned by a Writer that has been committed or aborted.
-var errEnded = errors.New("drive: the shard was committed or aborted before")
+var errEnded = errors.New("drive: shard writer has already been committed or aborted")
 
 // writer holds the state shared by logWriter and blobWriter.
 type writer struct {
@@ -70,7 +70,7 @@ func (w *writer) check(block []byte) error {
 		return errEnded
 	}
 	if w.next >= w.spec.Blocks() {
-		return fmt.Errorf("drive: block %d of %s, which has %d", w.next, w.spec.Shard, w.spec.Blocks())
+		return fmt.Errorf("drive: block %d is out of range for %s, which has %d blocks", w.next, w.spec.Shard, w.spec.Blocks())
 	}
 	if want := w.spec.BlockSize(w.next); len(block) != want {
 		return fmt.Errorf("drive: block %d of %s has %d bytes, want %d", w.next, w.spec.Shard, len(block), want)
@@ -84,7 +84,7 @@ func (w *writer) end() error {
 		return errEnded
 	}
 	if w.next != w.spec.Blocks() {
-		return fmt.Errorf("drive: commit %s after %d of %d blocks", w.spec.Shard, w.next, w.spec.Blocks())
+		return fmt.Errorf("drive: cannot commit %s: only %d of %d blocks written", w.spec.Shard, w.next, w.spec.Blocks())
 	}
 	return nil
 }

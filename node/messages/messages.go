@@ -47,7 +47,7 @@ func ToShard(m *nodepb.Shard) (node.Shard, error) {
 	}
 	data, err := id.FromBytes[id.Data](m.GetData())
 	if err != nil || m.GetIndex() > math.MaxUint8 {
-		return node.Shard{}, invalid("a shard's name")
+		return node.Shard{}, invalid("invalid shard ID")
 	}
 	return node.Shard{Data: data, Index: uint8(m.GetIndex())}, nil
 }
@@ -65,7 +65,7 @@ func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 		return node.Spec{}, err
 	}
 	if m.GetK() > node.MaxShards || m.GetM() > node.MaxShards {
-		return node.Spec{}, invalid("a shard of %d+%d", m.GetK(), m.GetM())
+		return node.Spec{}, invalid("invalid erasure scheme %d+%d", m.GetK(), m.GetM())
 	}
 	s := node.Spec{Shard: shard, K: uint8(m.GetK()), M: uint8(m.GetM()), BlockLen: m.GetBlockLen(), Length: m.GetLength()}
 	return s, Check(s)
@@ -76,13 +76,13 @@ func ToSpec(m *nodepb.Spec) (node.Spec, error) {
 func Check(s node.Spec) error {
 	switch {
 	case s.Data.IsZero():
-		return invalid("a shard without data ID")
+		return invalid("shard has no data ID")
 	case s.K < 1 || int(s.K)+int(s.M) > node.MaxShards || int(s.Index) >= int(s.K)+int(s.M):
-		return invalid("shard %d of %d+%d", s.Index, s.K, s.M)
+		return invalid("invalid shard index or erasure scheme: index %d, scheme %d+%d", s.Index, s.K, s.M)
 	case s.BlockLen < 1 || s.BlockLen > node.MaxBlockLen:
-		return invalid("blocks of %d bytes", s.BlockLen)
+		return invalid("block length %d is out of range", s.BlockLen)
 	case s.Length > math.MaxInt64 || s.Length/uint64(s.BlockLen) >= math.MaxUint32:
-		return invalid("a shard of %d bytes", s.Length)
+		return invalid("shard length %d is too large", s.Length)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func Check(s node.Spec) error {
 func ToDrive(b []byte) (id.Drive, error) {
 	d, err := id.FromBytes[id.Drive](b)
 	if err != nil {
-		return d, invalid("a drive's ID")
+		return d, invalid("invalid drive ID")
 	}
 	return d, nil
 }

@@ -21,23 +21,23 @@ func Conform(t *testing.T, open func() node.Drive) {
 		name string
 		test func(*testing.T, node.Drive)
 	}{
-		{"WhatIsCommittedIsRead", testReadBack},
-		{"AnyRangeOfABlockIsRead", testRanges},
-		{"BuffersOfAnyKindAreTaken", testBuffers},
-		{"ABlockThatWasChangedOnItsWayIsRefused", testSums},
-		{"AnAbortedShardIsNotThere", testAbort},
-		{"AnUncommittedShardIsNotSeen", testInvisible},
-		{"AbortAfterCommitChangesNothing", testAbortAfterCommit},
-		{"ABlockOfAWrongSizeIsRefused", testWrongBlocks},
-		{"AnImpossibleGeometryIsRefused", testWrongSpec},
-		{"AMissingShardIsNotFound", testNotFound},
-		{"AnotherGeometryIsDamaged", testStale},
-		{"TheSameNameIsReplaced", testReplace},
+		{"ReadBack", testReadBack},
+		{"ReadRanges", testRanges},
+		{"UnalignedBuffers", testBuffers},
+		{"ChecksumMismatchIsRejected", testSums},
+		{"AbortDiscardsShard", testAbort},
+		{"UncommittedShardIsInvisible", testInvisible},
+		{"AbortAfterCommitIsNoOp", testAbortAfterCommit},
+		{"WrongBlockSizeIsRejected", testWrongBlocks},
+		{"InvalidGeometryIsRejected", testWrongSpec},
+		{"MissingShardIsNotFound", testNotFound},
+		{"GeometryMismatchIsCorruption", testStale},
+		{"CommitReplacesExistingShard", testReplace},
 		{"DeleteIsIdempotent", testDelete},
 		{"ListIsSortedAndPaged", testList},
-		{"ManyAtOnce", testConcurrent},
-		{"AnEndedContextIsAnError", testCanceled},
-		{"StatusNamesTheDrive", testStatus},
+		{"Concurrent", testConcurrent},
+		{"CanceledContext", testCanceled},
+		{"Status", testStatus},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, open()) })
 	}
@@ -86,7 +86,7 @@ func tryWrite(d node.Drive, spec node.Spec, salt uint64) error {
 			return fmt.Errorf("write block %d: %w", b, err)
 		}
 		if !bytes.Equal(block, content(spec, b, salt)) {
-			return fmt.Errorf("write block %d changed the payload", b)
+			return fmt.Errorf("writing block %d modified the payload", b)
 		}
 	}
 	if err := w.Commit(ctx); err != nil {
@@ -116,7 +116,7 @@ func tryCheck(d node.Drive, spec node.Spec, salt uint64) error {
 			return fmt.Errorf("read block %d: %w", b, err)
 		}
 		if !bytes.Equal(dst, content(spec, b, salt)) {
-			return fmt.Errorf("block %d has other bytes", b)
+			return fmt.Errorf("block %d has the wrong contents", b)
 		}
 	}
 	return nil
@@ -168,18 +168,18 @@ func testRanges(t *testing.T, d node.Drive) {
 			for _, r := range [][2]int{{0, 1}, {0, size}, {1, size - 1}, {size - 1, 1}, {size / 2, size / 3}, {4000, 200}, {size, 0}} {
 				dst := make([]byte, r[1])
 				if sum, err := d.ReadBlock(ctx, spec, b, r[0], dst); err != nil || !bytes.Equal(dst, whole[r[0]:r[0]+r[1]]) || sum != node.SumOf(dst) {
-					t.Fatalf("block %d of %d bytes, range %v: wrong bytes, another checksum, or %v", b, size, r, err)
+					t.Fatalf("block %d of %d bytes, range %v: wrong data or checksum, or error %v", b, size, r, err)
 				}
 			}
 			for _, r := range [][2]int{{0, size + 1}, {size, 1}, {-1, 1}} {
 				if _, err := d.ReadBlock(ctx, spec, b, r[0], make([]byte, r[1])); err == nil {
-					t.Fatalf("block %d of %d bytes: read beyond it, range %v", b, size, r)
+					t.Fatalf("block %d of %d bytes: out-of-range read %v succeeded", b, size, r)
 				}
 			}
 		}
 		for _, b := range []int{-1, spec.Blocks()} {
 			if _, err := d.ReadBlock(ctx, spec, b, 0, make([]byte, 1)); err == nil {
-				t.Fatalf("read block %d of %d", b, spec.Blocks())
+				t.Fatalf("reading block %d of %d succeeded", b, spec.Blocks())
 			}
 		}
 	}
@@ -209,7 +209,7 @@ func testSums(t *testing.T, d node.Drive) {
 			}
 			w.Abort()
 			if err == nil {
-				t.Errorf("a shard of %d bytes was stored although block %d was changed on its way", length, wrong)
+				t.Errorf("a shard of %d bytes was stored although block %d had a bad checksum", length, wrong)
 			}
 			gone(t, d, spec)
 		}
@@ -333,7 +333,7 @@ func testWrongBlocks(t *testing.T, d node.Drive) {
 			err = w.Commit(ctx)
 		}
 		if err == nil {
-			t.Errorf("%s: committed", name)
+			t.Errorf("%s: commit succeeded, want an error", name)
 		}
 		w.Abort()
 		gone(t, d, spec)
@@ -379,7 +379,7 @@ func testStale(t *testing.T, d node.Drive) {
 		} {
 			want := spec
 			change(&want)
-			wantKind(t, readError(d, want), kind.Damaged, "another "+name)
+			wantKind(t, readError(d, want), kind.Damaged, "mismatched "+name)
 		}
 		check(t, d, spec, 1)
 	}
@@ -455,7 +455,7 @@ func testList(t *testing.T, d node.Drive) {
 			after = page[len(page)-1].Shard
 		}
 		if !slices.Equal(got, all) {
-			t.Fatalf("pages of %d: got %d shards, want %d in order", limit, len(got), len(all))
+			t.Fatalf("page size %d: got %d shards, want %d in order", limit, len(got), len(all))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 		return nil, err
 	}
 	if spec.BlockLen == 0 || spec.BlockLen > node.MaxBlockLen || spec.K == 0 || int(spec.K)+int(spec.M) > node.MaxShards || int(spec.Index) >= int(spec.K)+int(spec.M) {
-		return nil, kind.New(kind.InvalidArgument, "nodetest: shard %s: impossible geometry", spec.Shard)
+		return nil, kind.New(kind.InvalidArgument, "nodetest: shard %s: invalid geometry", spec.Shard)
 	}
 	d.mu.Lock()
 	d.open++
@@ -72,14 +72,14 @@ type writer struct {
 func (w *writer) WriteBlock(ctx context.Context, block []byte, sum uint64) error {
 	n := len(w.s.blocks)
 	if w.done || n >= w.s.spec.Blocks() || len(block) != w.s.spec.BlockSize(n) {
-		return kind.New(kind.InvalidArgument, "nodetest: shard %s: block %d of %d bytes does not fit its geometry", w.s.spec.Shard, n, len(block))
+		return kind.New(kind.InvalidArgument, "nodetest: shard %s: unexpected block %d of %d bytes", w.s.spec.Shard, n, len(block))
 	}
 	if err := w.d.enter(ctx, Write); err != nil {
 		return err
 	}
 	kept := bytes.Clone(block)
 	if node.SumOf(kept) != sum {
-		return kind.New(kind.Unavailable, "nodetest: shard %s: block %d was changed on its way", w.s.spec.Shard, n)
+		return kind.New(kind.Unavailable, "nodetest: shard %s: block %d does not match the sender's checksum", w.s.spec.Shard, n)
 	}
 	w.s.blocks = append(w.s.blocks, kept)
 	w.s.sums = append(w.s.sums, blockSum(w.s.spec.Shard, n, block))
@@ -93,7 +93,7 @@ func (w *writer) WriteBlock(ctx context.Context, block []byte, sum uint64) error
 
 func (w *writer) Commit(ctx context.Context) error {
 	if w.done || len(w.s.blocks) != w.s.spec.Blocks() {
-		return kind.New(kind.InvalidArgument, "nodetest: shard %s: commit of %d blocks", w.s.spec.Shard, len(w.s.blocks))
+		return kind.New(kind.InvalidArgument, "nodetest: shard %s: cannot commit after %d blocks", w.s.spec.Shard, len(w.s.blocks))
 	}
 	if err := w.d.enter(ctx, Commit); err != nil {
 		return err
@@ -122,12 +122,12 @@ func (d *Drive) get(s node.Shard) (*stored, error) {
 	if st := d.shards[s]; st != nil {
 		return st, nil
 	}
-	return nil, kind.New(kind.NotFound, "nodetest: no shard %s", s)
+	return nil, kind.New(kind.NotFound, "nodetest: shard %s not found", s)
 }
 
 func (st *stored) check(s node.Shard, n int) error {
 	if n >= len(st.blocks) || blockSum(s, n, st.blocks[n]) != st.sums[n] {
-		return kind.New(kind.Damaged, "nodetest: block %d of shard %s", n, s)
+		return kind.New(kind.Damaged, "nodetest: block %d of shard %s is corrupt", n, s)
 	}
 	return nil
 }
@@ -142,10 +142,10 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 		return 0, err
 	}
 	if st.spec != want {
-		return 0, kind.New(kind.Damaged, "nodetest: shard %s has another geometry", want.Shard)
+		return 0, kind.New(kind.Damaged, "nodetest: shard %s is stored with a different geometry", want.Shard)
 	}
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
-		return 0, kind.New(kind.InvalidArgument, "nodetest: shard %s: read beyond block %d", want.Shard, n)
+		return 0, kind.New(kind.InvalidArgument, "nodetest: shard %s: read of block %d is out of range", want.Shard, n)
 	}
 	if err := st.check(want.Shard, n); err != nil {
 		return 0, err
@@ -176,7 +176,7 @@ func (d *Drive) Verify(ctx context.Context, s node.Shard, to *sketch.Sketch) err
 		return err
 	}
 	if st.spec.Shard != s {
-		return kind.New(kind.Damaged, "nodetest: shard %s has another's record", s)
+		return kind.New(kind.Damaged, "nodetest: shard %s holds the record of a different shard", s)
 	}
 	to.Reset()
 	for n := range st.spec.Blocks() {

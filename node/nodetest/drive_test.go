@@ -54,7 +54,7 @@ func TestTheTrailerRoomIsOverwritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if bytes.Count(block[:10+node.BlockTrailer], []byte{0xEE}) != node.BlockTrailer {
-		t.Error("users of the room behind a block would go unseen")
+		t.Error("the trailer space after the block was not overwritten")
 	}
 	w.Abort()
 }

@@ -57,7 +57,7 @@ func (d *Drive) enter(ctx context.Context, op Op) error {
 		<-hold // ignores ctx, like a system call on a hung disk
 	}
 	if out {
-		return kind.New(kind.Unavailable, "nodetest: the drive is out")
+		return kind.New(kind.Unavailable, "nodetest: the drive is offline")
 	}
 	return err
 }

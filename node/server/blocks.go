@@ -41,7 +41,7 @@ func (s *Server) receive(receive func(any) error, most int) (*message, error) {
 	m := &message{}
 	err := receive(&rpc.Bulk{Message: &m.WriteRequest, Room: func(n int) ([]byte, error) {
 		if n > most {
-			return nil, kind.New(kind.InvalidArgument, "server: a block of %d bytes, over %d", n, most)
+			return nil, kind.New(kind.InvalidArgument, "server: block of %d bytes exceeds the limit of %d", n, most)
 		}
 		m.block = buffer.Get(n + node.BlockTrailer)
 		*m.block = (*m.block)[:n]
@@ -56,7 +56,7 @@ var errNoCommit = errors.New("server: the stream ended without a commit")
 // writeShard receives and stores one shard, whose first message is m.
 func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) error {
 	if m.Open == nil {
-		return kind.New(kind.InvalidArgument, "server: a shard without geometry")
+		return kind.New(kind.InvalidArgument, "server: the first message of a shard must include its geometry")
 	}
 	spec, err := messages.ToSpec(m.Open)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 			return err
 		}
 		if m.Open != nil {
-			return kind.New(kind.InvalidArgument, "server: a shard in the middle of another")
+			return kind.New(kind.InvalidArgument, "server: received a new shard before the previous one was committed")
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (s *Server) writeShard(ctx context.Context, in *rpc.Stream, m *message) err
 func (s *Server) writeBlock(ctx context.Context, l *gate, w node.Writer, m *message) error {
 	if m.block == nil {
 		if !m.Commit {
-			return kind.New(kind.InvalidArgument, "server: a message with neither a block nor a commit")
+			return kind.New(kind.InvalidArgument, "server: message contains neither a block nor a commit")
 		}
 		return nil
 	}
@@ -146,7 +146,7 @@ func (s *Server) readBlock(ctx context.Context, q *nodepb.ReadRequest) (b *[]byt
 		return nil, 0, err
 	}
 	if q.GetLen() > node.MaxBlockLen || q.GetOff() > node.MaxBlockLen || uint64(q.GetBlock()) >= uint64(want.Blocks()) {
-		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes of block %d of shard %s", q.GetLen(), q.GetBlock(), want.Shard)
+		return nil, 0, kind.New(kind.InvalidArgument, "server: read of %d bytes from block %d of shard %s is out of range", q.GetLen(), q.GetBlock(), want.Shard)
 	}
 	b = buffer.Get(int(q.GetLen()))
 	err = l.do(ctx, func(d node.Drive) (err error) {

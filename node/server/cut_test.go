@@ -70,9 +70,9 @@ func TestShardsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 			}
 		}
 		proxy.Break() // breaks all pooled streams
-		waitFor(t, "the connections to be gone", func() bool { return proxy.Open() == 0 })
+		waitFor(t, "the connections to close", func() bool { return proxy.Open() == 0 })
 	}
 	if wrong > 0 {
-		t.Errorf("%d acknowledged shards hold other bytes than were written", wrong)
+		t.Errorf("%d acknowledged shards have the wrong contents", wrong)
 	}
 }

@@ -66,7 +66,7 @@ func TestDataIsWrittenAndReadThroughOtherNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(got.Bytes(), data) {
-			t.Error("other bytes came back")
+			t.Error("the data read differs from the data written")
 		}
 	})
 }

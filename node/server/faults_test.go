@@ -331,7 +331,7 @@ func TestADriveThatIsOutIsNotAsked(t *testing.T) {
 		t.Errorf("status %+v", s)
 	}
 	if p.drive.Calls(nodetest.Create)+p.drive.Calls(nodetest.Stat)+p.drive.Calls(nodetest.Read) != 0 {
-		t.Error("the drive was asked")
+		t.Error("the drive was contacted")
 	}
 	st.ReadOnly, st.Reason = true, "full"
 	p.remote.SetStatus(st)
@@ -377,7 +377,7 @@ func TestStatusesOfAllDrivesAreAnswered(t *testing.T) {
 			}
 		}
 		close(hold)
-		waitFor(t, "the drive to be heard", func() bool { return !ask()[1].Out })
+		waitFor(t, "the drive to report its status", func() bool { return !ask()[1].Out })
 	})
 }
 

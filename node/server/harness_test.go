@@ -81,7 +81,7 @@ func poll(t testing.TB, from *rpctest.Node, address string, r *client.Remote) {
 		for _, s := range all.Drives {
 			if s.ID == r.Status().ID {
 				r.SetStatus(s)
-				return s.Reason != "the drive does not answer"
+				return s.Reason != "the drive is not responding"
 			}
 		}
 		return true
@@ -121,7 +121,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !ok(); {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		time.Sleep(time.Millisecond)
 	}

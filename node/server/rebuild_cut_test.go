@@ -77,7 +77,7 @@ func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 	rebuilt := atomic.Int64{}
 	for range 4 {
 		proxy.Break()
-		waitFor(t, "the connections to be gone", func() bool { return proxy.Open() == 0 })
+		waitFor(t, "the connections to close", func() bool { return proxy.Open() == 0 })
 		var all sync.WaitGroup
 		for o := range objects {
 			all.Go(func() {
@@ -101,6 +101,6 @@ func TestRepairsAreWholeAfterStreamsHaveEnded(t *testing.T) {
 		t.Error("nothing was rebuilt")
 	}
 	if wrong > 0 {
-		t.Errorf("%d of %d shards that were whole before are wrong after a repair that said it went well", wrong, 8*objects)
+		t.Errorf("%d of %d intact shards were corrupted by a successful repair", wrong, 8*objects)
 	}
 }

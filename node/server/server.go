@@ -43,13 +43,13 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Drives == nil {
-		return errors.New("server: Config needs Drives")
+		return errors.New("server: Config requires Drives")
 	}
 	if c.MaxCalls == 0 {
 		c.MaxCalls = 256
 	}
 	if c.MaxCalls < 1 {
-		return errors.New("server: MaxCalls below 1")
+		return errors.New("server: MaxCalls must be at least 1")
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -180,7 +180,7 @@ func (l *gate) do(ctx context.Context, call func(node.Drive) error) error {
 	select {
 	case l.slots <- struct{}{}:
 	case <-ctx.Done():
-		return kind.Wrap(kind.Timeout, ctx.Err(), "server: %d calls are in drive %s", cap(l.slots), l.name)
+		return kind.Wrap(kind.Timeout, ctx.Err(), "server: waiting for one of %d calls in progress on drive %s", cap(l.slots), l.name)
 	}
 	defer func() { <-l.slots }()
 	return call(l.drive)
@@ -232,7 +232,7 @@ func (s *Server) delete(ctx context.Context, q *nodepb.DeleteRequest) (*nodepb.E
 		return nil, err
 	}
 	if len(q.GetShards()) > messages.MaxPage {
-		return nil, kind.New(kind.InvalidArgument, "server: delete of %d shards, over %d", len(q.GetShards()), messages.MaxPage)
+		return nil, kind.New(kind.InvalidArgument, "server: cannot delete %d shards in one request; the limit is %d", len(q.GetShards()), messages.MaxPage)
 	}
 	shards := make([]node.Shard, len(q.GetShards()))
 	for i, m := range q.GetShards() {

@@ -64,7 +64,7 @@ func (s *Server) statuses(ctx context.Context, _ *nodepb.Empty) (*nodepb.Statuse
 		all.Go(func() {
 			status, ok := l.status.ask(ctx, l.drive)
 			if !ok {
-				status.ID, status.Out, status.Reason = l.name, true, "the drive does not answer"
+				status.ID, status.Out, status.Reason = l.name, true, "the drive is not responding"
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -31,7 +31,7 @@ func TestBlockChangedOnItsWayBackIsNoAnswer(t *testing.T) {
 	r := remote(t, p.front, lender.Address, id.Drive{9}, nil)
 	for _, length := range []int{1, 100, blockLen} {
 		_, err := r.ReadBlock(t.Context(), specOf(1, 2), 0, 0, make([]byte, length))
-		if err == nil || !strings.Contains(err.Error(), "changed on its way") {
+		if err == nil || !strings.Contains(err.Error(), "checksum mismatch in block") {
 			t.Errorf("%d bytes: %v", length, err)
 		}
 	}

@@ -137,7 +137,7 @@ func (x *Index) run() {
 
 func (x *Index) fail(err error) {
 	x.mu.Lock()
-	x.failed = fmt.Errorf("index: stopped: %w", err)
+	x.failed = fmt.Errorf("index: stopped after a failure: %w", err)
 	x.changed.Broadcast()
 	x.mu.Unlock()
 	if x.cfg.OnFailure != nil {
@@ -213,7 +213,7 @@ func (x *Index) apply(batch []Op) error {
 func (x *Index) writeFigures(c *changes) error {
 	for _, segment := range c.gone {
 		if err := c.txn.Delete(figuresKey(segment)); err != nil {
-			return fmt.Errorf("index: segment %d: %w", segment, err)
+			return fmt.Errorf("index: delete stats of segment %d: %w", segment, err)
 		}
 	}
 	for segment, d := range c.figures {
@@ -221,11 +221,11 @@ func (x *Index) writeFigures(c *changes) error {
 		f := x.figures[segment].plus(d)
 		x.mu.RUnlock()
 		if err := c.txn.Set(figuresKey(segment), f.encode()); err != nil {
-			return fmt.Errorf("index: segment %d: %w", segment, err)
+			return fmt.Errorf("index: write stats of segment %d: %w", segment, err)
 		}
 	}
 	if err := c.txn.Set([]byte(stateKey), c.state.encode()); err != nil {
-		return fmt.Errorf("index: position: %w", err)
+		return fmt.Errorf("index: write position: %w", err)
 	}
 	return nil
 }

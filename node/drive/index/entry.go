@@ -100,7 +100,7 @@ func (e *Entry) encode() []byte {
 
 func decodeEntry(s node.Shard, b []byte) (Entry, error) {
 	if len(b) != entryLen || b[0] != entryVersion {
-		return Entry{}, fmt.Errorf("%w: entry of %s", ErrFormat, s)
+		return Entry{}, fmt.Errorf("%w: invalid entry for %s", ErrFormat, s)
 	}
 	return Entry{
 		Spec: node.Spec{
@@ -144,7 +144,7 @@ func (s state) encode() []byte {
 
 func decodeState(b []byte) (state, error) {
 	if len(b) != stateLen {
-		return state{}, fmt.Errorf("%w: state of %d bytes", ErrFormat, len(b))
+		return state{}, fmt.Errorf("%w: invalid state length %d", ErrFormat, len(b))
 	}
 	return state{
 		applied:  getPos(b),
@@ -169,7 +169,7 @@ func (f Figures) encode() []byte {
 
 func decodeFigures(b []byte) (Figures, error) {
 	if len(b) != figuresLen {
-		return Figures{}, fmt.Errorf("%w: figures of %d bytes", ErrFormat, len(b))
+		return Figures{}, fmt.Errorf("%w: invalid segment stats length %d", ErrFormat, len(b))
 	}
 	return Figures{
 		Shards:    int64(binary.LittleEndian.Uint64(b)),

@@ -119,7 +119,7 @@ func (x *Index) readFigures(txn *kv.Txn) error {
 		err := it.Item().Value(func(v []byte) error {
 			f, err := decodeFigures(v)
 			if len(key) != figuresKeyLen || err != nil {
-				return fmt.Errorf("%w: figures of a segment", ErrFormat)
+				return fmt.Errorf("%w: invalid segment stats", ErrFormat)
 			}
 			x.figures[binary.BigEndian.Uint64(key[2:])] = f
 			return nil
@@ -256,7 +256,7 @@ func (x *Index) List(ctx context.Context, after node.Shard, limit int) ([]Entry,
 		}
 		s, ok := decodeKey(it.Item().Key())
 		if !ok {
-			return list, fmt.Errorf("%w: key", ErrFormat)
+			return list, fmt.Errorf("%w: invalid entry key", ErrFormat)
 		}
 		err := it.Item().Value(func(v []byte) error {
 			e, err := decodeEntry(s, v)

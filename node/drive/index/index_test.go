@@ -147,18 +147,18 @@ func TestFiguresCountWhatIsNeeded(t *testing.T) {
 	}
 	want := "map[1:{0 0} 2:{0 80} 3:{400 0}]"
 	if got := fmt.Sprint(f.Figures()); got != want {
-		t.Errorf("figures %s, want %s", got, want)
+		t.Errorf("stats = %s, want %s", got, want)
 	}
 	f.Close()
 	f = reopen(t, db)
 	if got := fmt.Sprint(f.Figures()); got != want {
-		t.Errorf("figures after reopen %s, want %s", got, want)
+		t.Errorf("stats after reopen = %s, want %s", got, want)
 	}
 	f.Retain(func(segment uint64) bool { return segment == 3 })
 	f.Submit(put(at(3, 500), 9, 0))
 	f.Close()
 	if got := fmt.Sprint(reopen(t, db).Figures()); got != "map[3:{800 0}]" {
-		t.Errorf("figures after two segments went: %s", got)
+		t.Errorf("stats after removing two segments: %s", got)
 	}
 }
 
@@ -300,7 +300,7 @@ func TestWhatWasFoundIsForgottenWhenItMoves(t *testing.T) {
 	}
 	f.wantPlace(t, 1, at(1, 100))
 	if len(f.recent.entries) != 1 {
-		t.Fatal("the entry is looked up again for each block")
+		t.Fatal("the entry was not cached")
 	}
 	old, applied := f.recent.entries[name(1)], f.recent.applied
 	f.Submit(copied(at(2, 100), 1, 5, at(1, 100)))

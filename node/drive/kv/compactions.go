@@ -272,7 +272,7 @@ func (d *DB) balance() error {
 		return nil
 	}
 	if there := d.history.made; there < made {
-		return d.found(kind.New(kind.Damaged, "kv: compactions in %s were to make %d tables, and %d are there", d.cfg.Dir, made, there))
+		return d.found(kind.New(kind.Damaged, "kv: compactions in %s should have written %d tables, but the manifest lists %d", d.cfg.Dir, made, there))
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func (d *DB) look() {
 	}
 	if d.Damage() == nil && now.Sub(d.told) >= tellEvery {
 		d.told = now
-		d.cfg.Logger.Error("cannot prepare the drive's metadata database; check the file system, and the limits of open files and memory mappings", "dir", d.cfg.Dir, "error", err)
+		d.cfg.Logger.Error("cannot prepare the drive's metadata database; check the file system and the limits on open files and memory mappings", "dir", d.cfg.Dir, "error", err)
 	}
 }
 
@@ -267,7 +267,7 @@ func (d *DB) update(shape []place, let func()) error {
 		if h = d.tables[p.id]; h == nil {
 			path := table.NewFilename(p.id, d.cfg.Dir)
 			if err := unload(path); err != nil {
-				d.cfg.Logger.Debug("a table stays in memory", "error", err)
+				d.cfg.Logger.Debug("failed to release the mapped pages of a table", "error", err)
 			}
 			var err error
 			if h, err = openTable(path); err != nil {
@@ -313,7 +313,7 @@ func (d *DB) verify(s *set, compacted func(id uint64) bool) error {
 				continue
 			}
 			if err := h.verify(); err != nil {
-				return d.found(fmt.Errorf("kv: it was compacted already: %w", err))
+				return d.found(fmt.Errorf("kv: a corrupt table has already been compacted: %w", err))
 			}
 		}
 	}

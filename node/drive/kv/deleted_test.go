@@ -106,10 +106,10 @@ func TestKnownPassesNoDeletedKey(t *testing.T) {
 	defer it.Close()
 	for _, row := range []struct{ from, want string }{{"", "key00001"}, {"key00002", "key00002"}, {"key1", "last"}, {"m", ""}} {
 		if got := it.Known([]byte(row.from)); string(got) != row.want {
-			t.Errorf("behind %q there is %q, want %q", row.from, got, row.want)
+			t.Errorf("first key at or after %q = %q, want %q", row.from, got, row.want)
 		}
 	}
 	if it.Valid() {
-		t.Error("the iterator stands on a key")
+		t.Error("the iterator is still positioned at a key")
 	}
 }

@@ -196,7 +196,7 @@ func TestGapsAreRanges(t *testing.T) {
 					t.Fatalf("key %d: %v of %v", n, to, g)
 				}
 				if g.behind(noKeys, key(n), 0) != nil {
-					t.Fatal("a range is known before it was walked")
+					t.Fatal("a range is visible at a version before it was recorded")
 				}
 			}
 			for n := 1; n < len(g.ranges[noKeys]); n++ {
@@ -234,7 +234,7 @@ func TestARangeIsNotRecordedOverALaterWrite(t *testing.T) {
 		g.committed(g.announce([][]byte{key(100 + n)}, nil))
 	}
 	if g.add(noKeys, gap{key(20), key(30), 1, false}, before); len(g.ranges[noKeys]) != 1 {
-		t.Errorf("recorded after more writes than are known: %v", g)
+		t.Errorf("a range was recorded although the recent writes overflowed: %v", g)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestSkippedRangesFollowWrites(t *testing.T) {
 		t.Errorf("%q, %v", to, there)
 	}
 	if to, _ := old.Skip(key(3)); to != nil {
-		t.Errorf("a reader from before knows the range up to %q", to)
+		t.Errorf("an older reader sees the range up to %q", to)
 	}
 	write(t, d, func(txn *Txn) error { return txn.Delete(key(5)) })
 	if to, there := skip(3); !bytes.Equal(to, key(9)) || !there {

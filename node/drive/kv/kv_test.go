@@ -111,7 +111,7 @@ func (m model) check(t *testing.T, d *DB) (met error) {
 		case err != nil:
 			met = err
 		case there != (item != nil):
-			t.Fatalf("%s: it is %v that it is there, and Get says %v", key(n), there, item != nil)
+			t.Fatalf("%s: exists in model = %v, found by Get = %v", key(n), there, item != nil)
 		case there:
 			if v, err := item.ValueCopy(nil); err != nil || string(v) != want {
 				t.Fatalf("%s: got %q, %v; want %q", key(n), v, err, want)
@@ -146,7 +146,7 @@ func (m model) walk(t *testing.T, d *DB, prefix, from string) error {
 		want = want[:min(len(want), len(got))] // the scan stopped early
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("walk of %q from %q: %d keys of %d, or others", prefix, from, len(got), len(want))
+		t.Fatalf("scan of %q from %q returned the wrong keys: got %d, want %d", prefix, from, len(got), len(want))
 	}
 	return txn.Err()
 }
@@ -195,12 +195,12 @@ func TestATransactionSeesItsOwnWritesAndDeletions(t *testing.T) {
 	for it.Seek([]byte("key")); it.Valid(); it.Next() {
 		kept++
 		if _, ok := m[string(it.Item().Key())]; !ok {
-			t.Fatalf("%s was deleted and walked", it.Item().Key())
+			t.Fatalf("the scan returned deleted key %s", it.Item().Key())
 		}
 	}
 	it.Close()
 	if err := txn.Commit(); err != nil || kept != len(m) || d.Damage() != nil {
-		t.Fatalf("%v; %d keys were walked, %d there are", err, kept, len(m))
+		t.Fatalf("%v; scanned %d keys, want %d", err, kept, len(m))
 	}
 	if err := m.check(t, d); err != nil {
 		t.Fatal(err)
@@ -284,7 +284,7 @@ func TestNoFlippedByteOfATableEverChangesAnAnswer(t *testing.T) {
 				t.Fatalf("%s at %d: %v; mark %q, %v", name, offset, met, mark, err)
 			}
 		} else if n%2 == 0 {
-			t.Errorf("%s: a block was flipped at %d, and nobody noticed", name, offset)
+			t.Errorf("%s: corruption at offset %d was not detected", name, offset)
 		}
 		_ = d.Close()
 	}
@@ -302,7 +302,7 @@ func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
 	for n, end := 0, time.Now().Add(time.Minute); d.Damage() == nil; n++ {
 		if time.Now().After(end) {
 			_, err := os.Stat(name)
-			t.Fatalf("nobody noticed that %s is damaged; compacted: %v", name, err)
+			t.Fatalf("corruption in %s was not detected; compacted: %v", name, err)
 		}
 		err := d.Badger().Update(func(txn *badger.Txn) error { return txn.Set(key(n%2000), make([]byte, 50<<10)) })
 		if err != nil {
@@ -312,7 +312,7 @@ func TestDamageThatACompactionSwallowedIsFound(t *testing.T) {
 	txn := d.Begin(false)
 	defer txn.Discard()
 	if _, err := txn.Get(key(1)); !kind.Is(err, kind.Damaged) {
-		t.Errorf("what is left of the database answers: %v", err)
+		t.Errorf("Get on the corrupt database = %v, want kind.Damaged", err)
 	}
 }
 
@@ -347,7 +347,7 @@ func TestTablesAreTakenInAfterTheClockWasSetBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.look(); d.current == old {
-		t.Error("new tables are not looked after")
+		t.Error("the new tables were not picked up")
 	}
 }
 
@@ -382,10 +382,10 @@ func TestARefusedLookIsToldAndTriedAgain(t *testing.T) {
 	d.look()
 	err = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before)
 	if err != nil || d.current != old || strings.Count(told.String(), "metadata database") != 1 || d.Damage() != nil {
-		t.Fatalf("%v; told %q, damage %v", err, told.String(), d.Damage())
+		t.Fatalf("%v; log %q, corruption %v", err, told.String(), d.Damage())
 	}
 	if d.look(); d.current == old {
-		t.Error("it was not tried again")
+		t.Error("the refresh was not retried")
 	}
 	if err := m.check(t, d); err != nil {
 		t.Fatal(err)
@@ -422,13 +422,13 @@ func TestNoMappingIsLeftBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := New(Config{Badger: b, Dir: t.TempDir(), Tables: tables}); err == nil {
-		t.Fatal("it was opened where its tables are not")
+		t.Fatal("New succeeded in a directory without its tables")
 	}
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if n := mapped(); n != 0 {
-		t.Errorf("%d mappings are left by what did not open", n)
+		t.Errorf("a failed New leaked %d mappings", n)
 	}
 }
 

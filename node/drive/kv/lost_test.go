@@ -32,7 +32,7 @@ func TestATableThatACompactionCouldNotWriteIsNoticed(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 8))
 	for end := time.Now().Add(time.Minute); d.Damage() == nil; m.churnUntilDamage(t, d, rng) {
 		if time.Now().After(end) {
-			t.Fatalf("nobody noticed; the tables are %v", d.places())
+			t.Fatalf("the missing table was not detected; tables: %v", d.places())
 		}
 	}
 	t.Log(d.Damage())

@@ -95,7 +95,7 @@ func TestAWalkCostsNoMoreAfterManyWrites(t *testing.T) {
 	}
 	few, many := cost(300), cost(5000)
 	if many > 2*few+1000 {
-		t.Errorf("a walk allots %d bytes after 300 writes, and %d after 5,000", few, many)
+		t.Errorf("a scan allocates %d bytes after 300 writes, and %d after 5,000", few, many)
 	}
-	t.Logf("a walk allots %d bytes after 300 writes, and %d after 5,000", few, many)
+	t.Logf("a scan allocates %d bytes after 300 writes, and %d after 5,000", few, many)
 }

@@ -37,12 +37,12 @@ func TestPinKeepsLogsAndTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := there(); n != len(kept) {
-		t.Errorf("an open iterator of Badger keeps %d of %v: divert (sink_linux.go) and refresh (db.go) rely on all", n, kept)
+		t.Errorf("an open Badger iterator pins only %d of %v; redirectToMemory (sink_linux.go) and refresh (db.go) require all of them", n, kept)
 	}
 	let()
 	for end := time.Now().Add(time.Minute); there() > 0; time.Sleep(refreshEvery / 10) {
 		if time.Now().After(end) {
-			t.Fatalf("of %v %d are left although nothing pins them", kept, there())
+			t.Fatalf("of %v, %d still exist although nothing pins them", kept, there())
 		}
 	}
 }

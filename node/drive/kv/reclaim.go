@@ -120,7 +120,7 @@ func (d *DB) rewriteLastLevel() error {
 		return errors.Join(txn.Delete([]byte(lowestKey)), txn.Delete([]byte(highestKey)))
 	})
 	if err != nil {
-		return fmt.Errorf("kv: overlap the last level: %w", err)
+		return fmt.Errorf("kv: create a table that overlaps the last level: %w", err)
 	}
 	if err := d.flush(); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (d *DB) fillLevel0() error {
 func (d *DB) waitFor(what string, done func() bool) error {
 	for deadline := time.Now().Add(time.Minute); !done(); {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("kv: %s: timeout", what)
+			return fmt.Errorf("kv: timed out waiting to %s", what)
 		}
 		select {
 		case <-time.After(flushPoll):
@@ -237,7 +237,7 @@ func (d *DB) checkSpare(n int64) error {
 	case !short || d.cfg.Compactions.closing.Load() || d.Damage() != nil:
 		return errReclaimDone
 	case n > spare:
-		return fmt.Errorf("kv: compacting %s needs %s, and %s can be used; delete more objects or add space",
+		return fmt.Errorf("kv: compacting %s needs %s, but only %s can be used; delete more objects or add space",
 			d.cfg.Dir, quantity.Text(n), quantity.Text(max(0, spare)))
 	}
 	return nil

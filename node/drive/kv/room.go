@@ -35,7 +35,7 @@ func (d *DB) Room() error {
 func (d *DB) logLimit(before bool) bool {
 	err := d.ballast.Limited()
 	if err != nil && !before {
-		d.cfg.Logger.Warn("the drive is close to a quota, and accepts only reads and deletions", "error", err)
+		d.cfg.Logger.Warn("the drive is close to a quota and accepts only reads and deletions", "error", err)
 	} else if err == nil && before {
 		d.cfg.Logger.Info("the drive is no longer close to a quota")
 	}
@@ -75,7 +75,7 @@ func (d *DB) divertLog() {
 		return divert(filepath.Join(d.cfg.Dir, fmt.Sprintf("%05d%s", newest, logSuffix)))
 	})
 	if err != nil {
-		d.cfg.Logger.Warn("should the disk hang, the whole process may: the log of a memtable stays on it", "dir", d.cfg.Dir, "error", err)
+		d.cfg.Logger.Warn("failed to redirect a memtable log to memory; a hung disk could now stall the whole process", "dir", d.cfg.Dir, "error", err)
 	}
 }
 

@@ -46,16 +46,16 @@ func TestCompactionsWaitForRoom(t *testing.T) {
 	select {
 	case <-asked:
 	case <-time.After(time.Minute):
-		t.Fatal("no compaction asked for room")
+		t.Fatal("no compaction checked for space")
 	}
 	time.Sleep(3 * roomPoll) // long enough for the compaction to have finished
 	if merged() {
-		t.Error("a table was written without room")
+		t.Error("a table was written without free space")
 	}
 	full.Store(false)
 	for end := time.Now().Add(time.Minute); !merged(); time.Sleep(roomPoll / 10) {
 		if time.Now().After(end) {
-			t.Fatal("the compaction does not go on although there is room")
+			t.Fatal("the compaction did not resume after space was freed")
 		}
 	}
 }

@@ -28,18 +28,18 @@ func divert(log string) error {
 	}
 	fd, err := unix.MemfdCreate("holdfast-sink", unix.MFD_CLOEXEC)
 	if err != nil {
-		return fmt.Errorf("kv: memory for the log of a memtable: %w", err)
+		return fmt.Errorf("kv: create memory sink for memtable log: %w", err)
 	}
 	defer unix.Close(fd) // the mappings outlive the descriptor
 	if err := unix.Ftruncate(fd, sinkBytes); err != nil {
-		return fmt.Errorf("kv: memory for the log of a memtable: %w", err)
+		return fmt.Errorf("kv: resize memory sink for memtable log: %w", err)
 	}
 	for at := from; at < to; at += sinkBytes {
 		// Badger's MmapFile later unmaps the entire range with a single call.
 		_, err := unix.MmapPtr(fd, 0, *(*unsafe.Pointer)(unsafe.Pointer(&at)), min(sinkBytes, to-at),
 			unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED)
 		if err != nil {
-			return fmt.Errorf("kv: map memory over the log of a memtable: %w", err)
+			return fmt.Errorf("kv: map memory sink over memtable log: %w", err)
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ func unload(table string) error {
 		return err
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED); errno != 0 {
-		return fmt.Errorf("kv: unload %s: %w", table, errno)
+		return fmt.Errorf("kv: release pages of %s: %w", table, errno)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func mapping(path string) (from, to uintptr, err error) {
 		}
 		var access string
 		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &from, &to, &access); err != nil {
-			return 0, 0, fmt.Errorf("kv: mappings of this process: %w", err)
+			return 0, 0, fmt.Errorf("kv: parse /proc/self/maps: %w", err)
 		}
 		if strings.HasSuffix(access, "s") {
 			return from, to, nil

@@ -35,7 +35,7 @@ type version struct {
 	deleted bool
 }
 
-var errBlock = errors.New("a block cannot be read")
+var errBlock = errors.New("unreadable block")
 
 // openTable maps a table into memory and verifies its index.
 func openTable(path string) (h *handle, err error) {
@@ -49,7 +49,7 @@ func openTable(path string) (h *handle, err error) {
 		return nil, err
 	}
 	if info.Size() < 8 || int64(int(info.Size())) != info.Size() {
-		return nil, damaged(path, fmt.Errorf("it has %d bytes", info.Size()))
+		return nil, damaged(path, fmt.Errorf("invalid file size %d", info.Size()))
 	}
 	data, err := syscall.Mmap(int(f.Fd()), 0, int(info.Size()), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE)
 	if err != nil {
@@ -81,12 +81,12 @@ func own(f *os.File, data []byte) error {
 	end := len(data) - 4
 	sum := int(binary.BigEndian.Uint32(data[end:]))
 	if sum > end-4 {
-		return errors.New("length of the checksum")
+		return errors.New("invalid checksum length")
 	}
 	end -= sum + 4
 	index := int(binary.BigEndian.Uint32(data[end:]))
 	if index > end {
-		return errors.New("length of the index")
+		return errors.New("invalid index length")
 	}
 	// writing to a private mapping creates private copies of its pages
 	if _, err := f.ReadAt(data[end-index:], int64(end-index)); err != nil {

@@ -188,7 +188,7 @@ func (t *Txn) sort(key []byte, answered uint64, held version) error {
 			return nil
 		}
 	}
-	return t.met(kind.New(kind.Damaged, "kv: version %d of a key is in a table in %s and was not found; %d was", held.ts, t.db.cfg.Dir, answered))
+	return t.met(kind.New(kind.Damaged, "kv: a table holds version %d of a key in %s, but the lookup returned version %d", held.ts, t.db.cfg.Dir, answered))
 }
 
 func (t *Txn) refused(err error) error {

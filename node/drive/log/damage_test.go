@@ -293,11 +293,11 @@ func TestAfterAFailedSyncNothingIsAcknowledged(t *testing.T) {
 				t.Fatalf("sync %d fails: append %d: %v", n, i, err)
 			}
 			if err != nil && (!errors.Is(err, ErrFailed) || !errors.Is(err, syscall.EIO)) {
-				t.Fatalf("refused with %v", err)
+				t.Fatalf("append failed with unexpected error %v", err)
 			}
 		}
 		if err := l.Close(); !errors.Is(err, ErrFailed) || failures != 1 {
-			t.Errorf("close says %v after %d reports", err, failures)
+			t.Errorf("Close = %v after %d OnFailure calls", err, failures)
 		}
 	}
 }
@@ -438,7 +438,7 @@ func TestSegmentsAreRemovedWhileTheyAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left := l.Segments(); len(left) != 1 || left[0].ID != last {
-		t.Errorf("left: %v; the one that is written must stay", left)
+		t.Errorf("remaining segments: %v; want only the active one", left)
 	}
 	put(t, l, 1, []byte("still"))
 	l.Close()
@@ -451,7 +451,7 @@ func TestNewRecordsGoBehindWhatTheCallerHasSeen(t *testing.T) {
 	seen := Pos{Segment: 1, Offset: 3000}
 	l, got := open(t, cfg, seen)
 	if len(got) != 0 {
-		t.Errorf("%d records from behind the end", len(got))
+		t.Errorf("replayed %d records from beyond the end", len(got))
 	}
 	if p := put(t, l, 1, []byte("x")); !seen.Less(p) {
 		t.Errorf("appended at %s, the caller has seen %s", p, seen)

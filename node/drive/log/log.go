@@ -14,7 +14,7 @@ import (
 // Errors returned by a Log. All other errors come from the file system.
 var (
 	// ErrCorrupt means that data that had been synced is invalid or missing.
-	ErrDamaged = errors.New("log: damaged")
+	ErrDamaged = errors.New("log: corrupt data")
 	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log: closed")
 	// ErrFailed means that an earlier write or fdatasync failed, so the log accepts no more
@@ -91,13 +91,13 @@ const (
 
 func (c *Config) validate() error {
 	if c.FS == nil || c.Dir == "" {
-		return errors.New("log: Config needs FS and Dir")
+		return errors.New("log: Config requires FS and Dir")
 	}
 	if c.SegmentBytes == 0 {
 		c.SegmentBytes = defaultSegmentBytes
 	}
 	if c.SegmentBytes < 4096 || c.SegmentBytes > maxSegmentBytes {
-		return fmt.Errorf("log: segments of %d bytes", c.SegmentBytes)
+		return fmt.Errorf("log: segment size %d is out of range", c.SegmentBytes)
 	}
 	if c.QueueBytes == 0 {
 		c.QueueBytes = defaultQueueBytes
@@ -148,7 +148,7 @@ func begin(cfg Config, find func(*Log) error) (*Log, error) {
 	l.queue.init(cfg.QueueBytes)
 	l.files.init(&cfg)
 	if err := cfg.FS.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("log: make %s: %w", cfg.Dir, err)
+		return nil, fmt.Errorf("log: create %s: %w", cfg.Dir, err)
 	}
 	if err := find(l); err != nil {
 		l.files.closeAll()

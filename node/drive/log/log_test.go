@@ -133,7 +133,7 @@ func TestConcurrentAppendsAreAnsweredInOrderAndShareSyncs(t *testing.T) {
 				l.Append(1, [][]byte{fmt.Appendf(nil, "%d/%d", w, i)}, func(p Pos, err error) {
 					mu.Lock()
 					if err != nil || !last.Less(p) {
-						t.Errorf("answered %s after %s: %v", p, last, err)
+						t.Errorf("acknowledged %s after %s: %v", p, last, err)
 					}
 					last = p
 					mu.Unlock()

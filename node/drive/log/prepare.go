@@ -51,7 +51,7 @@ func (l *Log) fill(id uint64, size int64) (vfs.File, error) {
 	path := l.files.path(id)
 	f, err := l.cfg.FS.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("log: make segment %d: %w", id, err)
+		return nil, fmt.Errorf("log: create segment %d: %w", id, err)
 	}
 	zeros := make([]byte, min(size, fillWrite))
 	for off := int64(0); off < size && err == nil; off += fillWrite {
@@ -66,7 +66,7 @@ func (l *Log) fill(id uint64, size int64) (vfs.File, error) {
 	if err != nil {
 		f.Close()
 		_ = l.cfg.FS.Remove(path) // it holds no records
-		return nil, fmt.Errorf("log: fill segment %d: %w", id, err)
+		return nil, fmt.Errorf("log: zero-fill segment %d: %w", id, err)
 	}
 	return f, nil
 }

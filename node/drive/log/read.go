@@ -49,7 +49,7 @@ func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	}
 	touch.Reads(dst)
 	if xxh3.Hash(dst) != h.payload {
-		return 0, nil, fmt.Errorf("%w: bad payload at %s", ErrDamaged, p)
+		return 0, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrDamaged, p)
 	}
 	return h.kind, dst, nil
 }
@@ -64,7 +64,7 @@ func (l *Log) ReadPart(p Pos, off int64, bufs ...[]byte) error {
 	defer l.files.release(s)
 	_, err = s.file.ReadVec(bufs, p.Offset+headerLen+off)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: segment %d ends early", ErrDamaged, s.id)
+		return fmt.Errorf("%w: segment %d is truncated", ErrDamaged, s.id)
 	}
 	if err != nil {
 		return fmt.Errorf("log: read segment %d: %w", s.id, err)
@@ -78,7 +78,7 @@ func readFull(s *segment, dst []byte, off int64) error {
 		return nil
 	}
 	if err == io.EOF {
-		return fmt.Errorf("%w: segment %d ends at %d", ErrDamaged, s.id, off+int64(n))
+		return fmt.Errorf("%w: segment %d is truncated at offset %d", ErrDamaged, s.id, off+int64(n))
 	}
 	return fmt.Errorf("log: read segment %d: %w", s.id, err)
 }
@@ -118,7 +118,7 @@ func (l *Log) Scan(segment uint64, visit func(p Pos, kind uint8, payload []byte)
 	defer l.files.release(seg)
 	size, err := seg.file.Size()
 	if err != nil {
-		return fmt.Errorf("log: size of segment %d: %w", segment, err)
+		return fmt.Errorf("log: get size of segment %d: %w", segment, err)
 	}
 	s := &scanner{file: seg.file, seed: l.seed, id: segment, size: size}
 	for off := int64(0); off >= 0; {

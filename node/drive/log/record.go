@@ -66,11 +66,11 @@ func (h *header) encode(b []byte, seed uint64, p Pos) {
 func decode(b []byte, seed uint64, p Pos) (header, error) {
 	var h header
 	if len(b) < headerLen {
-		return h, fmt.Errorf("%w: header cut short at %s", ErrDamaged, p)
+		return h, fmt.Errorf("%w: truncated header at %s", ErrDamaged, p)
 	}
 	h.sum = binary.LittleEndian.Uint64(b[32:])
 	if binary.LittleEndian.Uint32(b) != magic || h.sum != headerSum(b, seed, p) {
-		return h, fmt.Errorf("%w: bad header at %s", ErrDamaged, p)
+		return h, fmt.Errorf("%w: bad header magic or checksum at %s", ErrDamaged, p)
 	}
 	h.kind, h.form = b[4], b[5]
 	h.length = binary.LittleEndian.Uint32(b[8:])
@@ -78,7 +78,7 @@ func decode(b []byte, seed uint64, p Pos) (header, error) {
 	h.payload = binary.LittleEndian.Uint64(b[16:])
 	h.previous = binary.LittleEndian.Uint64(b[24:])
 	if h.form > formMark || h.length > MaxPayload || b[6]|b[7] != 0 {
-		return h, fmt.Errorf("%w: impossible header at %s", ErrDamaged, p)
+		return h, fmt.Errorf("%w: invalid header fields at %s", ErrDamaged, p)
 	}
 	return h, nil
 }
@@ -133,7 +133,7 @@ func (i headInfo) encode() []byte {
 
 func decodeHeadInfo(b []byte) (headInfo, error) {
 	if len(b) != headInfoLen {
-		return headInfo{}, fmt.Errorf("%w: segment head of %d bytes", ErrDamaged, len(b))
+		return headInfo{}, fmt.Errorf("%w: invalid segment head size %d", ErrDamaged, len(b))
 	}
 	i := headInfo{
 		version: binary.LittleEndian.Uint32(b),
@@ -143,7 +143,7 @@ func decodeHeadInfo(b []byte) (headInfo, error) {
 		},
 	}
 	if i.version != Version {
-		return i, fmt.Errorf("log: segment of format %d, this program knows %d", i.version, Version)
+		return i, fmt.Errorf("log: segment has format version %d, but only version %d is supported", i.version, Version)
 	}
 	return i, nil
 }

@@ -65,7 +65,7 @@ func (r *recovery) goBehind(from Pos) {
 	if from.Less(end) {
 		return
 	}
-	r.cfg.Logger.Error("the end of the log is lost", "dir", r.cfg.Dir, "found", end.String(), "seen", from.String())
+	r.cfg.Logger.Error("the end of the log was lost", "dir", r.cfg.Dir, "found", end.String(), "seen", from.String())
 	w.sealed, w.before = true, from
 	r.files.update(w.seg, w.pos, true)
 	if r.cfg.Salvage != nil {
@@ -138,7 +138,7 @@ func (r *recovery) scanner(id uint64) (*scanner, func(), error) {
 	size, err := seg.file.Size()
 	if err != nil {
 		r.files.release(seg)
-		return nil, nil, fmt.Errorf("log: size of segment %d: %w", id, err)
+		return nil, nil, fmt.Errorf("log: get size of segment %d: %w", id, err)
 	}
 	return &scanner{file: seg.file, seed: r.seed, id: id, size: size}, func() { r.files.release(seg) }, nil
 }
@@ -206,10 +206,10 @@ func (r *recovery) segment(id uint64, last bool) error {
 // appears only at the start of a segment.
 func (r *recovery) check(h header, payload []byte, p Pos) error {
 	if r.chain.known && h.previous != r.chain.sum {
-		return fmt.Errorf("%w: chain broken at %s", ErrDamaged, p)
+		return fmt.Errorf("%w: checksum chain broken at %s", ErrDamaged, p)
 	}
 	if (h.form == formHead) != (p.Offset == 0) {
-		return fmt.Errorf("%w: head out of place at %s", ErrDamaged, p)
+		return fmt.Errorf("%w: missing or misplaced segment head at %s", ErrDamaged, p)
 	}
 	if h.form != formHead {
 		return nil
@@ -248,7 +248,7 @@ func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) 
 	r.cfg.Salvage(Pos{s.id, off}, to, cause)
 	r.chain.known = false
 	if next < 0 && last {
-		return 0, fmt.Errorf("log: no place to go on in segment %d: %w", s.id, cause)
+		return 0, fmt.Errorf("log: no valid record after the corrupt range in segment %d: %w", s.id, cause)
 	}
 	return next, nil
 }
@@ -258,7 +258,7 @@ func (r *recovery) bad(s *scanner, off int64, h header, last bool, cause error) 
 // the contents of a reused segment, are harmless.
 func (r *recovery) tail(s *scanner, off int64, mark header, last bool) error {
 	if !last {
-		_, err := r.bad(s, off, header{}, last, fmt.Errorf("%w: segment %d ends early at %d", ErrDamaged, s.id, off))
+		_, err := r.bad(s, off, header{}, last, fmt.Errorf("%w: segment %d ends prematurely at offset %d", ErrDamaged, s.id, off))
 		return err
 	}
 	keep := off
@@ -270,7 +270,7 @@ func (r *recovery) tail(s *scanner, off int64, mark header, last bool) error {
 		return err
 	}
 	if end > keep {
-		r.cfg.Logger.Warn("torn tail cut", "dir", r.cfg.Dir, "segment", s.id, "offset", off, "bytes", end-keep)
+		r.cfg.Logger.Warn("discarded a torn write at the end of the log", "dir", r.cfg.Dir, "segment", s.id, "offset", off, "bytes", end-keep)
 		if err := zero(s, keep, end); err != nil {
 			return err
 		}
@@ -308,11 +308,11 @@ func zero(s *scanner, from, to int64) error {
 	zeros := make([]byte, min(window, to-from))
 	for off := from; off < to; off += window {
 		if _, err := s.file.WriteAt(zeros[:min(window, to-off)], off); err != nil {
-			return fmt.Errorf("log: cut segment %d: %w", s.id, err)
+			return fmt.Errorf("log: zero the torn tail of segment %d: %w", s.id, err)
 		}
 	}
 	if err := s.file.Sync(); err != nil {
-		return fmt.Errorf("log: cut segment %d: %w", s.id, err)
+		return fmt.Errorf("log: sync the zeroed tail of segment %d: %w", s.id, err)
 	}
 	return nil
 }

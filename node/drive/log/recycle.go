@@ -46,7 +46,7 @@ func (f *files) discard(s *segment) error {
 		if info, err := f.fs.Stat(path); err == nil && info.Size() == f.spareSize {
 			name := fmt.Sprintf("%s%06d", sparePrefix, s.id)
 			if err := f.fs.Rename(path, f.sparePath(name)); err != nil {
-				return fmt.Errorf("log: set segment %d aside: %w", s.id, err)
+				return fmt.Errorf("log: rename segment %d to a spare: %w", s.id, err)
 			}
 			f.spares = append(f.spares, name)
 			return nil

@@ -45,7 +45,7 @@ func TestRemovedSegmentsAreUsedAgain(t *testing.T) {
 	}
 	l.Close()
 	if made < 10 {
-		t.Errorf("%d renames of spares: segments are not used again", made)
+		t.Errorf("only %d renames of spares; segments are not being reused", made)
 	}
 	if n := len(contents(t, m)); n > 6 {
 		t.Errorf("%d files are left", n)
@@ -58,7 +58,7 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 	files, last := usedSegment(t)
 	name := fmt.Sprintf("%06d.log", last.pos.Segment)
 	if len(bytes.TrimRight(files[name][last.pos.Offset+pageBytes:], "\x00")) == 0 {
-		t.Fatal("nothing of the old segment is left behind the last record")
+		t.Fatal("no old data remains after the last record")
 	}
 	start := last.pos.Offset
 	for cut := start; cut < start+RecordSize(len(last.data)); cut += 8 {
@@ -74,7 +74,7 @@ func TestATailInAUsedSegmentIsCutLikeAnyOther(t *testing.T) {
 		n := len(got)
 		again := put(t, l, 7, last.data)
 		if again != last.pos {
-			t.Fatalf("cut at %d: the log goes on at %s, not at %s", cut, again, last.pos)
+			t.Fatalf("torn at %d: the log continued at %s, want %s", cut, again, last.pos)
 		}
 		l.Close()
 		_, got = open(t, pagesConfig(l.cfg.FS), Pos{})
@@ -103,7 +103,7 @@ func TestADroppedSegmentIsNotUsedAgain(t *testing.T) {
 		t.Fatalf("%d records of a segment without a head", len(got))
 	}
 	if left := contents(t, l.cfg.FS); len(left) != 0 {
-		t.Errorf("%d files are left to be used again", len(left))
+		t.Errorf("%d files were kept for reuse", len(left))
 	}
 	l.Close()
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // ErrTailMismatch means that a log does not end at the expected Tail. Use Open to find its end.
-var ErrNoTail = errors.New("log: ends elsewhere")
+var ErrNoTail = errors.New("log: does not end at the expected position")
 
 // Tail identifies the end of a closed log.
 type Tail struct {
@@ -39,7 +39,7 @@ func (l *Log) resumeAt(end Tail) error {
 		return err
 	}
 	if len(r.ids) == 0 || r.ids[len(r.ids)-1] != end.At.Segment {
-		return fmt.Errorf("%w: there is no segment %d, or a later one", ErrNoTail, end.At.Segment)
+		return fmt.Errorf("%w: the last segment is not %d", ErrNoTail, end.At.Segment)
 	}
 	if n := uint64(len(r.ids)); !l.cfg.Gaps && r.ids[0]+n-1 != end.At.Segment {
 		return fmt.Errorf("%w: a segment is missing", ErrNoTail)
@@ -54,7 +54,7 @@ func (l *Log) resumeAt(end Tail) error {
 		return err
 	}
 	if err != nil || h.form != formMark || h.previous != end.Sum || int64(h.synced) != end.At.Offset {
-		return fmt.Errorf("%w: there is no mark at %s", ErrNoTail, end.At)
+		return fmt.Errorf("%w: no matching mark at %s", ErrNoTail, end.At)
 	}
 	r.resume(s, end.At.Offset, false, true)
 	return nil

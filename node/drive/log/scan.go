@@ -65,7 +65,7 @@ func (s *scanner) record(off int64) (h header, payload []byte, err error) {
 		return h, nil, err
 	}
 	if len(payload) != int(h.length) || xxh3.Hash(payload) != h.payload {
-		return h, nil, fmt.Errorf("%w: bad payload at %s", ErrDamaged, p)
+		return h, nil, fmt.Errorf("%w: payload checksum mismatch at %s", ErrDamaged, p)
 	}
 	return h, payload, nil
 }

@@ -26,7 +26,7 @@ func TestASegmentThatIsAlsoASpareIsNotOverwritten(t *testing.T) {
 	}
 	first := want[0].pos.Segment
 	if last := want[len(want)-1].pos.Segment; last < first+1 {
-		t.Fatalf("one segment is not enough to try it with")
+		t.Fatalf("the test needs more than one segment")
 	}
 	if err := os.Link(filepath.Join(cfg.Dir, filepath.Base((&files{}).path(first))), filepath.Join(cfg.Dir, sparePrefix+"000001")); err != nil {
 		t.Fatal(err)

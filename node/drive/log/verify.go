@@ -72,10 +72,10 @@ func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c chain) (cha
 			return c, err
 		}
 		if c.known && h.previous != c.sum {
-			return c, fmt.Errorf("%w: chain broken at %s", ErrDamaged, p)
+			return c, fmt.Errorf("%w: checksum chain broken at %s", ErrDamaged, p)
 		}
 		if (h.form == formHead) != (off == 0) || h.form == formMark {
-			return c, fmt.Errorf("%w: record of form %d out of place at %s", ErrDamaged, h.form, p)
+			return c, fmt.Errorf("%w: unexpected record of form %d at %s", ErrDamaged, h.form, p)
 		}
 		if h.form == formHead {
 			if _, err := decodeHeadInfo(payload); err != nil {
@@ -89,7 +89,7 @@ func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, c chain) (cha
 		}
 	}
 	if info.Sealed {
-		return c, fmt.Errorf("%w: segment %d has no end", ErrDamaged, info.ID)
+		return c, fmt.Errorf("%w: sealed segment %d has no end record", ErrDamaged, info.ID)
 	}
 	return c, nil
 }

@@ -50,7 +50,7 @@ func TestAReaderBesideCloseGetsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := seg.file.ReadAt(make([]byte, 1), 0); !errors.Is(err, os.ErrClosed) {
-		t.Errorf("a read that was under way: %v", err)
+		t.Errorf("read in progress: %v", err)
 	}
 	l.files.release(seg)
 	if err := l.Verify(t.Context()); !errors.Is(err, ErrClosed) {
@@ -61,7 +61,7 @@ func TestAReaderBesideCloseGetsAnError(t *testing.T) {
 func TestVerifyFindsAFlipAnywhereInWhatIsSynced(t *testing.T) {
 	l, cfg := filled(t)
 	if err := l.Verify(t.Context()); err != nil {
-		t.Fatalf("a whole log: %v", err)
+		t.Fatalf("intact log: %v", err)
 	}
 	for _, seg := range l.Segments() {
 		path := filepath.Join(cfg.Dir, l.files.path(seg.ID)[len(cfg.Dir)+1:])
@@ -120,7 +120,7 @@ func TestVerifyIsNotMisledByTheWriter(t *testing.T) {
 	})
 	for range 200 {
 		if err := l.Verify(t.Context()); err != nil {
-			t.Errorf("a log that is written to and cut: %v", err)
+			t.Errorf("Verify during appends and removals: %v", err)
 			break
 		}
 	}

@@ -62,7 +62,7 @@ func (l *Log) run() {
 func (l *Log) commit(batch []entry) []entry {
 	w := &l.w
 	if size := batch[0].size; size > MaxPayload { // planBatch never places such a record after another
-		refuse(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes is over the limit of %d", size, MaxPayload)))
+		refuse(batch[:1], l.reject(fmt.Errorf("log: record of %d bytes exceeds the limit of %d", size, MaxPayload)))
 		return batch[1:]
 	}
 	if w.failed == nil {

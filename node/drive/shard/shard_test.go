@@ -111,7 +111,7 @@ func FuzzDecodeHeader(f *testing.F) {
 		var again [HeaderLen]byte
 		h.Encode(again[:])
 		if Check(h.Spec) != nil {
-			t.Error("an impossible shard was decoded")
+			t.Error("an invalid spec was decoded")
 		}
 	})
 }
