@@ -9,7 +9,7 @@ import (
 	"holdfast/seal"
 )
 
-// zeros is a source without end or cost.
+// noopReader reports a fixed number of bytes as read without writing to the buffer.
 type zeros struct{ left int }
 
 func (z *zeros) Read(p []byte) (int, error) {
@@ -45,7 +45,7 @@ func BenchmarkOpener(b *testing.B) {
 	b.SetBytes(16 * chunk)
 	b.ReportAllocs()
 	for b.Loop() {
-		b.StopTimer() // opening is in place and spoils its input
+		b.StopTimer() // opening overwrites the input
 		copy(text, s.text)
 		b.StartTimer()
 		o := seal.NewOpener(s.key, s.stream, 16*chunk, 0, 16*chunk, io.Discard)
@@ -58,8 +58,8 @@ func BenchmarkOpener(b *testing.B) {
 	}
 }
 
-// BenchmarkSmallObject is all that sealing adds to a PUT of 4 KiB: object key, envelope, data key,
-// body and one checksum; and what it adds to the GET.
+// BenchmarkSmallObject measures the total encryption cost of a 4 KiB PUT (object key, envelope,
+// data key, body and one checksum) and of the matching GET.
 func BenchmarkSmallObject(b *testing.B) {
 	c, p, stream, body := customer(b, roll("c", 32)), place("a"), roll16("s"), make([]byte, 4096)
 	var env seal.Envelope
@@ -93,7 +93,8 @@ func BenchmarkSmallObject(b *testing.B) {
 	})
 }
 
-// TestChunksCostNoAllocation counts: two streams that differ by 64 chunks allocate the same.
+// TestNoAllocationsPerChunk checks that two streams that differ by 64 chunks allocate the same
+// amount.
 func TestChunksCostNoAllocation(t *testing.T) {
 	buf, stream, raw := make([]byte, 16*full), roll16("s"), roll("d", 32)
 	seals := func(chunks int) float64 {
@@ -108,7 +109,7 @@ func TestChunksCostNoAllocation(t *testing.T) {
 	}
 	opens := func(chunks int) float64 {
 		s := sealStream(t, "allocs", chunks*chunk)
-		texts := [][]byte{s.text, bytes.Clone(s.text)} // opened in place: one for the warm-up, one to count
+		texts := [][]byte{s.text, bytes.Clone(s.text)} // opened in place, so the warm-up run needs its own copy
 		return testing.AllocsPerRun(1, func() {
 			text := texts[0]
 			texts = texts[1:]
@@ -118,7 +119,7 @@ func TestChunksCostNoAllocation(t *testing.T) {
 			}
 		})
 	}
-	// The runtime allocates now and then on its own; one allocation a chunk would be 64 more.
+	// Allow for occasional runtime allocations. One allocation per chunk would add 64.
 	if few, many := seals(16), seals(80); many > few+8 {
 		t.Errorf("SealReader: %v allocations for 16 chunks, %v for 80", few, many)
 	}

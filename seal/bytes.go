@@ -5,8 +5,9 @@ import (
 	"holdfast/internal/touch"
 )
 
-// SealBytes seals a small body, one that is stored with its manifest, as a stream in one call. The
-// data key must be fresh: see DataKey. plaintext is left as it is.
+// SealBytes seals plaintext as a complete stream in one call. It is meant for small objects that
+// are stored inline in the manifest. The data key must be unused (see DataKey). plaintext is not
+// modified.
 func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
 	size := int64(len(plaintext))
 	c, err := newChunks(k, stream, size)
@@ -25,8 +26,8 @@ func SealBytes(k *DataKey, stream [16]byte, plaintext []byte) ([]byte, error) {
 	return out, nil
 }
 
-// OpenBytes opens what SealBytes (or NewSealReader) sealed: all of it or, if any of it is not
-// authentic, nothing (kind.Damaged). ciphertext is left as it is.
+// OpenBytes decrypts a stream produced by SealBytes or NewSealReader. If any chunk fails
+// authentication, it returns a kind.Damaged error and no plaintext. ciphertext is not modified.
 func OpenBytes(k *DataKey, stream [16]byte, ciphertext []byte) ([]byte, error) {
 	size, err := PlainLen(int64(len(ciphertext)))
 	if err != nil {

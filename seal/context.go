@@ -14,23 +14,24 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Bounds of an encryption context: it is stored with each object and sent to the KMS.
+// Limits on an encryption context, which is stored with each object and sent to the KMS.
 const (
-	MaxContext      = 2048 // bytes of a canonical context
+	MaxContext      = 2048 // bytes, in canonical encoding
 	MaxContextPairs = 32
 
-	// ContextARN is the pair that S3 adds to every context: where the object, or its bucket, is.
+	// ContextARN is the name of the pair that S3 adds to every context. Its value is the ARN of the
+	// object or bucket.
 	ContextARN = "aws:s3:arn"
 )
 
 const msgContext = "The header 'x-amz-server-side-encryption-context' shall be Base64-encoded UTF-8 string holding JSON which represents a string-string map"
 
-// Context is the encryption context of AWS KMS: pairs that are authenticated together with a data
-// key and must be repeated exactly to open it. They are no secret.
+// Context is an AWS KMS encryption context: name-value pairs that are authenticated along with a
+// data key. The same pairs are required to decrypt the key. They are not secret.
 type Context map[string]string
 
-// Canonical is the one encoding of a context: the number of pairs, then LP(name) LP(value) in the
-// order of the names' bytes. Integers have four bytes, big-endian. See doc.go for LP.
+// Canonical returns the canonical encoding of c: the number of pairs, then each length-prefixed
+// name and value, sorted bytewise by name. Integers are four bytes, big-endian.
 func (c Context) Canonical() []byte {
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, c.size()), uint32(len(c)))
 	for _, name := range slices.Sorted(maps.Keys(c)) {
@@ -42,8 +43,8 @@ func (c Context) Canonical() []byte {
 	return b
 }
 
-// DecodeContext reads what Canonical wrote, and nothing else (kind.Damaged). No bytes are no pairs: a
-// record without the field.
+// DecodeContext decodes the output of Canonical, and returns a kind.Damaged error for any other
+// input. Empty input, from a record without the field, yields an empty context.
 func DecodeContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -68,19 +69,20 @@ func DecodeContext(b []byte) (Context, error) {
 		}
 		c[pair[0]] = pair[1]
 	}
-	// Pairs out of order, or twice the same name, do not come out as they went in.
+	// Re-encoding detects unsorted pairs and duplicate names.
 	if !bytes.Equal(c.Canonical(), b) || c.check() != nil {
 		return nil, damaged
 	}
 	return c, nil
 }
 
-// ParseContext reads the header x-amz-server-side-encryption-context: base64 of a JSON object whose
-// values are strings. What is not that, names a pair twice or is over the bounds is
-// kind.InvalidArgument with AWS's sentence.
+// ParseContext parses the x-amz-server-side-encryption-context header, a base64-encoded JSON object
+// with string values. If the header is malformed, has duplicate names or exceeds the limits, it
+// returns kind.InvalidArgument with the AWS error message.
 func ParseContext(header string) (Context, error) {
 	refused := kind.New(kind.InvalidArgument, msgContext)
-	// JSON may spell a letter in six bytes; and the decoder would pass over line feeds.
+	// Allow extra length for JSON escapes, which take up to six bytes per character. Reject line
+	// breaks explicitly, because the base64 decoder ignores them.
 	if len(header) > base64.StdEncoding.EncodedLen(2*MaxContext) || strings.ContainsAny(header, "\r\n") {
 		return nil, refused
 	}
@@ -95,8 +97,8 @@ func ParseContext(header string) (Context, error) {
 	return c, nil
 }
 
-// parsePairs reads one flat JSON object and the end of the text. By tokens, for a map would take
-// the last of two equal names, and there is no depth to bound.
+// parsePairs parses a single flat JSON object with no trailing data. It reads tokens instead of
+// decoding into a map, which detects duplicate names and avoids the need for a nesting limit.
 func parsePairs(d *json.Decoder) (Context, bool) {
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
 		return nil, false
@@ -125,9 +127,9 @@ func parsePairs(d *json.Decoder) (Context, bool) {
 	return c, err == io.EOF
 }
 
-// At adds the pair aws:s3:arn, as S3 does: the ARN of the object, or of its bucket where a bucket
-// key wraps. A client may send that pair itself, but only as it would be added
-// (kind.InvalidArgument).
+// WithARN returns a copy of c with the aws:s3:arn pair added, as S3 does. The value is the ARN of
+// the object, or of the bucket if bucketKey is set. If the client already sent that pair with a
+// different value, it returns kind.InvalidArgument.
 func (c Context) At(bucket, key string, bucketKey bool) (Context, error) {
 	arn := "arn:aws:s3:::" + bucket
 	if !bucketKey {
@@ -150,7 +152,8 @@ func (c Context) size() int {
 	return n
 }
 
-// check keeps the bounds of what is stored. What At returns may be longer by one pair.
+// validate enforces the limits on a stored context. The result of WithARN may exceed them by one
+// pair.
 func (c Context) check() error {
 	if len(c) > MaxContextPairs || c.size() > MaxContext {
 		return kind.New(kind.InvalidArgument, msgContext)

@@ -118,8 +118,8 @@ func TestContextGetsTheARNOfObjectOrBucket(t *testing.T) {
 	}
 }
 
-// FuzzContext: what parses comes back from header and stored form alike; what decodes has no other
-// encoding.
+// FuzzContext checks that a parsed context survives a round trip through both the header and the
+// stored form, and that only canonical encodings decode.
 func FuzzContext(f *testing.F) {
 	f.Add([]byte(`{"a":"b","c":"d"}`))
 	f.Add([]byte(`{"a":{"b":"c"}}`))
@@ -142,7 +142,7 @@ func FuzzContext(f *testing.F) {
 	})
 }
 
-// headerOf is a context as a client sends it.
+// contextHeader encodes c as a client would send it.
 func headerOf(c seal.Context) string {
 	text, _ := json.Marshal(map[string]string(c))
 	return base64.StdEncoding.EncodeToString(text)

@@ -10,10 +10,10 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Algorithm is the only value that S3 knows for the SSE-C algorithm header.
+// Algorithm is the only value that S3 accepts in the SSE-C algorithm header.
 const Algorithm = "AES256"
 
-// The sentences of AWS S3, word for word: clients match on them.
+// Error messages copied verbatim from AWS S3, because clients match on them.
 const (
 	msgAlgorithm        = "The Encryption request you specified is not valid. Supported value: AES256."
 	msgAlgorithmMissing = "Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm."
@@ -24,15 +24,16 @@ const (
 	msgWrongKey         = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
 )
 
-// ErrWrongKey is the answer to a key that does not open an object.
+// ErrWrongKey returns the error for a customer key that does not decrypt an object.
 func ErrWrongKey() error { return kind.New(kind.SSECWrongKey, msgWrongKey) }
 
-// CustomerKey is the key that a client sends with a request (SSE-C). It prints as REDACTED by every
-// verb and encoder; copies share one set of bytes, which Zero clears for all of them.
+// CustomerKey is the SSE-C key that a client sends with a request. Every fmt verb and encoder
+// prints it as REDACTED. Copies of a CustomerKey share the key bytes, so Zero clears all of them.
 type CustomerKey struct{ hidden }
 
-// ParseCustomer takes the values of the three SSE-C headers of a request that has at least one of
-// them, and checks them in the order of AWS. Errors have a kind.SSEC… kind and AWS's sentence.
+// ParseCustomerKey parses the three SSE-C headers of a request that has at least one of them. It
+// validates them in the same order as AWS. Errors have one of the SSEC kinds and the AWS error
+// message.
 func ParseCustomer(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	switch {
 	case algorithm == "":
@@ -55,24 +56,26 @@ func ParseCustomer(algorithm, key, keyMD5 string) (*CustomerKey, error) {
 	return c, nil
 }
 
-// decodeCustomer decodes without leaving a second copy of the key behind.
+// decodeCustomerKey decodes a base64 key and clears its temporary buffer.
 func decodeCustomer(text string) (*CustomerKey, bool) {
 	if len(text) != base64.StdEncoding.EncodedLen(KeySize) {
 		return nil, false
 	}
-	var buf [KeySize + 1]byte // base64 wants room for whole groups of three
+	var buf [KeySize + 1]byte // base64 decodes in groups of three bytes
 	defer clear(buf[:])
 	n, err := base64.StdEncoding.Strict().Decode(buf[:], []byte(text))
 	if err != nil || n != KeySize {
 		return nil, false
 	}
-	sum := md5.Sum(buf[:KeySize]) // by the S3 protocol; nothing rests on MD5 being strong
+	sum := md5.Sum(buf[:KeySize]) // required by the S3 protocol; security does not depend on MD5
 	c := &CustomerKey{hide(buf[:KeySize])}
 	(*c.p).sum = sum
 	return c, true
 }
 
-// textHint says so if an invalid key is the text of one: of a file that holds a key as base64 or hex, clients send the text.
+// encodedKeyHint returns a hint to append to the error message if an invalid key is itself a base64
+// or hex encoding of a key. This happens when a client sends the contents of a text key file
+// without decoding it.
 func textHint(key string) string {
 	var buf [72]byte
 	defer clear(buf[:])
@@ -102,8 +105,8 @@ func textHint(key string) string {
 	return " It is the " + encoding + " text of a key: decode it, and send the 32 bytes."
 }
 
-// MD5 is the base64 MD5 of the key, which responses echo. It is "" once the key is zeroed. It must
-// not be stored: it is an unsalted hash of the key.
+// MD5 returns the base64-encoded MD5 of the key, which responses echo, or "" if the key has been
+// zeroed. The result must not be stored, because it is an unsalted hash of the key.
 func (c *CustomerKey) MD5() string {
 	s, err := c.secret()
 	if err != nil {
@@ -112,7 +115,8 @@ func (c *CustomerKey) MD5() string {
 	return base64.StdEncoding.EncodeToString(s.sum[:])
 }
 
-// Zero clears the key. Every later use fails with ErrZeroed. It must not run beside a use.
+// Zero clears the key, after which every use fails with ErrZeroed. It must not be called
+// concurrently with other methods.
 func (c *CustomerKey) Zero() {
 	if c != nil {
 		c.zero()
@@ -126,7 +130,7 @@ func (c *CustomerKey) secret() (*secret, error) {
 	return c.use()
 }
 
-// Clone returns a copy that has to be zeroed by itself.
+// Clone returns an independent copy of the key, which must be zeroed separately.
 func (c *CustomerKey) Clone() (*CustomerKey, error) {
 	s, err := c.secret()
 	if err != nil {
@@ -138,8 +142,8 @@ func (c *CustomerKey) Clone() (*CustomerKey, error) {
 	return copied, nil
 }
 
-// Forward gives out the values of the three SSE-C headers, for a request over TLS to the store that has the object:
-// one that it is imported from, or that restores it. Nothing else may have them.
+// ExportHeaders passes the values of the three SSE-C headers to set. They may be used only in a TLS
+// request to the store that holds the object, for an import or a restore.
 func (c *CustomerKey) Forward(set func(algorithm, key, keyMD5 string)) error {
 	s, err := c.secret()
 	if err != nil {

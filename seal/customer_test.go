@@ -47,7 +47,8 @@ func TestParseCustomerChecksInTheOrderAndWordsOfAWS(t *testing.T) {
 		{"AES256", strings.Repeat("=", 44), other, kind.SSECKeyInvalid, "The secret key was invalid for the specified algorithm."},
 		{"AES256", key[:43] + "\n", good, kind.SSECKeyInvalid, "The secret key was invalid for the specified algorithm."},
 		{"AES256", key[:20] + "\r\n" + key[22:], good, kind.SSECKeyInvalid, "The secret key was invalid for the specified algorithm."},
-		{"AES256", key[:42] + string(key[42]+1) + "=", good, kind.SSECKeyInvalid, "The secret key was invalid for the specified algorithm."}, // stray bits
+		// nonzero padding bits
+		{"AES256", key[:42] + string(key[42]+1) + "=", good, kind.SSECKeyInvalid, "The secret key was invalid for the specified algorithm."},
 		{"AES256", key, other, kind.SSECMD5Mismatch, "The calculated MD5 hash of the key did not match the hash that was provided."},
 		{"AES256", key, "rubbish", kind.SSECMD5Mismatch, "The calculated MD5 hash of the key did not match the hash that was provided."},
 		{"AES256", key, hex.EncodeToString(sum[:]), kind.SSECMD5Mismatch, "The calculated MD5 hash of the key did not match the hash that was provided."},
@@ -127,10 +128,10 @@ func TestObjectAndDataKeysCanBeZeroed(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// TestNoVerbOrEncoderShowsAKey prints keys in every way we know of, alone and inside other values,
-// and looks for the bytes in each notation.
+// TestKeysPrintRedacted formats keys with every verb and encoder, alone and inside other values,
+// and searches the output for the key bytes.
 func TestNoVerbOrEncoderShowsAKey(t *testing.T) {
-	raw := []byte("canary-canary-canary-canary-0123") // printable, so %s and %q would show it
+	raw := []byte("canary-canary-canary-canary-0123") // printable, so that %s and %q would reveal it
 	c := customer(t, raw)
 	o := seal.ObjectKeyOf(raw)
 	d := seal.DataKeyOf(raw, roll16("s"))
@@ -193,7 +194,8 @@ func TestNoVerbOrEncoderShowsAKey(t *testing.T) {
 	}
 }
 
-// assertHidden looks for five or more successive bytes of the key in each notation that fmt has.
+// assertKeyNotLeaked fails if any output contains five consecutive bytes of the key in any fmt
+// notation.
 func assertHidden(t *testing.T, shown []string, raw []byte) {
 	t.Helper()
 	part := raw[8:13]
@@ -211,7 +213,7 @@ func assertHidden(t *testing.T, shown []string, raw []byte) {
 	}
 }
 
-// TestCrashShowsNoKey crashes a process that holds keys, and reads its traceback.
+// TestCrashShowsNoKey crashes a process that holds keys and checks its stack trace for key bytes.
 func TestCrashShowsNoKey(t *testing.T) {
 	raw := []byte("canary-canary-canary-canary-0123")
 	switch os.Getenv("SEAL_TEST_CRASH") {
@@ -231,7 +233,7 @@ func TestCrashShowsNoKey(t *testing.T) {
 		}
 		shown := []string{string(out)}
 		assertHidden(t, shown, raw)
-		for n := 0; n+8 <= len(raw); n++ { // words of a traceback, in either order of bytes
+		for n := 0; n+8 <= len(raw); n++ { // stack traces print machine words; check both byte orders
 			for _, word := range []uint64{binary.LittleEndian.Uint64(raw[n:]), binary.BigEndian.Uint64(raw[n:])} {
 				if strings.Contains(string(out), fmt.Sprintf("%x", word)) {
 					t.Fatalf("%s: the traceback has bytes of the key:\n%s", how, out)
@@ -248,7 +250,7 @@ func crash(c *seal.CustomerKey, o seal.ObjectKey) {
 	}
 }
 
-// TestParseCustomerNamesKeysSentAsText: clients send the bytes of a key file as they are, also if it holds a key as text.
+// Clients send the contents of a key file verbatim, even if the file holds an encoded key.
 func TestParseCustomerNamesKeysSentAsText(t *testing.T) {
 	raw, sum := roll("customer", 32), base64.StdEncoding.EncodeToString(make([]byte, 16))
 	for file, want := range map[string]string{

@@ -16,16 +16,17 @@ const (
 	wrappedDataSize = 1 + nonceSize + KeySize + Overhead
 )
 
-// ErrSpent is returned when a data key would seal a second stream: nonces would repeat.
+// ErrKeyUsed is returned on an attempt to seal a second stream with a data key, which would reuse
+// nonces.
 var ErrSpent = errors.New("seal: this data key has sealed its stream, or was opened and may not seal; make a new one")
 
-// DataKey seals one stream of chunks: a part, or an object put in one request. One that came from
-// NewDataKey seals once, the stream that it was made for; one that came from OpenDataKey never
-// seals. So no caller can make a nonce repeat. It prints as REDACTED.
+// DataKey encrypts one stream of chunks: a part, or an object uploaded in a single request. A key
+// from NewDataKey can seal only its own stream, and only once. A key from OpenDataKey cannot seal
+// at all. Callers therefore cannot cause nonce reuse. A DataKey prints as REDACTED.
 type DataKey struct{ hidden }
 
-// NewDataKey makes the key of one attempt to write a part (number 1 if the object has no parts),
-// and the same key wrapped under the object key, bound to the part number and the stream.
+// NewDataKey generates the data key for one attempt to write a part. Objects without parts use part
+// number 1. It also returns the key wrapped under k and bound to the part number and stream ID.
 func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*DataKey, []byte, error) {
 	object, err := k.bytes()
 	if err != nil {
@@ -49,8 +50,9 @@ func (k *ObjectKey) NewDataKey(part uint32, stream [16]byte, rand io.Reader) (*D
 	return d, wrapped, nil
 }
 
-// OpenDataKey unwraps the key of a stored part. What does not open (moved from another object, part
-// or attempt, or altered) is kind.Damaged: the object key was right already.
+// OpenDataKey unwraps the data key of a stored part. The object key has already been verified, so a
+// failure is reported as kind.Damaged: the wrapped key was modified, or belongs to another object,
+// part or attempt.
 func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*DataKey, error) {
 	object, err := k.bytes()
 	if err != nil {
@@ -73,15 +75,15 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*
 	return newDataKey(key, stream), nil
 }
 
-// Zero clears the key. It must not run beside a use; readers and openers made before go on, for
-// they hold a key schedule of their own.
+// Zero clears the key. It must not be called concurrently with other methods. Existing readers and
+// openers keep working, because they hold their own key schedule.
 func (d *DataKey) Zero() {
 	if d != nil {
 		d.zero()
 	}
 }
 
-// newDataKey takes the bytes of key and zeroes key.
+// newDataKey copies key into a new DataKey and zeroes key.
 func newDataKey(key []byte, stream [16]byte) *DataKey {
 	d := &DataKey{hide(key)}
 	(*d.p).stream = stream
@@ -99,7 +101,7 @@ func (d *DataKey) bytes() ([]byte, error) {
 	return s.b[:], nil
 }
 
-// spend gives the key up for sealing its one stream.
+// markUsed consumes the key's single use. It returns ErrKeyUsed if the key cannot seal stream.
 func (d *DataKey) spend(stream [16]byte) error {
 	if stream != (*d.p).stream || !(*d.p).fresh.Swap(false) {
 		return ErrSpent
@@ -107,7 +109,8 @@ func (d *DataKey) spend(stream [16]byte) error {
 	return nil
 }
 
-// dataKeyAAD binds a wrapped data key to its format, part number and stream.
+// dataKeyAAD returns the additional data that binds a wrapped data key to the format version, part
+// number and stream ID.
 func dataKeyAAD(part uint32, stream [16]byte) []byte {
 	b := make([]byte, 0, 1+4+16)
 	b = append(b, FormatVersion)

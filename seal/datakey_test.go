@@ -100,14 +100,14 @@ func TestDataKeySealsOneStreamOnce(t *testing.T) {
 	}
 }
 
-// A part uploaded twice, with other bytes: nothing of the second attempt's ciphertext may relate to
-// the first's, as it does when a server derives a part's key from its number.
+// When a part is uploaded again with different content, the two ciphertexts must be unrelated. They
+// would be related if the key were derived from the part number alone.
 func TestPartUploadedTwiceHasTwoKeys(t *testing.T) {
 	o, rand := objectKey(t, "o"), newDice("d")
 	plain := [2][]byte{roll("first", 1000), roll("second", 1000)}
 	for name, streams := range map[string][2][16]byte{
 		"streams of their own": {roll16("s1"), roll16("s2")},
-		"one stream":           {roll16("s1"), roll16("s1")}, // the caller's slip: the draw still differs
+		"one stream":           {roll16("s1"), roll16("s1")}, // a caller bug; the random input still differs
 	} {
 		var text [2][]byte
 		for n := range plain {
@@ -123,7 +123,7 @@ func TestPartUploadedTwiceHasTwoKeys(t *testing.T) {
 	}
 }
 
-// assertNoPad fails if two ciphertexts were made with one key stream.
+// assertNoKeystreamReuse fails if two ciphertexts were encrypted with the same keystream.
 func assertNoPad(t *testing.T, name string, plain, text [2][]byte) {
 	t.Helper()
 	same := 0

@@ -9,7 +9,7 @@ import (
 	"holdfast/seal"
 )
 
-// cut splits ciphertext at its chunk edges.
+// splitChunks splits ciphertext at chunk boundaries.
 func cut(text []byte) (chunks [][]byte) {
 	for len(text) > 0 {
 		n := min(full, len(text))
@@ -18,8 +18,9 @@ func cut(text []byte) (chunks [][]byte) {
 	return chunks
 }
 
-// wantPrefix opens edited ciphertext and demands an error, with nothing written but plaintext of
-// the whole chunks before the edit. Both readers must refuse it.
+// assertOpensOnlyPrefix checks that opening the edited ciphertext fails after writing only the
+// plaintext of the intact chunks before the edit. OpenBytes and the independent reader must also
+// reject it.
 func wantPrefix(t *testing.T, s sealed, edited []byte, good int, what string) {
 	t.Helper()
 	size := int64(len(s.plain))
@@ -40,8 +41,8 @@ func wantPrefix(t *testing.T, s sealed, edited []byte, good int, what string) {
 	}
 }
 
-// TestChunkEditsNeverOpen makes every edit of whole chunks at every chunk edge, in streams that end
-// with a short, a full and a one-byte chunk.
+// TestOpenRejectsChunkTampering drops, repeats, reorders and replaces chunks at every position, in
+// streams whose final chunk is short, full or one byte long.
 func TestChunkEditsNeverOpen(t *testing.T) {
 	for _, size := range []int{3*chunk + 100, 4 * chunk, 3*chunk + 1} {
 		s := sealStream(t, "edits", size)
@@ -89,8 +90,8 @@ func TestChunkEditsNeverOpen(t *testing.T) {
 
 func bytes2(c [][]byte) [][]byte { return append([][]byte(nil), c...) }
 
-// sealTwin seals the plaintext of s under its data key but another stream ID, as a second attempt
-// would if a caller used a data key twice.
+// sealWithOtherStreamID seals the plaintext of s with the same data key but a different stream ID.
+// This simulates a caller that reuses a data key for a second attempt.
 func sealTwin(t *testing.T, s sealed, name string, stream [16]byte) sealed {
 	t.Helper()
 	text, err := seal.SealBytes(seal.DataKeyOf(seal.BytesOf(s.key), stream), stream, s.plain)
@@ -103,7 +104,7 @@ func sealTwin(t *testing.T, s sealed, name string, stream [16]byte) sealed {
 	return sealed{key: s.key, stream: stream, plain: s.plain, text: text}
 }
 
-// A sealed stream must not open when the metadata gives it another length, in either direction.
+// A stream must not open if the metadata specifies a shorter or longer size.
 func TestStreamOfAnotherSizeNeverOpens(t *testing.T) {
 	for _, size := range []int{chunk, 2 * chunk, 2*chunk + 5} {
 		s := sealStream(t, "sizes", size)
@@ -143,7 +144,7 @@ func TestFlipOfAnyBitOfASmallObjectNeverOpens(t *testing.T) {
 	}
 }
 
-// Flips beside every chunk edge of a larger object; what was written must end before the chunk.
+// After a bit flip near a chunk boundary, the output must end before the corrupt chunk.
 func TestFlipBesideAChunkEdgeStopsBeforeTheChunk(t *testing.T) {
 	s := sealStream(t, "edges", 3*chunk+9)
 	for i, c := range cut(s.text) {
@@ -167,7 +168,7 @@ func TestStreamNeedsItsKeyAndItsID(t *testing.T) {
 	}
 }
 
-// A chunk that failed leaves nothing of its plaintext in the caller's buffer either.
+// A chunk that fails authentication must not leave plaintext in the caller's buffer.
 func TestFailedChunkIsClearedInPlace(t *testing.T) {
 	s := sealStream(t, "clear", 2*chunk)
 	bad := bytes.Clone(s.text)
@@ -180,7 +181,7 @@ func TestFailedChunkIsClearedInPlace(t *testing.T) {
 	wantKind(t, o.Close(), kind.Damaged)
 }
 
-// After an error an Opener stays shut, although the next bytes would be right.
+// After an error, an Opener must reject even valid ciphertext.
 func TestOpenerStaysShutAfterAnError(t *testing.T) {
 	s := sealStream(t, "shut", 2*chunk)
 	var out bytes.Buffer

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Sizes of an envelope's fields in bytes.
+// Envelope format version, and field sizes in bytes.
 const (
 	EnvelopeVersion = 1
 	saltSize        = 32
@@ -23,23 +23,26 @@ const (
 	wrappedSize     = nonceSize + KeySize + Overhead
 )
 
-// domainCustomer is the first field of the info string that binds a wrapped key to its place.
+// HKDF domain labels. Each is the first field of an info string that binds a derivation to an
+// object version.
 const (
 	domainCustomer = "holdfast/sse-c/v1"
 	domainHedge    = "holdfast/hedge/envelope/v1"
 )
 
-// ErrFormat is returned for a version of the format that this program does not know.
+// ErrFormat is returned for an unsupported format version.
 var ErrFormat = errors.New("seal: unknown format version")
 
-// Binding is the place that an envelope belongs to: it opens nowhere else.
+// Binding identifies the object version that an envelope belongs to. The envelope cannot be opened
+// with any other binding.
 type Binding struct {
 	Bucket  id.Bucket
 	Key     string
 	Version id.Version
 }
 
-// Envelope is an object key wrapped under a customer's key, as it is stored. See doc.go.
+// Envelope is the stored form of an object key wrapped under a customer key. The package comment
+// describes the format.
 type Envelope struct {
 	Version    uint32
 	Salt       []byte
@@ -47,10 +50,10 @@ type Envelope struct {
 	Commitment []byte
 }
 
-// ObjectKey is the random key at the root of one object version. It prints as REDACTED.
+// ObjectKey is the random root key of one object version. It prints as REDACTED.
 type ObjectKey struct{ hidden }
 
-// NewObjectKey draws an object key from rand.
+// NewObjectKey generates an object key from rand.
 func NewObjectKey(rand io.Reader) (*ObjectKey, error) {
 	var b [KeySize]byte
 	if _, err := io.ReadFull(rand, b[:]); err != nil {
@@ -59,21 +62,21 @@ func NewObjectKey(rand io.Reader) (*ObjectKey, error) {
 	return &ObjectKey{hide(b[:])}, nil
 }
 
-// Zero clears the key. It must not run beside a use.
+// Zero clears the key. It must not be called concurrently with other methods.
 func (k *ObjectKey) Zero() {
 	if k != nil {
 		k.zero()
 	}
 }
 
-// Wrap seals the object key under the customer's key for the place b. Wrapping an opened key again
-// under another customer's key is a rotation: no data changes.
+// Wrap encrypts the object key under the customer key and binds it to b. To rotate the customer
+// key, unwrap the object key and wrap it under the new one; the object data does not change.
 func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, error) {
 	object, err := k.bytes()
 	if err != nil {
 		return Envelope{}, err
 	}
-	// Salt and nonce also depend on the object key: see hedged.
+	// The salt and nonce also depend on the object key. See deriveHedged.
 	fresh, err := hedged(object, b.info(domainHedge), saltSize+nonceSize, rand)
 	if err != nil {
 		return Envelope{}, err
@@ -93,9 +96,9 @@ func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, e
 	}, nil
 }
 
-// Unwrap opens an envelope. A wrong key, or an envelope of another place, is kind.SSECWrongKey, told
-// by the commitment before anything is decrypted; an envelope that was altered behind a matching
-// commitment is kind.Damaged.
+// Unwrap decrypts the object key in an envelope. It checks the commitment first, and returns
+// kind.SSECWrongKey if the key or binding is wrong. If the commitment matches but the wrapped key
+// was modified, it returns kind.Damaged.
 func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	if e.Version != EnvelopeVersion {
 		return nil, fmt.Errorf("%w: envelope %d", ErrFormat, e.Version)
@@ -118,7 +121,8 @@ func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	return &ObjectKey{hide(object)}, nil
 }
 
-// derive makes the wrapping key and the commitment in one HKDF: they stand or fall together.
+// deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
+// matching commitment implies the correct wrapping key.
 func (c *CustomerKey) derive(salt []byte, b Binding) (cipher.AEAD, []byte, error) {
 	s, err := c.secret()
 	if err != nil {

@@ -52,7 +52,7 @@ func TestEnvelopeOpensWithItsKeyAtItsPlaceOnly(t *testing.T) {
 	}
 }
 
-// The fields of a place are length-prefixed: bytes cannot slide from one to the next.
+// The fields of a binding are length-prefixed, so bytes cannot move from one field to the next.
 func TestPlacesWithTheSameBytesInOtherFieldsDiffer(t *testing.T) {
 	c, o := customer(t, roll("c", 32)), objectKey(t, "o")
 	v := id.Version(roll16("v"))
@@ -99,7 +99,8 @@ func TestAlteredEnvelopeNeverOpens(t *testing.T) {
 	}
 }
 
-// Whole fields taken from another envelope of the same customer do not fit either.
+// An envelope must not open if it contains fields from another envelope under the same customer
+// key.
 func TestFieldsOfTwoEnvelopesDoNotMix(t *testing.T) {
 	c, b := customer(t, roll("c", 32)), place("a")
 	one, two := wrap(t, objectKey(t, "o1"), c, b, "w1"), wrap(t, objectKey(t, "o2"), c, b, "w2")

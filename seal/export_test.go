@@ -1,22 +1,22 @@
 package seal
 
-// MaxEmptyReads and GuardWindow are bounds that tests walk up to.
+// Internal limits, exported for tests.
 const (
 	MaxEmptyReads = maxEmptyReads
 	GuardWindow   = guardWindow
 )
 
-// ObjectKeyOf and DataKeyOf make keys of known bytes.
+// ObjectKeyFromBytes returns an object key with the given bytes.
 func ObjectKeyOf(b []byte) *ObjectKey { return &ObjectKey{hide(append([]byte(nil), b...))} }
 
-// DataKeyOf makes a fresh data key: it can seal its stream once.
+// DataKeyFromBytes returns an unused data key with the given bytes, which can seal stream once.
 func DataKeyOf(b []byte, stream [16]byte) *DataKey {
 	d := newDataKey(append([]byte(nil), b...), stream)
 	(*d.p).fresh.Store(true)
 	return d
 }
 
-// BytesOf reads keys for comparison.
+// KeyBytes returns a copy of the raw bytes of a key.
 func BytesOf(k any) []byte {
 	var h hidden
 	switch k := k.(type) {
@@ -32,5 +32,5 @@ func BytesOf(k any) []byte {
 	return append([]byte(nil), (*h.p).b[:]...)
 }
 
-// KMSKeyOf makes a KMS key of known bytes.
+// KMSKeyFromBytes returns a KMS key with the given bytes.
 func KMSKeyOf(b []byte) *KMSKey { return &KMSKey{hide(append([]byte(nil), b...))} }

@@ -9,8 +9,9 @@ import (
 	"holdfast/seal"
 )
 
-// FuzzOpener feeds edited ciphertext in odd pieces: whatever comes out is a prefix of the plaintext
-// that ends at a chunk edge, or all of it if and only if nothing was changed.
+// FuzzOpener writes modified ciphertext in pieces of arbitrary size. The output must be complete if
+// and only if nothing was modified. Otherwise it must be a prefix of the plaintext that ends at a
+// chunk boundary.
 func FuzzOpener(f *testing.F) {
 	const size = 2*chunk + 50
 	s := sealStream(f, "fuzz", size)
@@ -45,7 +46,7 @@ func FuzzOpener(f *testing.F) {
 	})
 }
 
-// FuzzOpenBytes opens arbitrary bytes: they never open, for they were never sealed.
+// FuzzOpenBytes checks that only the original ciphertext opens.
 func FuzzOpenBytes(f *testing.F) {
 	s := sealStream(f, "fuzz", 40)
 	f.Add([]byte{})
@@ -64,7 +65,8 @@ func FuzzOpenBytes(f *testing.F) {
 	})
 }
 
-// FuzzEnvelope unwraps arbitrary records at arbitrary places: an error, never a panic.
+// FuzzEnvelope checks that unwrapping an arbitrary envelope or binding returns an error and never
+// panics.
 func FuzzEnvelope(f *testing.F) {
 	c, o, b := customer(f, roll("c", 32)), objectKey(f, "o"), place("a")
 	e, err := o.Wrap(c, b, newDice("w"))
@@ -85,7 +87,7 @@ func FuzzEnvelope(f *testing.F) {
 	})
 }
 
-// FuzzSmallRecords opens arbitrary wrapped data keys and small values.
+// FuzzSmallRecords checks that arbitrary bytes do not open as a wrapped data key or small value.
 func FuzzSmallRecords(f *testing.F) {
 	o, stream := objectKey(f, "o"), roll16("s")
 	_, wrapped, err := o.NewDataKey(1, stream, newDice("d"))
@@ -109,7 +111,8 @@ func FuzzSmallRecords(f *testing.F) {
 	})
 }
 
-// FuzzParseCustomer: what is accepted has 32 bytes and the MD5 that was given; errors show no key.
+// FuzzParseCustomer checks that an accepted key matches the given key and MD5, and that errors have
+// an SSE-C kind.
 func FuzzParseCustomer(f *testing.F) {
 	f.Add("AES256", base64.StdEncoding.EncodeToString(roll("c", 32)), "x")
 	f.Add("", "", "")
@@ -127,7 +130,7 @@ func FuzzParseCustomer(f *testing.F) {
 	})
 }
 
-// FuzzBinding: two places give one wrapping key only if they are one place.
+// FuzzBinding checks that two bindings derive the same wrapping key only if they are equal.
 func FuzzBinding(f *testing.F) {
 	c, o := customer(f, roll("c", 32)), objectKey(f, "o")
 	f.Add([]byte("bucket"), "key", []byte("version"), []byte("bucket"), "keyv", []byte("ersion"))

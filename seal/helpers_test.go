@@ -14,8 +14,8 @@ import (
 	"holdfast/seal"
 )
 
-// dice is a random source that depends on its seed alone: SHA-256(seed | counter), one block after
-// another.
+// seededRand is a deterministic random source. It produces successive blocks of SHA-256(seed |
+// counter).
 type dice struct {
 	seed  string
 	block uint64
@@ -35,7 +35,7 @@ func (d *dice) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// stuck is a random source that gives the same bytes for ever.
+// constantRand is a faulty random source that always returns the same byte.
 type stuck byte
 
 func (s stuck) Read(p []byte) (int, error) {
@@ -76,15 +76,15 @@ func objectKey(t testing.TB, seed string) *seal.ObjectKey {
 	return k
 }
 
-// sealed is one stream with what is needed to open it.
+// sealedStream holds a stream and the values needed to open it.
 type sealed struct {
-	key    *seal.DataKey // opened: cannot seal
+	key    *seal.DataKey // for opening the stream
 	stream [16]byte
 	plain  []byte
 	text   []byte
 }
 
-// sealStream seals size bytes under a key of its own, by way of NewSealReader.
+// sealStream uses NewSealReader to seal size bytes under a key derived from name.
 func sealStream(t testing.TB, name string, size int) sealed {
 	t.Helper()
 	s := sealed{stream: roll16("stream " + name), plain: roll("plain "+name, size)}
@@ -98,7 +98,7 @@ func sealStream(t testing.TB, name string, size int) sealed {
 	return s
 }
 
-// open opens a range of text, which is not changed, in writes of step bytes.
+// openRange opens a range of a stream, writing step bytes at a time. It does not modify ciphertext.
 func open(k *seal.DataKey, stream [16]byte, text []byte, size, off, n int64, step int) ([]byte, error) {
 	var out bytes.Buffer
 	o := seal.NewOpener(k, stream, size, off, n, &out)

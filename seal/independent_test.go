@@ -1,7 +1,8 @@
 package seal_test
 
-// A second reader of the format, written from doc.go and on nothing but AES-GCM and HMAC. It imports
-// nothing of package seal: what it opens was sealed as documented.
+// This file is an independent reference reader, written from the package comment using only AES-GCM
+// and HMAC. It does not import package seal, so it verifies that the output matches the documented
+// format.
 
 import (
 	"crypto/aes"
@@ -52,7 +53,7 @@ func indEnvelope(customer, salt, wrapped, commitment []byte, bucket, key, versio
 	return indOpen(okm[:32], wrapped[:12], wrapped[12:], []byte("holdfast/sse-c/v1"))
 }
 
-// indManaged opens a managed envelope; context is as it is stored.
+// refOpenManaged opens a managed envelope. The context must be passed in its stored encoding.
 func indManaged(method uint32, data, salt, wrapped, commitment []byte, bucketKey bool, bound ...string) ([]byte, error) {
 	domain := map[uint32]string{1: "holdfast/sse-s3/v1", 2: "holdfast/sse-kms/v1"}[method]
 	flag := "\x00"

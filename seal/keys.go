@@ -12,31 +12,34 @@ import (
 	"sync/atomic"
 )
 
-// KeySize is the length in bytes of every key in this package.
+// KeySize is the size in bytes of every key in this package.
 const KeySize = 32
 
-// Redacted is all that any key of this package ever prints.
+// Redacted is the string printed in place of any key.
 const Redacted = "REDACTED"
 
-// ErrZeroed is returned by operations on a key that was zeroed or never set.
+// ErrZeroed is returned by operations on a key that has been zeroed or was never set.
 var ErrZeroed = errors.New("seal: the key is gone: it was zeroed or never set")
 
-// secret is the memory of one key. It is passed by pointer only: a traceback prints arguments.
+// keyMaterial holds the bytes and state of one key. Always pass it by pointer, because stack traces
+// print arguments.
 type secret struct {
 	b    [KeySize]byte
-	sum  [md5.Size]byte // CustomerKey: the MD5, kept to be echoed
+	sum  [md5.Size]byte // CustomerKey only; echoed in responses
 	live bool
 
-	stream [16]byte    // DataKey: the one stream that it may seal
-	fresh  atomic.Bool // DataKey: has not sealed yet
+	stream [16]byte    // DataKey only; the stream it may seal
+	fresh  atomic.Bool // DataKey only; true until it has sealed
 }
 
-// hidden holds a secret and is embedded by every key type. It answers every way of printing a value.
-// Where a key sits in an unexported field, whose methods fmt cannot call, the second pointer hides
-// the bytes: fmt follows one pointer for a verb that does not fit (%s of a struct), but never two.
+// redactedKey is embedded in every key type. It holds the key material and implements the
+// formatting and encoding interfaces to print Redacted instead.
+//
+// The double pointer protects keys in unexported fields, whose methods fmt cannot call. For a
+// mismatched verb, such as %s on a struct, fmt dereferences one pointer but never two.
 type hidden struct{ p **secret }
 
-// hide takes the bytes of b and zeroes b.
+// newRedactedKey copies b into a new key and zeroes b.
 func hide(b []byte) hidden {
 	s := &secret{live: true}
 	copy(s.b[:], b)
@@ -44,7 +47,7 @@ func hide(b []byte) hidden {
 	return hidden{&s}
 }
 
-// use returns the key's memory, unless it was zeroed or never set.
+// liveMaterial returns the key material, or ErrZeroed if the key has been zeroed or was never set.
 func (h hidden) use() (*secret, error) {
 	if h.p == nil || !(*h.p).live {
 		return nil, ErrZeroed
@@ -66,15 +69,15 @@ func (hidden) GoString() string { return Redacted }
 // Format implements fmt.Formatter for every verb and flag.
 func (hidden) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
 
-// MarshalJSON and MarshalText serve encoders of any kind.
+// MarshalJSON and MarshalText keep the key out of encoded output.
 func (hidden) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
 func (hidden) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
 
 // LogValue implements slog.LogValuer.
 func (hidden) LogValue() slog.Value { return slog.StringValue(Redacted) }
 
-// info builds an HKDF info string: each field behind its length in four bytes, big-endian, so that
-// no two lists of fields give one string.
+// hkdfInfo builds an HKDF info string. Each field is prefixed with its length as four big-endian
+// bytes, so different field lists never produce the same string.
 func info(domain string, fields ...[]byte) string {
 	n := 4 + len(domain)
 	for _, f := range fields {
@@ -90,7 +93,7 @@ func info(domain string, fields ...[]byte) string {
 	return string(b)
 }
 
-// expand derives n bytes from a key that is uniformly random already (HKDF-Expand, RFC 5869).
+// hkdfExpand derives n bytes from a key that is already uniformly random (HKDF-Expand, RFC 5869).
 func expand(key []byte, in string, n int) ([]byte, error) {
 	out, err := hkdf.Expand(sha256.New, key, in, n)
 	if err != nil {
@@ -99,9 +102,9 @@ func expand(key []byte, in string, n int) ([]byte, error) {
 	return out, nil
 }
 
-// hedged derives n bytes from a secret and a draw from the random source, so that what it returns
-// repeats only if secret, draw and info all do. A source that repeats itself therefore cannot give
-// two different secrets the same salt or nonce, nor two parts the same key.
+// deriveHedged derives n bytes from key, the info string and fresh random bytes. The output repeats
+// only if all three inputs do. A faulty random source therefore cannot give two keys the same salt
+// or nonce, or two parts the same data key.
 func hedged(key []byte, in string, n int, rand io.Reader) ([]byte, error) {
 	var draw [KeySize]byte
 	if _, err := io.ReadFull(rand, draw[:]); err != nil {

@@ -11,13 +11,13 @@ import (
 	"holdfast/internal/kind"
 )
 
-// ManagedVersion is the format version of an envelope whose key a KMS keeps.
+// ManagedVersion is the format version of an envelope whose wrapping key comes from a KMS.
 const ManagedVersion = 2
 
-// Bounds of what a KMS gives, which is stored with each object.
+// Size limits for the KMS values that are stored with each object.
 const (
-	MaxKMSBlob  = 1024 // bytes of a wrapped data key
-	MaxKMSKeyID = 256  // bytes of a key's name
+	MaxKMSBlob  = 1024 // bytes in a wrapped data key
+	MaxKMSKeyID = 256  // bytes in a master key name
 )
 
 const (
@@ -26,16 +26,19 @@ const (
 	domainHedgeManaged = "holdfast/hedge/managed/v1"
 )
 
-// Method says who keeps the key of an object. The numbers are stored.
+// Method is a server-side encryption method with server-managed keys. Its numeric values are
+// persisted.
 type Method uint32
 
-// The methods of envelopes of version 2. The zero Method is none: plain, or SSE-C.
+// Methods for managed envelopes. The zero Method means no managed encryption: the object is
+// unencrypted or uses SSE-C.
 const (
-	SSES3  Method = 1 // a key of the server's own
-	SSEKMS Method = 2 // a key of the KMS that the client or the bucket names
+	SSES3  Method = 1 // the server's own master key
+	SSEKMS Method = 2 // a KMS key chosen by the client or the bucket
 )
 
-// Header is the value of x-amz-server-side-encryption, "" for none.
+// Header returns the value of the x-amz-server-side-encryption header for m, or "" if there is
+// none.
 func (m Method) Header() string {
 	switch m {
 	case SSES3:
@@ -46,7 +49,8 @@ func (m Method) Header() string {
 	return ""
 }
 
-// domain separates the two methods: an envelope of one never opens as the other.
+// domain returns the HKDF domain label for m. Separate labels ensure that an envelope cannot be
+// opened under the other method.
 func (m Method) domain() string {
 	switch m {
 	case SSES3:
@@ -57,11 +61,12 @@ func (m Method) domain() string {
 	return ""
 }
 
-// KMSKey is a key of 32 bytes out of a KMS: a data key that wraps object keys, or a master key. It
-// prints as REDACTED by every verb and encoder.
+// KMSKey is a 32-byte key from a KMS: either a data key that wraps object keys, or a master key.
+// Every fmt verb and encoder prints it as REDACTED.
 type KMSKey struct{ hidden }
 
-// NewKMSKey takes the 32 bytes of b and zeroes b, whatever its length.
+// NewKMSKey copies the 32 bytes of b into a new key. It always zeroes b, even if the length is
+// wrong.
 func NewKMSKey(b []byte) (*KMSKey, error) {
 	if len(b) != KeySize {
 		n := len(b)
@@ -71,8 +76,8 @@ func NewKMSKey(b []byte) (*KMSKey, error) {
 	return &KMSKey{hide(b)}, nil
 }
 
-// Derive makes n bytes of the key for one purpose: HKDF-SHA256 with the info string of doc.go. The
-// key itself never leaves.
+// Derive derives n bytes with HKDF-SHA256, using the length-prefixed domain and fields as the info
+// string. The key itself is never exposed.
 func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]byte, error) {
 	key, err := k.bytes()
 	if err != nil {
@@ -85,7 +90,7 @@ func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]
 	return okm, nil
 }
 
-// Clone makes a second copy, which lives until it is zeroed itself.
+// Clone returns an independent copy of the key, which must be zeroed separately.
 func (k *KMSKey) Clone() (*KMSKey, error) {
 	key, err := k.bytes()
 	if err != nil {
@@ -94,7 +99,7 @@ func (k *KMSKey) Clone() (*KMSKey, error) {
 	return NewKMSKey(append(make([]byte, 0, KeySize), key...))
 }
 
-// Zero clears the key. It must not run beside a use.
+// Zero clears the key. It must not be called concurrently with other methods.
 func (k *KMSKey) Zero() {
 	if k != nil {
 		k.zero()
@@ -112,16 +117,18 @@ func (k *KMSKey) bytes() ([]byte, error) {
 	return s.b[:], nil
 }
 
-// KeyRef is what it takes to ask the KMS for a data key again. An envelope is bound to all of it.
+// KeyRef holds the values needed to get a data key back from the KMS. An envelope is bound to all
+// of its fields.
 type KeyRef struct {
 	Method    Method
-	KeyID     string  // of the master key, as the KMS names it
+	KeyID     string  // name of the master key in the KMS
 	Blob      []byte  // the data key, wrapped by the KMS
-	Context   Context // the pairs that the client sent; aws:s3:arn is added at each use
-	BucketKey bool    // the data key is the bucket's: its ARN is the bucket's
+	Context   Context // pairs sent by the client; aws:s3:arn is added on each use
+	BucketKey bool    // the data key is a bucket key, bound to the bucket's ARN
 }
 
-// Managed is an object key wrapped under a data key of a KMS, as it is stored. See doc.go.
+// ManagedEnvelope is the stored form of an object key wrapped under a KMS data key. The package
+// comment describes the format.
 type Managed struct {
 	Version uint32
 	KeyRef
@@ -130,8 +137,9 @@ type Managed struct {
 	Commitment []byte
 }
 
-// WrapManaged seals the object key under the data key w, which r says how to get again, for the
-// place b. Wrapping an opened key again is a rotation: no data changes.
+// WrapManaged encrypts the object key under the data key w and binds it to b. r specifies how to
+// get w back from the KMS. Wrapping an unwrapped key again rotates the envelope without changing
+// the object data.
 func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) (Managed, error) {
 	if err := r.check(); err != nil {
 		return Managed{}, err
@@ -160,9 +168,9 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 	}, nil
 }
 
-// UnwrapManaged opens an envelope with the data key that the KMS made of its blob. An envelope that
-// was moved to another place, or altered in any field, is kind.Damaged: with keys that the server
-// keeps, no client can send a wrong one.
+// UnwrapManaged decrypts the object key in m, using the data key w that the KMS decrypted from
+// m.Blob. If the envelope was modified or belongs to another object, it returns kind.Damaged. There
+// is no wrong-key error, because the client does not supply the key.
 func UnwrapManaged(m Managed, w *KMSKey, b Binding) (*ObjectKey, error) {
 	if m.Version != ManagedVersion {
 		return nil, fmt.Errorf("%w: managed envelope %d", ErrFormat, m.Version)
@@ -198,7 +206,8 @@ func (r KeyRef) check() error {
 	return r.Context.check()
 }
 
-// fields are what an envelope is bound to: its place, and all that leads to its data key.
+// boundFields returns the values that an envelope is bound to: the object version and everything
+// that identifies the data key.
 func (r KeyRef) fields(b Binding) [][]byte {
 	bucketKey := []byte{0}
 	if r.BucketKey {
@@ -207,7 +216,8 @@ func (r KeyRef) fields(b Binding) [][]byte {
 	return [][]byte{b.Bucket[:], []byte(b.Key), b.Version[:], []byte(r.KeyID), r.Blob, r.Context.Canonical(), bucketKey}
 }
 
-// derive makes the wrapping key and the commitment in one HKDF: they stand or fall together.
+// deriveWrappingKey derives the wrapping key and the commitment in a single HKDF call, so that a
+// matching commitment implies the correct wrapping key.
 func (r KeyRef) derive(w *KMSKey, salt []byte, b Binding) (cipher.AEAD, []byte, error) {
 	okm, err := w.Derive(salt, KeySize+commitmentSize, r.Method.domain(), r.fields(b)...)
 	if err != nil {

@@ -30,7 +30,7 @@ func wrapManaged(t testing.TB, o *seal.ObjectKey, w *seal.KMSKey, r seal.KeyRef,
 	return m
 }
 
-// cloneManaged copies all that edits may change.
+// cloneManaged returns a deep copy of m.
 func cloneManaged(m seal.Managed) seal.Managed {
 	m.Blob, m.Salt, m.WrappedKey, m.Commitment = bytes.Clone(m.Blob), bytes.Clone(m.Salt), bytes.Clone(m.WrappedKey), bytes.Clone(m.Commitment)
 	c := seal.Context{}
@@ -125,8 +125,8 @@ func TestAlteredManagedEnvelopeNeverOpens(t *testing.T) {
 	}
 }
 
-// One bucket key wraps many objects: their envelopes do not mix, and no two have a wrapping key alike
-// even when the random source repeats.
+// A bucket key wraps many objects. Fields from their envelopes must not be interchangeable, and
+// their wrapping keys must differ even if the random source repeats.
 func TestEnvelopesOfOneBucketKeyDoNotMix(t *testing.T) {
 	w, b := seal.KMSKeyOf(roll("w", 32)), place("a")
 	r := kmsRef(seal.SSEKMS)

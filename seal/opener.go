@@ -7,23 +7,24 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Opener takes the ciphertext that Locate named, in order and in pieces of any size, and writes the
-// plaintext of the range. What it writes is authentic: a chunk is opened whole before a byte of it
-// leaves, at the place in the stream where the metadata says that it is, the final one included.
+// Opener decrypts a range of a stream. It accepts the ciphertext identified by Locate, in order and
+// in pieces of any size, and writes the plaintext of the range. Each chunk is fully authenticated,
+// including its position and whether it is final, before any of its bytes are written.
 type Opener struct {
 	c       *chunks
 	out     io.Writer
-	next    int64 // chunk expected next
-	end     int64 // first chunk not expected
-	skip    int   // plaintext bytes of the next chunk before the range
+	next    int64 // index of the next chunk
+	end     int64 // index after the last chunk of the range
+	skip    int   // plaintext bytes to skip in the next chunk
 	left    int64 // plaintext bytes of the range not yet written
 	staging []byte
 	staged  int // bytes of the next chunk in staging
 	err     error
 }
 
-// NewOpener opens the plaintext range [off, off+n) of a stream of size plaintext bytes and writes it
-// to out, at most ChunkSize bytes a Write. Errors of k or the range come from Write and Close.
+// NewOpener returns an Opener for the range [off, off+n) of a stream with size bytes of plaintext.
+// It writes the plaintext to out, at most ChunkSize bytes at a time. An invalid key or range is
+// reported by Write and Close.
 func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *Opener {
 	o := &Opener{out: out, left: n}
 	if !validRange(off, n, size) {
@@ -41,8 +42,8 @@ func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *
 	return o
 }
 
-// Write takes the next ciphertext. Whole chunks in b are opened in place, so b changes; b is not
-// kept. After an error every call returns it.
+// Write consumes the next piece of ciphertext. It decrypts whole chunks in place, so it modifies b,
+// but it does not retain b. After an error, every call returns that error.
 func (o *Opener) Write(b []byte) error {
 	for len(b) > 0 && o.err == nil {
 		if o.next >= o.end {
@@ -56,7 +57,7 @@ func (o *Opener) Write(b []byte) error {
 			continue
 		}
 		if o.staging == nil {
-			o.staging = make([]byte, want) // chunks never grow
+			o.staging = make([]byte, want) // later chunks are never larger
 		}
 		n := copy(o.staging[o.staged:want], b)
 		o.staged += n
@@ -69,7 +70,7 @@ func (o *Opener) Write(b []byte) error {
 	return o.err
 }
 
-// emit opens the next chunk and writes what the range has of it.
+// openNextChunk decrypts the next chunk and writes the part of it that lies within the range.
 func (o *Opener) emit(chunk []byte) {
 	plain, err := o.c.open(o.next, chunk)
 	if err != nil {
@@ -93,7 +94,7 @@ func (o *Opener) emit(chunk []byte) {
 	}
 }
 
-// Close reports whether the whole range was written.
+// Close returns an error unless the whole range has been written.
 func (o *Opener) Close() error {
 	if o.err == nil && o.next < o.end {
 		o.err = kind.New(kind.Damaged, "seal: the ciphertext ends in or before chunk %d", o.next)

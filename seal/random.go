@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// ErrRandom is returned by a guarded source that gave the same bytes twice.
+// ErrRandom is returned by a guarded random source once it has repeated its output.
 var ErrRandom = errors.New("seal: the random source repeats itself; nothing is sealed with it any more")
 
 const (
-	guardWindow  = 1024 // draws remembered
-	guardMinimum = 12   // bytes; shorter draws repeat by chance too soon to be judged
+	guardWindow  = 1024 // number of recent reads to compare against
+	guardMinimum = 12   // shorter reads repeat by chance too often to be checked
 )
 
-// guard remembers fingerprints of the last draws.
+// guardedReader tracks fingerprints of the most recent reads from a random source.
 type guard struct {
 	rand io.Reader
 	seed maphash.Seed
@@ -27,9 +27,10 @@ type guard struct {
 	broken bool
 }
 
-// Guard wraps a random source and fails for good with ErrRandom when a draw of at least twelve bytes
-// repeats one of the last 1,024: a source that is stuck or has a short cycle. By chance that happens
-// once in 10^16 draws. It is safe for concurrent use if rand is.
+// Guard wraps a random source to detect one that is stuck or has a short cycle. If a read of at
+// least 12 bytes repeats one of the last 1,024, that read and all later reads fail with ErrRandom.
+// A false positive occurs about once in 10^16 reads. The result is safe for concurrent use if rand
+// is.
 func Guard(rand io.Reader) io.Reader {
 	return &guard{rand: rand, seed: maphash.MakeSeed(), seen: make(map[uint64]struct{}, guardWindow)}
 }
@@ -47,7 +48,8 @@ func (g *guard) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// admit reports whether the draw is new, and remembers it.
+// recordIfNew records output and reports whether it may be used. After the first repeat, it always
+// returns false.
 func (g *guard) admit(draw []byte) bool {
 	sum := maphash.Bytes(g.seed, draw)
 	g.mu.Lock()

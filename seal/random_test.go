@@ -10,8 +10,8 @@ import (
 	"holdfast/seal"
 )
 
-// With a random source that is stuck, what differs otherwise (object key, part, stream, plaintext,
-// customer key) must still keep keys and nonces apart. See "Random numbers" in doc.go.
+// Even with a constant random source, keys and nonces must differ if the object key, part, stream,
+// plaintext or customer key differs. See "Random numbers" in the package comment.
 func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
 	const zero = stuck(0)
 	o := objectKey(t, "o")
@@ -66,7 +66,8 @@ func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
 	}
 }
 
-// One object key wrapped under two customer keys with one salt must not show which parts are equal.
+// Wrapping an object key under two customer keys must give unrelated envelopes, even if the salt is
+// the same.
 func TestStuckRandomSourceStillRewrapsUnderAnotherKey(t *testing.T) {
 	o, b := objectKey(t, "o"), place("a")
 	one, err := o.Wrap(customer(t, roll("c1", 32)), b, stuck(7))

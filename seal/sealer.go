@@ -6,27 +6,29 @@ import (
 	"io"
 )
 
-// ErrLongSource is returned when a source has more bytes than were announced.
+// ErrSourceTooLong is returned when a source has more bytes than its declared size.
 var ErrLongSource = errors.New("seal: the source is longer than announced")
 
-// maxEmptyReads bounds how often a source may return nothing before it counts as broken.
+// maxEmptyReads is the number of consecutive empty reads after which a source is considered broken.
 const maxEmptyReads = 100
 
-// sealReader yields the ciphertext of a stream.
+// sealReader encrypts a source as it is read.
 type sealReader struct {
 	c       *chunks
 	src     io.Reader
-	next    int64  // chunk to be sealed next
-	staging []byte // made on the first read into less than a chunk
-	pending []byte // sealed and not yet returned, in staging
+	next    int64  // index of the next chunk to seal
+	staging []byte // allocated on the first read that is smaller than a chunk
+	pending []byte // ciphertext in staging that has not been returned yet
 	err     error
 }
 
-// NewSealReader returns the ciphertext of size plaintext bytes from src, SealedLen(size) bytes. A
-// Read with room for whole chunks fills it: plaintext is read straight into p and sealed there.
-// The final chunk is sealed only after src said io.EOF; a src that is too short gives
-// io.ErrUnexpectedEOF, one that is too long ErrLongSource, and its own errors come through, so in all
-// these cases the stream stays without its end. The data key must be fresh: see DataKey.
+// NewSealReader returns a reader that encrypts size bytes from src into SealedLen(size) bytes of
+// ciphertext. If the buffer passed to Read can hold whole chunks, plaintext is read directly into
+// it and sealed in place. The data key must be unused (see DataKey).
+//
+// The final chunk is sealed only after src returns io.EOF. Read returns io.ErrUnexpectedEOF if src
+// is too short and ErrSourceTooLong if it is too long, and it passes on errors from src. In each
+// case the stream is left incomplete.
 func NewSealReader(k *DataKey, stream [16]byte, src io.Reader, size int64) io.Reader {
 	c, err := newChunks(k, stream, size)
 	if err == nil {
@@ -54,7 +56,7 @@ func (r *sealReader) Read(p []byte) (int, error) {
 		want := r.c.plainLen(r.next) + Overhead
 		if len(room) < want {
 			if n > 0 {
-				break // the caller may come back with room for a chunk
+				break // the next Read may have space for a whole chunk
 			}
 			r.stage(want)
 			continue
@@ -69,18 +71,18 @@ func (r *sealReader) Read(p []byte) (int, error) {
 	return 0, r.err
 }
 
-// stage seals the next chunk into the staging buffer.
+// stageChunk seals the next chunk into the staging buffer.
 func (r *sealReader) stage(want int) {
 	if r.staging == nil {
-		r.staging = make([]byte, want) // chunks never grow
+		r.staging = make([]byte, want) // later chunks are never larger
 	}
 	if r.err = r.sealNext(r.staging[:want]); r.err == nil {
 		r.pending = r.staging[:want]
 	}
 }
 
-// sealNext reads and seals the next chunk in buf, which is cleared on an error: plaintext never
-// stays in a buffer that is bound for a disk.
+// sealNext reads the next chunk into buf and seals it. On error it clears buf, so that no plaintext
+// remains in a buffer that may be written to disk.
 func (r *sealReader) sealNext(buf []byte) error {
 	plain := buf[:len(buf)-Overhead]
 	got, err := io.ReadFull(r.src, plain)
@@ -98,7 +100,8 @@ func (r *sealReader) sealNext(buf []byte) error {
 	return nil
 }
 
-// expectEOF asks the source for its end: readers that verify a signature or a checksum do so there.
+// expectEOF checks that the source has no more data. Readers that verify a signature or checksum
+// report a mismatch on this final read.
 func (r *sealReader) expectEOF() error {
 	var one [1]byte
 	for range maxEmptyReads {

@@ -12,11 +12,11 @@ import (
 
 const domainSmall = "holdfast/small/v1"
 
-// MaxSmall is the largest plaintext in bytes that SealSmall takes: checksums and the like.
+// MaxSmall is the maximum plaintext size in bytes for SealSmall.
 const MaxSmall = 4096
 
-// SealSmall seals a few bytes (a checksum of plaintext) under a key derived from the object key and
-// label. The same label is needed to open them.
+// SealSmall encrypts a short value, such as a plaintext checksum, under a key derived from the
+// object key and label. The same label is required to decrypt it.
 func (k *ObjectKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error) {
 	key, err := k.bytes()
 	if err != nil {
@@ -25,7 +25,8 @@ func (k *ObjectKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([
 	return sealSmall(key, label, plaintext, rand)
 }
 
-// OpenSmall opens what SealSmall sealed under the same label; kind.Damaged if it does not open.
+// OpenSmall decrypts a value that SealSmall encrypted with the same label. It returns kind.Damaged
+// if authentication fails.
 func (k *ObjectKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 	key, err := k.bytes()
 	if err != nil {
@@ -34,7 +35,7 @@ func (k *ObjectKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 	return openSmall(key, label, sealed)
 }
 
-// SealSmall is as that of ObjectKey, under the key of one part.
+// SealSmall is like ObjectKey.SealSmall, but uses the data key of a part.
 func (d *DataKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]byte, error) {
 	key, err := d.bytes()
 	if err != nil {
@@ -43,7 +44,7 @@ func (d *DataKey) SealSmall(label string, plaintext []byte, rand io.Reader) ([]b
 	return sealSmall(key, label, plaintext, rand)
 }
 
-// OpenSmall is as that of ObjectKey, under the key of one part.
+// OpenSmall is like ObjectKey.OpenSmall, but uses the data key of a part.
 func (d *DataKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 	key, err := d.bytes()
 	if err != nil {
@@ -64,8 +65,8 @@ func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]by
 	if _, err := io.ReadFull(rand, draw[:]); err != nil {
 		return nil, fmt.Errorf("seal: read random bytes: %w", err)
 	}
-	// The nonce depends on the plaintext too: the key of a label is used more than once, and a
-	// random source that repeats must not give two plaintexts one nonce.
+	// Derive the nonce from the plaintext as well. The key for a label is used more than once, and
+	// a repeating random source must not give two plaintexts the same nonce.
 	mac := hmac.New(sha256.New, nonceKey)
 	mac.Write(draw[:])
 	mac.Write(plaintext)
@@ -94,7 +95,7 @@ func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// smallKeys derives the key of a label and the key that its nonces are made with.
+// deriveSmallKeys derives the AEAD for a label and the HMAC key used to generate its nonces.
 func smallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
 	okm, err := expand(key, info(domainSmall, []byte(label)), 2*KeySize)
 	if err != nil {
@@ -105,7 +106,7 @@ func smallKeys(key []byte, label string) (cipher.AEAD, []byte, error) {
 	return aead, okm[KeySize:], err
 }
 
-// subkey derives an AEAD for one purpose from a key that is uniformly random.
+// deriveAEAD derives an AEAD for the given info string from a uniformly random key.
 func subkey(key []byte, in string) (cipher.AEAD, error) {
 	okm, err := expand(key, in, KeySize)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// The sentences of AWS S3, word for word: clients match on them.
+// Error messages for clients. Those from AWS S3 are copied verbatim, because clients match on them.
 const (
 	msgMethod       = "The encryption method specified is not supported"
 	msgNeedsKMS     = "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms"
@@ -16,38 +16,40 @@ const (
 	msgTwice        = "A header of server-side encryption was given more than once."
 )
 
-// SSEHeaders are the values of a request's headers of managed encryption (or of the fields of a
-// POST form); nil where there is none.
+// SSEHeaders holds the SSE-S3 and SSE-KMS headers of a request, or the equivalent POST form fields.
+// An absent header is nil.
 type SSEHeaders struct {
 	Method    []string // x-amz-server-side-encryption
 	KeyID     []string // x-amz-server-side-encryption-aws-kms-key-id
 	Context   []string // x-amz-server-side-encryption-context
 	BucketKey []string // x-amz-server-side-encryption-bucket-key-enabled
-	Customer  bool     // the request has a header of SSE-C too
+	Customer  bool     // the request also has an SSE-C header
 }
 
-// SSE is how an object is to be encrypted by keys that the server keeps; the zero SSE is not at all.
+// SSE specifies how to encrypt an object with server-managed keys. The zero value means no managed
+// encryption.
 type SSE struct {
 	Method    Method
-	KeyID     string // as the client or the bucket's configuration names it; "": the default key
+	KeyID     string // as given by the client or bucket configuration; empty for the default key
 	Context   Context
 	BucketKey bool
 }
 
-// SSERequest is what a request says of it.
+// SSERequest holds the encryption settings that a request specifies.
 type SSERequest struct {
-	Method    Method // 0: it says nothing, the bucket's default holds
+	Method    Method // 0 to use the bucket's default
 	KeyID     string
 	Context   Context
-	BucketKey *bool // nil: as the bucket has it
+	BucketKey *bool // nil to use the bucket's setting
 }
 
 func (h SSEHeaders) any() bool {
 	return len(h.Method)+len(h.KeyID)+len(h.Context)+len(h.BucketKey) > 0
 }
 
-// Parse is for operations that make an object or an upload. Errors are kind.SSECIncompatible,
-// kind.InvalidArgument with AWS's sentence, or kind.Unbuilt (aws:kms:dsse).
+// Parse parses the headers of a request that creates an object or starts an upload. Errors are
+// kind.SSECIncompatible, kind.InvalidArgument with the AWS error message, or kind.Unbuilt for
+// aws:kms:dsse.
 func (h SSEHeaders) Parse() (SSERequest, error) {
 	switch {
 	case !h.any():
@@ -83,8 +85,9 @@ func (h SSEHeaders) Parse() (SSERequest, error) {
 	return r, nil
 }
 
-// Refuse is for operations that find the encryption of what is there, and take no headers of it:
-// Get, Head (kind.InvalidArgument, kind.SSECIncompatible).
+// CheckAbsent returns an error if any managed encryption header is present. It is for operations
+// such as Get and Head, which use the encryption settings of the stored object. The error is
+// kind.InvalidArgument or kind.SSECIncompatible.
 func (h SSEHeaders) Refuse() error {
 	switch {
 	case !h.any():
@@ -95,8 +98,9 @@ func (h SSEHeaders) Refuse() error {
 	return kind.New(kind.InvalidArgument, msgNotHere)
 }
 
-// ParseMethod reads x-amz-server-side-encryption, or SSEAlgorithm of a bucket's configuration.
-// Double encryption is kind.Unbuilt, all else that is not known kind.InvalidArgument.
+// ParseMethod parses an x-amz-server-side-encryption header or the SSEAlgorithm of a bucket
+// configuration. It returns kind.Unbuilt for dual-layer encryption and kind.InvalidArgument for any
+// unknown value.
 func ParseMethod(text string) (Method, error) {
 	switch text {
 	case SSES3.Header():
@@ -109,10 +113,13 @@ func ParseMethod(text string) (Method, error) {
 	return 0, kind.New(kind.InvalidArgument, msgMethod)
 }
 
-// Resolve joins a request with the default encryption of its bucket, by AWS's rules: what the
-// request says wins; aws:kms without a key means the default key and not the bucket's; whether a
-// bucket key is used is the bucket's word unless the request has one. It is not for requests with
-// SSE-C, which wins over every default.
+// Resolve merges the request with the bucket's default encryption, following the AWS rules:
+//
+//   - Settings in the request take precedence.
+//   - aws:kms without a key ID selects the default key, not the key configured on the bucket.
+//   - The bucket's BucketKey setting applies unless the request overrides it.
+//
+// Do not call it for SSE-C requests, which override any default.
 func (r SSERequest) Resolve(bucket SSE) SSE {
 	out := SSE{Method: r.Method, KeyID: r.KeyID, Context: r.Context, BucketKey: bucket.BucketKey}
 	if r.Method == 0 {
@@ -121,7 +128,7 @@ func (r SSERequest) Resolve(bucket SSE) SSE {
 	if r.BucketKey != nil {
 		out.BucketKey = *r.BucketKey
 	}
-	if out.Method != SSEKMS { // bucket keys spare calls of a KMS; AWS ignores them elsewhere
+	if out.Method != SSEKMS { // AWS ignores bucket keys unless the method is SSE-KMS
 		out.BucketKey, out.KeyID = false, ""
 	}
 	return out

@@ -9,25 +9,26 @@ import (
 	"holdfast/internal/touch"
 )
 
-// The stream format.
+// Stream format parameters.
 const (
-	// FormatVersion is in the additional data of every chunk and ahead of every wrapped data key.
+	// FormatVersion is included in the additional data of every chunk, and is the first byte of
+	// every wrapped data key.
 	FormatVersion = 1
-	// ChunkSize is the plaintext of every chunk but the last, in bytes.
+	// ChunkSize is the plaintext size in bytes of every chunk except the last.
 	ChunkSize = 65536
-	// Overhead is what sealing adds to a chunk, in bytes: the tag.
+	// Overhead is the size in bytes of the authentication tag added to each chunk.
 	Overhead = 16
-	// SealedChunk is a full chunk as it is stored, in bytes.
+	// SealedChunkSize is the stored size in bytes of a full chunk.
 	SealedChunk = ChunkSize + Overhead
-	// MaxStream is the largest plaintext of a stream in bytes: the largest S3 object, 80 million
-	// chunks, where the counter has room for 2^88.
+	// MaxStream is the maximum plaintext size of a stream in bytes, equal to the largest S3 object.
+	// That is about 80 million chunks, far below the counter's limit of 2^88.
 	MaxStream = 5 << 40
 )
 
 const domainStream = "holdfast/stream/v1"
 
-// lastChunk is the index of the final chunk of a stream of size plaintext bytes. An empty stream has
-// one chunk, without plaintext; else the final chunk has 1 to ChunkSize bytes.
+// lastChunk returns the index of the final chunk of a stream with size bytes of plaintext. An empty
+// stream has one empty chunk; otherwise the final chunk holds 1 to ChunkSize bytes.
 func lastChunk(size int64) int64 {
 	if size == 0 {
 		return 0
@@ -35,10 +36,11 @@ func lastChunk(size int64) int64 {
 	return (size - 1) / ChunkSize
 }
 
-// SealedLen is the number of ciphertext bytes of n plaintext bytes.
+// SealedLen returns the ciphertext length for n bytes of plaintext.
 func SealedLen(n int64) int64 { return n + (lastChunk(n)+1)*Overhead }
 
-// PlainLen is the number of plaintext bytes in n ciphertext bytes; an error if nothing seals to n.
+// PlainLen returns the plaintext length for n bytes of ciphertext, or an error if n is not a valid
+// ciphertext length.
 func PlainLen(n int64) (int64, error) {
 	if n >= Overhead && n <= SealedLen(MaxStream) {
 		chunks := (n + SealedChunk - 1) / SealedChunk
@@ -49,15 +51,17 @@ func PlainLen(n int64) (int64, error) {
 	return 0, kind.New(kind.Damaged, "seal: no stream has %d bytes of ciphertext", n)
 }
 
-// validRange reports whether [off, off+n) lies in a stream of size bytes.
+// isValidRange reports whether [off, off+n) lies within a stream of size bytes.
 func validRange(off, n, size int64) bool {
 	return off >= 0 && n >= 0 && size >= 0 && size <= MaxStream && off <= size && n <= size-off
 }
 
-// Locate says which ciphertext holds the plaintext range [off, off+n) of a stream of size bytes:
-// where it begins and how long it is, the index of its first chunk, and how many plaintext bytes of
-// that chunk come before off. The range must lie in the stream. An empty range needs nothing, but an
-// empty stream has one chunk to authenticate.
+// Locate maps the plaintext range [off, off+n) of a stream of size bytes to its ciphertext. It
+// returns the ciphertext offset and length, the index of the first chunk, and the number of
+// plaintext bytes in that chunk that precede off.
+//
+// The range must lie within the stream. An empty range needs no ciphertext, except in an empty
+// stream, whose single chunk must still be authenticated.
 func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
 	if !validRange(off, n, size) || (n == 0 && size > 0) {
 		return 0, 0, 0, 0
@@ -72,17 +76,18 @@ func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
 	return cipherOff, end - cipherOff, firstChunk, off - firstChunk*ChunkSize
 }
 
-// chunks seals and opens the chunks of one stream in place and without allocating.
+// chunkCipher seals and opens the chunks of one stream in place, without allocating.
 type chunks struct {
 	gcm   cipher.AEAD
 	nonce [nonceSize]byte // 11-byte counter | 1 if final
 	aad   [1 + 16]byte    // format version | stream
 	last  int64           // index of the final chunk
-	tail  int             // plaintext bytes of the final chunk
+	tail  int             // plaintext size of the final chunk
 }
 
-// newChunks derives the key of the chunks from the data key. The stream goes into it besides the
-// additional data, so that not even a data key used for two streams would repeat a nonce.
+// newChunkCipher derives the chunk key from the data key. The stream ID is part of the derivation
+// as well as the additional data, so even a data key used for two streams would not repeat a (key,
+// nonce) pair.
 func newChunks(k *DataKey, stream [16]byte, size int64) (*chunks, error) {
 	if size < 0 || size > MaxStream {
 		return nil, fmt.Errorf("seal: a stream of %d bytes", size)
@@ -102,7 +107,7 @@ func newChunks(k *DataKey, stream [16]byte, size int64) (*chunks, error) {
 	return c, nil
 }
 
-// plainLen is the number of plaintext bytes of chunk n.
+// plainLen returns the plaintext size of chunk n.
 func (c *chunks) plainLen(n int64) int {
 	if n == c.last {
 		return c.tail
@@ -118,14 +123,15 @@ func (c *chunks) setNonce(n int64) {
 	}
 }
 
-// seal seals chunk n, whose plaintext is all of p but its last Overhead bytes.
+// seal encrypts chunk n in place. p holds the plaintext followed by Overhead bytes of space for the
+// tag.
 func (c *chunks) seal(n int64, p []byte) {
 	c.setNonce(n)
 	touch.Writes(p)
 	c.gcm.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
 }
 
-// open opens chunk n in place. If it is not authentic, p is cleared and nothing is returned.
+// open decrypts chunk n in place. If authentication fails, it clears p and returns an error.
 func (c *chunks) open(n int64, p []byte) ([]byte, error) {
 	c.setNonce(n)
 	touch.Writes(p)

@@ -17,7 +17,8 @@ const (
 	full  = seal.SealedChunk
 )
 
-// edges are sizes in plaintext bytes at and beside every edge of the first four chunks.
+// boundarySizes returns a few small plaintext sizes, and sizes at and around the first four chunk
+// boundaries.
 func edges() []int {
 	out := []int{0, 1, 2, 15, 16, 17, 1000}
 	for n := 1; n <= 4; n++ {
@@ -57,8 +58,8 @@ func TestSealedLenAndPlainLenAreInverse(t *testing.T) {
 	}
 }
 
-// walk is Locate by counting: it lays out every chunk and takes those that share a byte with the
-// range.
+// naiveLocate is a reference implementation of Locate. It iterates over all chunks and selects the
+// ones that overlap the range.
 func walk(off, n, size int64) (cipherOff, cipherLen, first, skip int64) {
 	cipherOff, first = -1, -1
 	var at, text int64
@@ -142,7 +143,8 @@ func TestEverySizeReadsBackAndOpensForTheIndependentReader(t *testing.T) {
 	}
 }
 
-// Reads of any length give the same ciphertext, whether they stage or seal in place.
+// The ciphertext must not depend on the read size, which determines whether chunks are staged or
+// sealed in place.
 func TestSealReaderGivesTheSameForReadsOfAnyLength(t *testing.T) {
 	for _, size := range []int{0, 1, chunk, chunk + 1, 3*chunk - 5} {
 		s := sealStream(t, "reads", size)
@@ -177,7 +179,7 @@ func TestSealReaderGivesTheSameForReadsOfAnyLength(t *testing.T) {
 	}
 }
 
-// pieces is a source that records the buffers it was read into.
+// recordingReader records the buffers passed to Read.
 type pieces struct {
 	io.Reader
 	into [][]byte
@@ -218,7 +220,7 @@ func (f *failing) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// A source that fails, ends early or does not end must not lead to a complete stream, nor leave
+// A source that fails, is too short or is too long must not produce a complete stream or leave
 // plaintext in the buffer.
 func TestSealReaderNeverEndsAStreamWhoseSourceIsWrong(t *testing.T) {
 	broken := errors.New("bad chunk signature")
@@ -235,7 +237,7 @@ func TestSealReaderNeverEndsAStreamWhoseSourceIsWrong(t *testing.T) {
 			"endless":        {&failing{size * 9, io.EOF}, seal.ErrLongSource, size == 0},
 			"fails at start": {&failing{0, broken}, broken, false},
 			"fails inside":   {&failing{size / 2, broken}, broken, size == 0},
-			"fails at end":   {&failing{size, broken}, broken, false}, // a wrong checksum shows there
+			"fails at end":   {&failing{size, broken}, broken, false}, // where a checksum mismatch is reported
 			"says nothing":   {&failing{size, nil}, io.ErrNoProgress, false},
 		} {
 			if c.skip {
@@ -292,7 +294,8 @@ func TestOpenerTakesCiphertextInPiecesOfAnyLength(t *testing.T) {
 	}
 }
 
-// A range that ends before the final chunk must not ask for it, and one that has it must see it.
+// A range must need only the chunks that it overlaps, and a range that includes the final chunk
+// must verify that it is final.
 func TestRangeNeedsItsOwnChunksAndNoOther(t *testing.T) {
 	s := sealStream(t, "own", 3*chunk+1)
 	at, length, _, _ := seal.Locate(chunk, chunk, 3*chunk+1)
@@ -302,7 +305,8 @@ func TestRangeNeedsItsOwnChunksAndNoOther(t *testing.T) {
 	if got, err := open(s.key, s.stream, s.text[at:at+length], 3*chunk+1, chunk, chunk, full); err != nil || !bytes.Equal(got, s.plain[chunk:2*chunk]) {
 		t.Fatalf("the second chunk alone: %v", err)
 	}
-	// The same chunk where the metadata says that the stream ends there: the final byte shows it.
+	// If the metadata claims that the stream ends with this chunk, the final flag in the nonce does
+	// not match.
 	got, err := open(s.key, s.stream, s.text[at:at+length], 2*chunk, chunk, chunk, full)
 	wantKind(t, err, kind.Damaged)
 	if len(got) != 0 {

@@ -18,8 +18,8 @@ func sum256(b []byte) []byte {
 	return s[:]
 }
 
-// TestWriterStillMakesTheVectors makes all vectors from their seeds and compares them with the files:
-// a change of the writer that readers of the format would not notice is seen here too.
+// TestWriterReproducesVectors regenerates all vectors from their seeds and compares them with the
+// files in testdata. It also detects changes to the writer that readers would not notice.
 func TestWriterStillMakesTheVectors(t *testing.T) {
 	files := map[string][]byte{}
 	put := func(name string, vectors any) {
@@ -141,8 +141,8 @@ func makeSmall(t *testing.T) []smallVector {
 	return out
 }
 
-// makeStreams seals a.bin and b.bin, two full chunks and one byte each, and c.bin, one full chunk, and
-// names edits of them.
+// makeStreamVectors returns the stream vectors and the files they refer to. a.bin and b.bin each
+// hold two full chunks plus one byte, and c.bin holds one full chunk.
 func makeStreams(t *testing.T) (out []streamVector, textA, textB, textC []byte) {
 	text := func(key []byte, stream [16]byte, plain []byte) []byte {
 		r := seal.NewSealReader(seal.DataKeyOf(key, stream), stream, bytes.NewReader(plain), int64(len(plain)))

@@ -15,11 +15,11 @@ import (
 	"holdfast/seal"
 )
 
-// The vectors of testdata, described in testdata/README.md. `go test ./seal -update` writes them
-// anew; that they change means that the format changed.
+// The test vectors are described in testdata/README.md. `go test ./seal -update` regenerates them.
+// Any difference means that the format has changed.
 var update = flag.Bool("update", false, "write testdata anew")
 
-// hexed is bytes which JSON holds as hexadecimal digits.
+// hexBytes is a byte slice that is hex-encoded in JSON.
 type hexed []byte
 
 func (h hexed) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h)), nil }
@@ -73,9 +73,9 @@ type streamVector struct {
 	Name    string  `json:"name"`
 	DataKey hexed   `json:"data_key"`
 	Stream  hexed   `json:"stream"`
-	Size    int64   `json:"size"`             // plaintext bytes by the metadata
-	Text    []piece `json:"ciphertext"`       // joined
-	Flip    []int   `json:"flip,omitempty"`   // then the lowest bit of these bytes is inverted
+	Size    int64   `json:"size"`             // plaintext size according to the metadata
+	Text    []piece `json:"ciphertext"`       // concatenated in order
+	Flip    []int   `json:"flip,omitempty"`   // offsets of bytes whose lowest bit is then flipped
 	SHA256  hexed   `json:"sha256,omitempty"` // of the plaintext
 	Error   string  `json:"error,omitempty"`
 }
@@ -94,7 +94,8 @@ func load[T any](t *testing.T, name string) (vectors []T) {
 	return vectors
 }
 
-// judge compares what seal and the independent reader made of a vector with what it says.
+// checkVector compares the results of package seal and the independent reader with the vector's
+// expected result.
 func judge(t *testing.T, name, want string, plain, got []byte, err error, ind []byte, indErr error) {
 	t.Helper()
 	says := ""
@@ -127,7 +128,7 @@ func TestVectorsOfEnvelopes(t *testing.T) {
 		}
 		ind, indErr := indEnvelope(v.CustomerKey, v.Salt, v.WrappedKey, v.Commitment, string(v.Bucket), v.Key, string(v.Version))
 		if v.Format != 1 {
-			indErr = errIndependent // it knows version 1 only
+			indErr = errIndependent // the independent reader supports only version 1
 		}
 		judge(t, v.Name, v.Error, v.ObjectKey, got, err, ind, indErr)
 	}

@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// MaxGrants is S3's limit.
+	// MaxGrants is the maximum number of grants in an ACL, as in S3.
 	MaxGrants = 100
-	// MaxBytes is the longest document.
+	// MaxBytes is the maximum size of a document.
 	MaxBytes = 128 << 10
 )
 
-// Permission is what a grant allows.
+// Permission is the type of access that a grant allows.
 type Permission string
 
-// The permissions.
+// Permissions defined by S3.
 const (
 	Read        Permission = "READ"
 	Write       Permission = "WRITE"
@@ -30,7 +30,7 @@ func (p Permission) known() bool {
 	return slices.Contains([]Permission{Read, Write, ReadACP, WriteACP, FullControl}, p)
 }
 
-// The groups that can be granted something, by their URIs.
+// URIs of the predefined groups that can be grantees.
 const (
 	AllUsers           = "http://acs.amazonaws.com/groups/global/AllUsers"
 	AuthenticatedUsers = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"
@@ -41,32 +41,32 @@ func isGroup(uri string) bool {
 	return uri == AllUsers || uri == AuthenticatedUsers || uri == LogDelivery
 }
 
-// User is somebody by canonical ID. The name is for people, and may be missing.
+// User identifies a user by canonical ID. Name is an optional display name.
 type User struct{ ID, Name string }
 
-// Directory knows the users. It is asked while a document or header is read.
+// Directory looks up users while an ACL document or header is parsed.
 type Directory interface {
-	// ByID finds the user with a canonical ID.
+	// ByID returns the user with the given canonical ID.
 	ByID(id string) (User, bool)
-	// ByEmail finds the user with an e-mail address.
+	// ByEmail returns the user with the given email address.
 	ByEmail(email string) (User, bool)
 }
 
-// Grant gives a permission to a user or, where Group is set, to a group by URI.
+// Grant gives a permission to a user or, if Group is set, to the group with that URI.
 type Grant struct {
 	User       User
 	Group      string
 	Permission Permission
 }
 
-// List is the access control list of a bucket or object. Grants to groups come first, else they
-// stay in the order in which they were given.
+// List is the access control list of a bucket or object. Group grants come first; otherwise grants
+// keep their original order.
 type List struct {
 	Owner  User
 	Grants []Grant
 }
 
-// groupsFirst puts grants in their order, the one that s3-tests expects.
+// sortGroupsFirst moves group grants before user grants, which is the order that s3-tests expects.
 func groupsFirst(grants []Grant) []Grant {
 	slices.SortStableFunc(grants, func(a, b Grant) int {
 		switch {
@@ -80,11 +80,11 @@ func groupsFirst(grants []Grant) []Grant {
 	return grants
 }
 
-// Add gives more grants.
+// Add adds grants to the ACL, keeping group grants first.
 func (l *List) Add(grants ...Grant) { l.Grants = groupsFirst(append(l.Grants, grants...)) }
 
-// Parse reads the document. A nil Directory takes IDs as they are and no e-mail addresses: for
-// what was stored.
+// Parse parses an AccessControlPolicy document. If dir is nil, IDs are not verified and email
+// addresses are rejected; use this for stored documents.
 func Parse(doc string, dir Directory) (*List, error) {
 	root, err := xmlio.Decode(doc, "AccessControlPolicy", MaxBytes)
 	if err != nil {
@@ -117,7 +117,7 @@ func Parse(doc string, dir Directory) (*List, error) {
 	return l, nil
 }
 
-// ParseGrant reads a Grant element. A nil Directory is as for Parse.
+// ParseGrant parses a Grant element. A nil dir has the same meaning as in Parse.
 func ParseGrant(e xmlio.Element, dir Directory) (g Grant, err error) {
 	f, err := e.Fields("Grantee/", "Permission")
 	if err != nil {
@@ -152,10 +152,11 @@ func ParseGrant(e xmlio.Element, dir Directory) (g Grant, err error) {
 	return g, err
 }
 
-// elementID is what errors call the ID of a user in a document.
+// elementID is the argument name reported in errors about a user ID in a document.
 const elementID = "CanonicalUser/ID"
 
-// byID finds a user. What a Directory says of the name replaces what the client said. argument is where the ID stands.
+// resolveID looks up u by ID. The display name from dir replaces the name sent by the client.
+// argument is the argument name to report in errors.
 func byID(u User, dir Directory, argument string) (User, error) {
 	if u.ID == "" {
 		return User{}, badArgument(argument, u.ID, "Invalid id")
@@ -183,15 +184,16 @@ func malformed() error {
 	return kind.New(kind.MalformedACL, "The XML you provided was not well-formed or did not validate against our published schema")
 }
 
-// badArgument refuses a part of a list, and says as AWS does which.
+// invalidArgumentError returns an InvalidArgument error with the ArgumentName and ArgumentValue
+// details that AWS includes.
 func badArgument(name, value, sentence string) error {
 	return kind.About(kind.New(kind.InvalidArgument, "%s", sentence), "ArgumentName", name, "ArgumentValue", value)
 }
 
 func badGroup(argument, uri string) error { return badArgument(argument, uri, "Invalid group uri") }
 
-// CheckOwner refuses a list that names another owner than there is: nobody can give a bucket or an
-// object away.
+// CheckOwner returns AccessDenied if the ACL specifies a different owner. Ownership of a bucket or
+// object cannot be transferred.
 func (l *List) CheckOwner(owner User) error {
 	if l.Owner.ID != owner.ID {
 		return kind.New(kind.AccessDenied, "Access Denied")
@@ -199,7 +201,7 @@ func (l *List) CheckOwner(owner User) error {
 	return nil
 }
 
-// WriteXML prints the document.
+// WriteXML writes the AccessControlPolicy document to x.
 func (l *List) WriteXML(x *xmlio.Writer) {
 	x.Root("AccessControlPolicy")
 	x.Open("Owner")
@@ -213,7 +215,7 @@ func (l *List) WriteXML(x *xmlio.Writer) {
 	x.Close("AccessControlPolicy")
 }
 
-// WriteXML prints the element.
+// WriteXML writes the Grant element to x.
 func (g *Grant) WriteXML(x *xmlio.Writer) {
 	x.Open("Grant")
 	if g.Group != "" {

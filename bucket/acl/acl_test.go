@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// people is a Directory of three.
+// fakeDirectory is a Directory with three users.
 type people struct{}
 
 var (
@@ -35,7 +35,7 @@ func (people) ByEmail(email string) (User, bool) {
 	return User{}, false
 }
 
-// failure is an error as "kind message"; "" for none.
+// formatError formats err as "kind message". It returns "" if err is nil.
 func failure(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		return fmt.Sprint(e.Kind, " ", e.Message)
@@ -69,7 +69,7 @@ func email(address string) string {
 	return "<Grantee" + xsi + ` xsi:type="AmazonCustomerByEmail"><EmailAddress>` + address + "</EmailAddress></Grantee>"
 }
 
-// line shows a list: its owner and its grants.
+// formatACL returns the owner and grants of l on one line.
 func line(l *List) string {
 	if l == nil {
 		return ""

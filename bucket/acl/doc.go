@@ -1,6 +1,6 @@
-// Package acl is who may do what by access control lists: the AccessControlPolicy document, canned
-// lists and x-amz-grant headers, who owns objects (OwnershipControls), and what of a list counts
-// where public access is blocked (PublicAccessBlockConfiguration).
+// Package acl implements S3 access control lists: the AccessControlPolicy document, canned ACLs and
+// x-amz-grant headers. It also implements object ownership (OwnershipControls) and public access
+// blocks (PublicAccessBlockConfiguration).
 //
-// Lists hold canonical IDs only: an e-mail address is resolved by a Directory when it is read.
+// ACLs identify users by canonical ID only. A Directory resolves email addresses during parsing.
 package acl

@@ -7,9 +7,9 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Allows says whether a list gives a permission to the user with this canonical ID; "" is anonymous.
-// With ignorePublic set (IgnorePublicAcls of a PublicAccessBlock), grants to everybody do not
-// count. The owner can always read and write the list itself.
+// Allows reports whether the ACL grants p to the user with the given canonical ID. An empty ID
+// means an anonymous user. If ignorePublic is set (IgnorePublicAcls in a PublicAccessBlock), public
+// grants are ignored. The owner can always read and write the ACL itself.
 func (l *List) Allows(id string, p Permission, ignorePublic bool) bool {
 	if l == nil || !p.known() {
 		return false
@@ -29,11 +29,11 @@ func (l *List) Allows(id string, p Permission, ignorePublic bool) bool {
 		case AuthenticatedUsers:
 			return !ignorePublic && id != ""
 		}
-		return false // LogDelivery: see TakesLogs
+		return false // for LogDelivery, see AllowsLogDelivery
 	})
 }
 
-// TakesLogs says whether the list lets access logs be written into its bucket.
+// AllowsLogDelivery reports whether the ACL allows access logs to be written to its bucket.
 func (l *List) TakesLogs() bool {
 	grants := func(p Permission) bool {
 		return slices.ContainsFunc(l.Grants, func(g Grant) bool {
@@ -43,25 +43,27 @@ func (l *List) TakesLogs() bool {
 	return l != nil && grants(Write) && grants(ReadACP)
 }
 
-// Public says whether a list grants anything to everybody, or to everybody with an account.
+// IsPublic reports whether the ACL has a grant to AllUsers or AuthenticatedUsers.
 func (l *List) Public() bool {
 	return l != nil && slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group == AllUsers || g.Group == AuthenticatedUsers })
 }
 
-// ownerAlone says whether a list grants nothing to others, as lists must that are switched off.
+// grantsOnlyOwner reports whether the owner is the only grantee, which is required when ACLs are
+// disabled.
 func (l *List) ownerAlone() bool {
 	return !slices.ContainsFunc(l.Grants, func(g Grant) bool { return g.Group != "" || g.User.ID != l.Owner.ID })
 }
 
-// PublicAccessBlock takes public access away, whatever lists and policies say.
+// PublicAccessBlock restricts public access, overriding ACLs and bucket policies.
 type PublicAccessBlock struct {
-	BlockPublicACLs       bool // requests that set a public list are refused
-	IgnorePublicACLs      bool // public grants do not count
-	BlockPublicPolicy     bool // requests that set a public policy are refused
-	RestrictPublicBuckets bool // a public policy counts for the owner's own users alone
+	BlockPublicACLs       bool // reject requests that set a public ACL
+	IgnorePublicACLs      bool // ignore public grants
+	BlockPublicPolicy     bool // reject requests that set a public policy
+	RestrictPublicBuckets bool // apply a public policy only to the owner's users
 }
 
-// ParsePublicAccessBlock reads the document. What is not in it is false.
+// ParsePublicAccessBlock parses a PublicAccessBlockConfiguration document. Omitted settings default
+// to false.
 func ParsePublicAccessBlock(doc string) (PublicAccessBlock, error) {
 	var b PublicAccessBlock
 	root, err := xmlio.Decode(doc, "PublicAccessBlockConfiguration", MaxBytes)
@@ -90,7 +92,7 @@ func (b *PublicAccessBlock) fields() []field {
 		{"BlockPublicPolicy", &b.BlockPublicPolicy}, {"RestrictPublicBuckets", &b.RestrictPublicBuckets}}
 }
 
-// WriteXML prints the document.
+// WriteXML writes the PublicAccessBlockConfiguration document to x.
 func (b PublicAccessBlock) WriteXML(x *xmlio.Writer) {
 	x.Root("PublicAccessBlockConfiguration")
 	for _, one := range b.fields() {
@@ -99,7 +101,7 @@ func (b PublicAccessBlock) WriteXML(x *xmlio.Writer) {
 	x.Close("PublicAccessBlockConfiguration")
 }
 
-// CheckList refuses a list that is to be set and is public.
+// CheckACL returns AccessDenied if l is public and public ACLs are blocked.
 func (b PublicAccessBlock) CheckList(l *List) error {
 	if b.BlockPublicACLs && l.Public() {
 		return kind.New(kind.AccessDenied, "Access Denied")
@@ -107,7 +109,7 @@ func (b PublicAccessBlock) CheckList(l *List) error {
 	return nil
 }
 
-// CheckPolicy refuses a policy that is to be set and is public.
+// CheckPolicy returns AccessDenied if the new policy is public and public policies are blocked.
 func (b PublicAccessBlock) CheckPolicy(public bool) error {
 	if b.BlockPublicPolicy && public {
 		return kind.New(kind.AccessDenied, "Access Denied")

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// TestWhoMayDoWhat lists, for a grant, all that it allows: to its owner Main, to Alt, to another
-// user and to nobody in particular, each by the first letters of permissions.
+// TestAllows checks the permissions that each set of grants gives to the owner (Main), to Alt, to a
+// third user and to an anonymous user. Each permission is abbreviated to one letter.
 func TestWhoMayDoWhat(t *testing.T) {
 	letters := map[Permission]string{Read: "r", Write: "w", ReadACP: "R", WriteACP: "W", FullControl: "F"}
 	order := []Permission{Read, Write, ReadACP, WriteACP, FullControl}
@@ -18,7 +18,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	for _, row := range []struct {
 		name          string
 		grants        []Grant
-		want, ignored string // main/alt/mute/anonymous; the same with public grants ignored
+		want, ignored string // main/alt/unnamed/anonymous, without and with ignorePublic
 	}{
 		{"nothing", nil, "RW///", "RW///"},
 		{"owner", []Grant{{User: main, Permission: FullControl}}, "rwRWF///", "rwRWF///"},
@@ -133,7 +133,8 @@ func TestOwnershipDocuments(t *testing.T) {
 	}
 }
 
-// The rows are s3-tests' _test_object_ownership_*, and what AWS says of grants.
+// The cases come from _test_object_ownership_* in s3-tests and from the AWS documentation on
+// grants.
 func TestWhoOwnsANewObject(t *testing.T) {
 	const off = "305 The bucket does not allow ACLs"
 	ownerGrant := Headers{FullControl: "id=main-id"}

@@ -7,28 +7,28 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Target is what a list is for.
+// Target is the type of resource that an ACL applies to.
 type Target uint8
 
-// The targets.
+// Resource types that have an ACL.
 const (
 	Bucket Target = iota
 	Object
 )
 
-// Headers are the ACL headers of a request; "" is a header that is not there.
+// Headers holds the ACL headers of a request. An absent header is an empty string.
 type Headers struct {
 	Canned                                      string // x-amz-acl
 	Read, Write, ReadACP, WriteACP, FullControl string // x-amz-grant-read, -write, -read-acp, -write-acp, -full-control
 }
 
-// Any says whether there is one.
+// IsSet reports whether any ACL header is present.
 func (h Headers) Any() bool { return h != Headers{} }
 
 func (h Headers) grants() bool { return h.Any() && h != (Headers{Canned: h.Canned}) }
 
-// List makes the list which the headers ask for: the private one if there are none. The owner is
-// who will own the target; bucketOwner matters for objects alone.
+// ToACL builds the ACL that the headers specify, or the private ACL if no header is present. owner
+// is the future owner of the target. bucketOwner is used only for objects.
 func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
 	if !h.grants() {
 		canned := h.Canned
@@ -62,7 +62,7 @@ func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*L
 	return l, nil
 }
 
-// parseEntry reads id="…", uri="…" or emailAddress="…", the quotes optional.
+// parseGrantee parses id="…", uri="…" or emailAddress="…". The quotes are optional.
 func parseEntry(header, entry string, dir Directory) (g Grant, err error) {
 	key, value, ok := strings.Cut(entry, "=")
 	value = strings.TrimSpace(value)
@@ -91,8 +91,8 @@ func badEntry(header, entry string) error {
 	return badArgument(header, entry, "Argument format not recognized")
 }
 
-// Canned makes a list by its name. There is no Amazon EC2 here, so that aws-exec-read gives nobody
-// more than private.
+// Canned returns the canned ACL with the given name. aws-exec-read is equivalent to private,
+// because there is no Amazon EC2 grantee.
 func Canned(name string, target Target, owner, bucketOwner User) (*List, error) {
 	l := &List{Owner: owner}
 	group := func(uri string, all ...Permission) {
@@ -101,7 +101,7 @@ func Canned(name string, target Target, owner, bucketOwner User) (*List, error) 
 		}
 	}
 	last := []Grant{{User: owner, Permission: FullControl}}
-	other := func(p Permission) { // a bucket's own owner needs no more, and buckets ignore this
+	other := func(p Permission) { // no-op for buckets, and for objects that the bucket owner owns
 		if target == Object && bucketOwner.ID != owner.ID {
 			last = append(last, Grant{User: bucketOwner, Permission: p})
 		}
@@ -136,8 +136,8 @@ func badCanned(name string) error {
 	return badArgument("x-amz-acl", name, "The canned ACL (x-amz-acl) is not valid")
 }
 
-// CheckOneForm refuses a request to set a list that says it twice (by headers and a body) or not
-// at all.
+// CheckHeadersOrBody returns an error unless the request specifies the ACL in exactly one way: in
+// headers or in the body.
 func (h Headers) CheckOneForm(body bool) error {
 	switch {
 	case body && h.Any():

@@ -5,20 +5,20 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Ownership says who owns the objects that are written into a bucket.
+// Ownership determines who owns the objects written to a bucket.
 type Ownership string
 
-// The kinds of ownership.
+// Object ownership settings.
 const (
-	Enforced  Ownership = "BucketOwnerEnforced"  // the bucket's owner; lists are switched off
-	Preferred Ownership = "BucketOwnerPreferred" // the bucket's owner, if the writer gives him full control
-	Writer    Ownership = "ObjectWriter"         // who writes
+	Enforced  Ownership = "BucketOwnerEnforced"  // the bucket owner; ACLs are disabled
+	Preferred Ownership = "BucketOwnerPreferred" // the bucket owner, if the writer grants it full control
+	Writer    Ownership = "ObjectWriter"         // the writer
 )
 
-// Known says whether it is one of the kinds.
+// IsValid reports whether o is one of the defined settings.
 func (o Ownership) Known() bool { return o == Enforced || o == Preferred || o == Writer }
 
-// ParseOwnership reads an OwnershipControls document.
+// ParseOwnership parses an OwnershipControls document.
 func ParseOwnership(doc string) (Ownership, error) {
 	root, err := xmlio.Decode(doc, "OwnershipControls", MaxBytes)
 	if err != nil {
@@ -38,7 +38,8 @@ func ParseOwnership(doc string) (Ownership, error) {
 	return o, nil
 }
 
-// ParseOwnershipHeader reads the values of x-amz-object-ownership; "" for none.
+// ParseOwnershipHeader parses the x-amz-object-ownership header. It returns "" if the header is
+// absent.
 func ParseOwnershipHeader(header []string) (Ownership, error) {
 	if len(header) == 0 {
 		return "", nil
@@ -50,7 +51,7 @@ func ParseOwnershipHeader(header []string) (Ownership, error) {
 	return o, nil
 }
 
-// WriteXML prints the document.
+// WriteXML writes the OwnershipControls document to x.
 func (o Ownership) WriteXML(x *xmlio.Writer) {
 	x.Root("OwnershipControls")
 	x.Open("Rule")
@@ -59,8 +60,8 @@ func (o Ownership) WriteXML(x *xmlio.Writer) {
 	x.Close("OwnershipControls")
 }
 
-// CheckBucketList refuses a bucket whose list gives something to others while lists are switched
-// off: as it is made, and when its ownership is changed.
+// CheckBucketACL returns an error if ACLs are disabled and l grants access to anyone but the owner.
+// The check applies when a bucket is created and when its ownership setting changes.
 func (o Ownership) CheckBucketList(l *List) error {
 	if o == Enforced && l != nil && !l.ownerAlone() {
 		return kind.New(kind.BucketACLNotAllowed, "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting")
@@ -68,7 +69,7 @@ func (o Ownership) CheckBucketList(l *List) error {
 	return nil
 }
 
-// CheckSet refuses to set a list (PutBucketAcl, PutObjectAcl) while lists are switched off.
+// CheckACLsEnabled returns an error if ACLs are disabled. It guards PutBucketAcl and PutObjectAcl.
 func (o Ownership) CheckSet() error {
 	if o == Enforced {
 		return kind.New(kind.ACLNotSupported, "The bucket does not allow ACLs")
@@ -76,12 +77,13 @@ func (o Ownership) CheckSet() error {
 	return nil
 }
 
-// AnonymousID is the owner of what nobody in particular has written, as on AWS. No request comes
-// from this ID.
+// AnonymousID is the owner of objects written by anonymous requests, as on AWS. No request is ever
+// authenticated as this ID.
 const AnonymousID = "65a011a29cdf8ec533ec3d1ccaae921c"
 
-// NewObject says who owns an object that is about to be written, and its list. No Ownership is
-// Enforced: whoever has another default passes that. A writer without an ID is anonymous.
+// NewObjectACL returns the ACL, including the owner, for an object that is about to be written. An
+// empty Ownership is treated as Enforced, so callers with a different default must pass it
+// explicitly. A writer without an ID is anonymous.
 func (o Ownership) NewObject(h Headers, writer, bucketOwner User, dir Directory) (*List, error) {
 	if o == Enforced || o == "" {
 		l, err := h.List(Object, bucketOwner, bucketOwner, dir)

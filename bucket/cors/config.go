@@ -1,6 +1,5 @@
-// Package cors is a bucket's CORSConfiguration, and the headers which it puts into the answers to
-// browsers. Nothing that a client sent gets into a header unless it is of the form that such a
-// header has.
+// Package cors parses a bucket's CORSConfiguration and computes CORS response headers. A value from
+// the client is echoed in a response header only if it is syntactically valid for that header.
 package cors
 
 import (
@@ -13,27 +12,27 @@ import (
 )
 
 const (
-	// MaxRules and MaxBytes (of the document) are S3's limits.
+	// MaxRules and MaxBytes are the S3 limits on the number of rules and the document size.
 	MaxRules = 100
 	MaxBytes = 64 << 10
 
 	maxID = 255
 )
 
-// Config is a bucket's rules, in the order in which they are tried.
+// Config holds the CORS rules of a bucket in evaluation order.
 type Config struct{ Rules []Rule }
 
-// Rule allows requests of some origins. All lists are in the order of the document.
+// Rule allows requests from a set of origins. All slices are in document order.
 type Rule struct {
 	ID             string
 	AllowedHeaders []string // each with at most one *
-	AllowedMethods []string // of GET, PUT, HEAD, POST, DELETE
+	AllowedMethods []string // GET, PUT, HEAD, POST or DELETE
 	AllowedOrigins []string // each with at most one *
 	ExposeHeaders  []string
-	MaxAgeSeconds  int64 // -1: not given
+	MaxAgeSeconds  int64 // -1 if unset
 }
 
-// Parse reads the document.
+// Parse parses and validates a CORSConfiguration document.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "CORSConfiguration", MaxBytes)
 	if err != nil {
@@ -114,7 +113,7 @@ func method(m string) bool {
 	return slices.Contains([]string{"GET", "PUT", "HEAD", "POST", "DELETE"}, m)
 }
 
-// token says whether a text may be the name of a header (RFC 9110, 5.6.2).
+// isToken reports whether s is a valid header name (RFC 9110, section 5.6.2).
 func token(s string) bool {
 	return s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
@@ -122,7 +121,7 @@ func token(s string) bool {
 	})
 }
 
-// WriteXML prints the document.
+// WriteXML writes the CORSConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("CORSConfiguration")
 	for i := range c.Rules {

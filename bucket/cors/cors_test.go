@@ -18,11 +18,11 @@ func rule(inside string) string { return "<CORSRule>" + inside + "</CORSRule>" }
 
 const minimal = "<AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin>"
 
-// failure is an error as "kind message"; "" for none.
+// formatError formats err as "kind message". It returns "" if err is nil.
 func failure(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
-		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // there always has to be one
+		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
 			return badXML
 		}
 		return strings.Replace(text, badXML, badXML+", without a reason", 1)
@@ -79,7 +79,7 @@ func parsed(t *testing.T, rules ...string) *Config {
 	return c
 }
 
-// words shows headers in a line: the origin, the methods, and the rest by first letters.
+// formatHeaders returns the headers on one line, without their Access-Control- prefix.
 func words(all []Header) string {
 	var b strings.Builder
 	for _, h := range all {
@@ -98,7 +98,7 @@ func origins(method string, all ...string) string {
 	return "<AllowedMethod>" + method + "</AllowedMethod><AllowedOrigin>" + strings.Join(all, "</AllowedOrigin><AllowedOrigin>") + "</AllowedOrigin>"
 }
 
-// The origins are those of s3-tests.
+// The origins come from s3-tests.
 func TestOrigins(t *testing.T) {
 	c := parsed(t, origins("GET", "*suffix"), origins("GET", "start*end"), origins("GET", "prefix*"), origins("PUT", "*.put"))
 	for _, row := range []struct {
@@ -123,7 +123,7 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// The two ends of a pattern do not share characters.
+// The prefix and suffix of a pattern must not match overlapping characters.
 func TestWildcards(t *testing.T) {
 	for _, row := range []struct {
 		pattern, s string

@@ -8,18 +8,18 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Bounds of what is looked at in a request; browsers send far less.
+// Limits on CORS request headers. Browsers stay well below them.
 const (
 	maxOrigin         = 2048 // bytes
 	maxRequestHeaders = 256  // names
 )
 
-// Header is one header of an answer.
+// Header is an HTTP response header.
 type Header struct{ Name, Value string }
 
-// Simple is what a bucket's rules add to the answer to a request that is no preflight: nothing if
-// no rule matches. As on AWS, the method is that of Access-Control-Request-Method, if the request
-// has such a header. A nil Config has no rules.
+// ResponseHeaders returns the CORS headers for a request that is not a preflight, or nil if no rule
+// matches. As on AWS, method is the value of Access-Control-Request-Method if the request has that
+// header. A nil Config has no rules.
 func (c *Config) Simple(origin, method string) []Header {
 	r, allowed := c.match(origin, method, nil)
 	if r == nil {
@@ -28,9 +28,9 @@ func (c *Config) Simple(origin, method string) []Header {
 	return r.headers(allowed, nil)
 }
 
-// Preflight answers an OPTIONS request by its headers Origin, Access-Control-Request-Method and
-// Access-Control-Request-Headers (their values joined by commas). Its errors are kind.BadRequest
-// and kind.PreflightForbidden.
+// Preflight returns the response headers for an OPTIONS request, given its Origin,
+// Access-Control-Request-Method and comma-separated Access-Control-Request-Headers values. Errors
+// are of kind.BadRequest or kind.PreflightForbidden.
 func (c *Config) Preflight(origin, requestMethod, requestHeaders string) ([]Header, error) {
 	switch {
 	case origin == "":
@@ -51,7 +51,8 @@ func (c *Config) Preflight(origin, requestMethod, requestHeaders string) ([]Head
 	return nil, kind.New(kind.PreflightForbidden, "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec.")
 }
 
-// splitNames reads a list of header names; false if one is no such name.
+// parseHeaderNames parses a comma-separated list of header names. It returns false if a name is
+// invalid or the list is too long.
 func splitNames(list string) ([]string, bool) {
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
@@ -66,7 +67,8 @@ func splitNames(list string) ([]string, bool) {
 	return names, true
 }
 
-// match finds the first rule for a request, and the Access-Control-Allow-Origin of its answer.
+// match returns the first rule that matches a request, and the value for
+// Access-Control-Allow-Origin.
 func (c *Config) match(origin, method string, headers []string) (*Rule, string) {
 	if c == nil || !printable(origin) {
 		return nil, ""
@@ -97,7 +99,8 @@ func (r *Rule) allowsHeaders(names []string) bool {
 	return true
 }
 
-// wildcard matches a text against a pattern with at most one *, which stands for any characters.
+// matchWildcard reports whether s matches pattern. The pattern may contain one *, which matches any
+// sequence of characters.
 func wildcard(pattern, s string) bool {
 	before, after, star := strings.Cut(pattern, "*")
 	if !star {
@@ -106,13 +109,14 @@ func wildcard(pattern, s string) bool {
 	return len(s) >= len(before)+len(after) && strings.HasPrefix(s, before) && strings.HasSuffix(s, after)
 }
 
-// printable says whether an origin can be sent back: visible ASCII, as all origins are.
+// isValidOrigin reports whether origin is safe to echo in a response. Valid origins contain only
+// visible ASCII characters.
 func printable(origin string) bool {
 	return origin != "" && len(origin) <= maxOrigin && !strings.ContainsFunc(origin, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// headers are AWS's: credentials are allowed to origins that are named, and caches are told what
-// the answer depends on.
+// responseHeaders returns the same headers as AWS. Credentials are allowed unless the origin is
+// "*", and Vary lists the request headers that affect the response.
 func (r *Rule) headers(origin string, requested []string) []Header {
 	h := []Header{{"Access-Control-Allow-Origin", origin}, {"Access-Control-Allow-Methods", strings.Join(r.AllowedMethods, ", ")}}
 	if len(requested) > 0 {

@@ -1,5 +1,5 @@
-// Package encryption is a bucket's ServerSideEncryptionConfiguration: how objects are encrypted
-// whose request does not say it, and which encryption requests may not ask for.
+// Package encryption parses a bucket's ServerSideEncryptionConfiguration, which sets the default
+// encryption for new objects and can block encryption types.
 package encryption
 
 import (
@@ -12,43 +12,43 @@ import (
 )
 
 const (
-	// MaxBytes is the longest document.
+	// MaxBytes is the maximum size of a document.
 	MaxBytes = 16 << 10
-	// MaxKeyID is the longest name of a master key, in bytes: an ARN of KMS.
+	// MaxKeyID is the maximum length in bytes of a master key ID, which may be a KMS ARN.
 	MaxKeyID = 2048
 )
 
-// Algorithm is how objects are encrypted by default.
+// Algorithm is a default encryption algorithm.
 type Algorithm string
 
-// The algorithms.
+// Supported algorithms.
 const (
 	SSES3  Algorithm = "AES256"
 	SSEKMS Algorithm = "aws:kms"
 )
 
-// Blocking says whether uploads may ask for SSE-C.
+// Blocking specifies whether uploads may use SSE-C.
 type Blocking string
 
-// What a bucket can say of SSE-C. Unsaid leaves it to the cluster.
+// Blocking values. With BlockUnset, the cluster default applies.
 const (
 	Unsaid     Blocking = ""
 	BlockNone  Blocking = "NONE"
 	BlocksSSEC Blocking = "SSE-C"
 )
 
-// elementType names a blocked type in the document.
+// elementType is the name of the XML element that holds a blocked encryption type.
 const elementType = "EncryptionType"
 
-// Config is the one rule of the document.
+// Config holds the single rule of a ServerSideEncryptionConfiguration.
 type Config struct {
-	Algorithm Algorithm // "": the cluster's default
-	KeyID     string    // of SSEKMS; "": the cluster's default key
+	Algorithm Algorithm // empty for the cluster default
+	KeyID     string    // SSEKMS only; empty for the cluster's default key
 	BucketKey bool
 	Blocked   Blocking
 }
 
-// Parse reads the document.
+// Parse parses and validates a ServerSideEncryptionConfiguration document.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "ServerSideEncryptionConfiguration", MaxBytes)
 	if err != nil {
@@ -109,15 +109,15 @@ func (c *Config) parseBlocked(e xmlio.Element) error {
 	for _, one := range f[elementType] {
 		b := Blocking(one.Word())
 		if b != BlockNone && b != BlocksSSEC || c.Blocked != Unsaid && c.Blocked != b {
-			return xmlio.Malformed() // NONE together with SSE-C contradicts itself
+			return xmlio.Malformed() // NONE and SSE-C are mutually exclusive
 		}
 		c.Blocked = b
 	}
 	return nil
 }
 
-// Blocks says whether uploads with SSE-C are refused, where the cluster's default is byDefault. A
-// nil Config says nothing.
+// BlocksSSEC reports whether SSE-C uploads are rejected. It returns clusterDefault if c is nil or
+// does not specify blocking.
 func (c *Config) Blocks(byDefault bool) bool {
 	if c == nil || c.Blocked == Unsaid {
 		return byDefault
@@ -125,14 +125,16 @@ func (c *Config) Blocks(byDefault bool) bool {
 	return c.Blocked == BlocksSSEC
 }
 
-// Keep takes over what the former settings say of SSE-C, where c says nothing of it. Only NONE lifts a block.
+// InheritBlocking copies the SSE-C setting from previous if c does not specify one. Only an
+// explicit NONE removes a block.
 func (c *Config) Keep(former *Config) {
 	if c.Blocked == Unsaid && former != nil {
 		c.Blocked = former.Blocked
 	}
 }
 
-// Reset returns what is left of the settings when they are deleted: a block of SSE-C, or nil.
+// Reset returns the configuration that remains after the bucket's encryption settings are deleted:
+// the SSE-C block if there is one, and nil otherwise.
 func (c *Config) Reset() *Config {
 	if c == nil || c.Blocked != BlocksSSEC {
 		return nil
@@ -140,7 +142,7 @@ func (c *Config) Reset() *Config {
 	return &Config{Blocked: BlocksSSEC}
 }
 
-// WriteXML prints the document.
+// WriteXML writes the ServerSideEncryptionConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("ServerSideEncryptionConfiguration")
 	x.Open("Rule")

@@ -1,5 +1,5 @@
-// Package filter says which objects a rule of a bucket's lifecycle or replication is for: by
-// prefix, tags and size.
+// Package filter selects the objects that a lifecycle or replication rule applies to, by prefix,
+// tags and size.
 package filter
 
 import (
@@ -12,22 +12,22 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// maxPrefix is S3's longest key, in bytes.
+// maxPrefix is the maximum length of an S3 key in bytes.
 const maxPrefix = 1024
 
-// None is a size that is not given.
+// NoSize marks a size limit as unset.
 const None = -1
 
-// Filter is a conjunction. The empty filter matches everything.
+// Filter matches objects that satisfy all of its conditions. An empty filter matches every object.
 type Filter struct {
-	HasPrefix bool // whether the document names a prefix, perhaps the empty one
+	HasPrefix bool // the document has a Prefix element, possibly empty
 	Prefix    string
 	Tags      tagging.Set
-	Greater   int64 // bytes, None without
+	Greater   int64 // in bytes, or NoSize
 	Less      int64
 }
 
-// OfPrefix is the filter of a prefix alone.
+// FromPrefix returns a filter that matches on prefix only.
 func OfPrefix(prefix string) (Filter, error) {
 	if len(prefix) > maxPrefix {
 		return Filter{}, kind.New(kind.InvalidRequest, "The maximum size of a prefix is %d.", maxPrefix)
@@ -35,8 +35,9 @@ func OfPrefix(prefix string) (Filter, error) {
 	return Filter{HasPrefix: true, Prefix: prefix, Greater: None, Less: None}, nil
 }
 
-// Parse reads a Filter element. AWS takes several conditions only within an And; here they may lie
-// beside it too, as s3-tests and other servers have it, and all of them count.
+// Parse parses a Filter element. AWS accepts multiple conditions only inside an And element. Parse
+// also accepts them outside it, for compatibility with s3-tests and other servers. All conditions
+// apply.
 func Parse(e xmlio.Element, sizes bool) (Filter, error) {
 	fl := Filter{Greater: None, Less: None}
 	within, beside := []string{"Prefix?", "Tag/*"}, []string{"Prefix?", "Tag/?", "And/?"}
@@ -48,7 +49,7 @@ func Parse(e xmlio.Element, sizes bool) (Filter, error) {
 	if err != nil {
 		return fl, err
 	}
-	if !sizes { // MinIO's clients send empty ones with each rule of replication
+	if !sizes { // MinIO clients send empty And and Tag elements in every replication rule
 		f["And"], f["Tag"] = slices.DeleteFunc(f["And"], empty), slices.DeleteFunc(f["Tag"], empty)
 		if len(f["And"])+len(f["Tag"]) > 0 && f.Text("Prefix") == "" {
 			delete(f, "Prefix")
@@ -80,7 +81,7 @@ func empty(e xmlio.Element) bool {
 	return err == nil
 }
 
-// add takes the conditions of one element in, beside those that are there.
+// addConditions adds the conditions in f to the filter.
 func (fl *Filter) add(f xmlio.Fields) error {
 	if f.Has("Prefix") {
 		p, err := OfPrefix(f.Text("Prefix"))
@@ -88,7 +89,7 @@ func (fl *Filter) add(f xmlio.Fields) error {
 		case err != nil:
 			return err
 		case strings.HasPrefix(p.Prefix, fl.Prefix):
-			fl.Prefix = p.Prefix // the longer one says all
+			fl.Prefix = p.Prefix // the longer prefix implies the shorter one
 		case !strings.HasPrefix(fl.Prefix, p.Prefix):
 			return xmlio.Invalid("no key begins with both %.64q and %.64q", fl.Prefix, p.Prefix)
 		}
@@ -133,18 +134,18 @@ func size(f xmlio.Fields, name string, least int64, to *int64) error {
 	return nil
 }
 
-// BySize says whether the size of an object matters.
+// HasSizeLimit reports whether the filter has a condition on object size.
 func (fl *Filter) BySize() bool { return fl.Greater != None || fl.Less != None }
 
-// MatchesKey says whether a key begins as the filter wants.
+// MatchesKey reports whether key starts with the filter's prefix.
 func (fl *Filter) MatchesKey(key string) bool { return strings.HasPrefix(key, fl.Prefix) }
 
-// Matches says whether the filter is for an object of this key, size (in bytes) and tags.
+// Matches reports whether an object with the given key, size in bytes and tags matches the filter.
 func (fl *Filter) Matches(key string, size int64, tags tagging.Set) bool {
 	return fl.MatchesKey(key) && tags.Contains(fl.Tags) && (fl.Greater == None || size > fl.Greater) && (fl.Less == None || size < fl.Less)
 }
 
-// WriteXML prints the Filter element, with an And if there is more than one condition.
+// WriteXML writes the Filter element to x. Multiple conditions are wrapped in an And element.
 func (fl *Filter) WriteXML(x *xmlio.Writer) {
 	n := len(fl.Tags)
 	for _, given := range []bool{fl.HasPrefix, fl.Greater != None, fl.Less != None} {

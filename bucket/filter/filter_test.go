@@ -38,7 +38,7 @@ func TestFiltersArePrintedInOneForm(t *testing.T) {
 		{"<And>" + a + tag("k", "v") + "</And>", "<And>" + a + tag("k", "v") + "</And>"},
 		{"<And>" + tag("k", "v") + tag("l", "") + "</And>", "<And>" + tag("k", "v") + tag("l", "") + "</And>"},
 		{"<And>" + under + tag("k", "v") + over + "<Prefix/></And>", "<And><Prefix></Prefix>" + tag("k", "v") + over + under + "</And>"},
-		// As s3-tests has them.
+		// These forms come from s3-tests.
 		{"<Prefix/>" + tag("k", "v"), "<And><Prefix></Prefix>" + tag("k", "v") + "</And>"},
 		{"<Prefix>days1/</Prefix>" + tag("tom", "s") + "<And><Prefix>days1</Prefix>" + tag("huck", "f") + "</And>", "<And><Prefix>days1/</Prefix>" + tag("tom", "s") + tag("huck", "f") + "</And>"},
 		{"<Prefix>days1</Prefix><And><Prefix>days1/</Prefix>" + tag("huck", "f") + "</And>", "<And><Prefix>days1/</Prefix>" + tag("huck", "f") + "</And>"},

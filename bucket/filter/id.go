@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// RuleID makes an ID for a rule that came without: from what it says, so that the same document
-// always gets the same ones. It adds it to those that are taken.
+// RuleID generates an ID for a rule that has none, and adds it to used. The ID is derived from the
+// rule's content, so the same document always gets the same IDs.
 func RuleID(rule xmlio.Writable, taken map[string]bool) string {
 	x := xmlio.New(0)
 	defer x.Free()

@@ -8,46 +8,47 @@ import (
 )
 
 const (
-	// MaxRules is S3's limit.
+	// MaxRules is the maximum number of rules, as in S3.
 	MaxRules = 1000
-	// MaxBytes is the longest document: a thousand rules of a kilobyte.
+	// MaxBytes is the maximum size of a document. It allows 1,000 rules of 1 KB each.
 	MaxBytes = 1 << 20
 
 	maxID      = 255 // characters
-	maxNewer   = 100 // noncurrent versions that a rule may keep
+	maxNewer   = 100 // limit on NewerNoncurrentVersions
 	dateLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// Config is a bucket's rules, in the order of the document.
+// Config holds the lifecycle rules of a bucket in document order.
 type Config struct{ Rules []Rule }
 
-// Rule is what becomes of the objects that its filter is for. Days of 0 are not given.
+// Rule specifies the actions for the objects that match its filter. A day count of 0 means unset.
 type Rule struct {
 	ID      string // unique, never empty
 	Enabled bool
-	Legacy  bool // the prefix is given by the rule itself, without a Filter
+	Legacy  bool // the rule has a top-level Prefix instead of a Filter
 	Filter  filter.Filter
 
 	ExpireDays int64
-	ExpireDate time.Time // midnight UTC; zero: not given
+	ExpireDate time.Time // midnight UTC; zero if unset
 	Markers    Markers
 
 	NoncurrentDays  int64
-	NewerNoncurrent int64 // how many noncurrent versions are kept however old; 0: not given
-	AbortDays       int64 // of uploads, from their beginning
+	NewerNoncurrent int64 // noncurrent versions to keep regardless of age; 0 if unset
+	AbortDays       int64 // days from the start of a multipart upload
 }
 
-// Markers is what a rule says of delete markers that hide nothing any more.
+// MarkerPolicy specifies how a rule handles expired delete markers, which are markers with no
+// remaining versions.
 type Markers uint8
 
-// What ExpiredObjectDeleteMarker may say.
+// Values of ExpiredObjectDeleteMarker: absent, false and true.
 const (
 	MarkersUnsaid Markers = iota
 	MarkersStay
 	MarkersGo
 )
 
-// WriteXML prints the document.
+// WriteXML writes the LifecycleConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("LifecycleConfiguration")
 	for i := range c.Rules {
@@ -56,7 +57,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Close("LifecycleConfiguration")
 }
 
-// WriteXML prints a Rule element.
+// WriteXML writes the Rule element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open("Rule")
 	x.Some("ID", r.ID)

@@ -1,6 +1,6 @@
-// Package lifecycle is a bucket's LifecycleConfiguration: Parse reads and validates it, and Config
-// says of a version or an upload what becomes of it and when. Whoever asks brings the facts and
-// the length of a day; nothing here reads a clock.
+// Package lifecycle parses and evaluates a bucket's LifecycleConfiguration. Parse validates the
+// document, and Config determines which action applies to a version or multipart upload, and when.
+// The caller supplies the object's state and the length of a day; the package never reads a clock.
 //
-// A decision is a plan and no permission: object lock is asked when it is carried out.
+// A Decision does not authorize a deletion. Object lock is checked when the action is executed.
 package lifecycle

@@ -8,10 +8,11 @@ import (
 	"holdfast/bucket/tagging"
 )
 
-// Day is how long a day is, but for tests: with any other length nothing is rounded to midnight.
+// Day is the length of a day. Tests may pass a different length, in which case due times are not
+// rounded to midnight.
 const Day = 24 * time.Hour
 
-// Version is one version of a key, as far as rules ask for it.
+// Version holds the attributes of an object version that lifecycle rules depend on.
 type Version struct {
 	Key          string
 	Size         int64 // bytes
@@ -20,48 +21,49 @@ type Version struct {
 	Modified     time.Time
 
 	Current bool
-	Sole    bool // there is no other version of the key
+	Sole    bool // the key has no other version
 
-	NoncurrentSince time.Time // when the next newer version was made; of what is not Current
-	NewerNoncurrent int64     // how many noncurrent versions of the key are newer; of what is not Current
+	NoncurrentSince time.Time // creation time of the next newer version; unused if Current
+	NewerNoncurrent int64     // number of newer noncurrent versions; unused if Current
 }
 
-// Action is what a rule does.
+// Action is an operation that a lifecycle rule triggers.
 type Action uint8
 
-// The actions.
+// Lifecycle actions.
 const (
 	Nothing      Action = iota
-	Expire              // as a Delete without a version: of a current version
-	RemoveMarker        // remove a delete marker that hides nothing, by its version
-	RemoveOld           // remove a noncurrent version, for good
+	Expire              // delete the current version, like a Delete without a version ID
+	RemoveMarker        // remove an expired delete marker by version ID
+	RemoveOld           // permanently remove a noncurrent version
 	AbortUpload
 )
 
-// Decision is what becomes of a version or upload first, by which rule. Action is Nothing if no
-// rule is for it; else it is to be done once Due is reached.
+// Decision is the earliest action for a version or upload, with its due time and the rule that
+// triggers it. Action is NoAction if no rule applies.
 type Decision struct {
 	Action Action
 	Due    time.Time // UTC
 	RuleID string
 }
 
-// Reached says whether it is to be done now.
+// IsDue reports whether d has an action whose due time has been reached.
 func (d Decision) Reached(now time.Time) bool { return d.Action != Nothing && !now.Before(d.Due) }
 
-// sooner keeps the earlier of two decisions; of equals the one that was first.
+// keepEarliest replaces d if the given action is due earlier. On a tie, d is unchanged.
 func (d *Decision) sooner(a Action, due time.Time, rule *Rule) {
 	if d.Action == Nothing || due.Before(d.Due) {
 		*d = Decision{a, due, rule.ID}
 	}
 }
 
-// Evaluate says what becomes of a version. Deciding costs a look at every rule.
+// Evaluate returns the earliest action for a version. Its cost is linear in the number of rules.
 func (c *Config) Evaluate(v *Version, day time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		if !r.Enabled || !r.Filter.Matches(v.Key, v.Size, v.Tags) || v.DeleteMarker && r.Filter.BySize() { // a marker has no size
+		// a delete marker has no size
+		if !r.Enabled || !r.Filter.Matches(v.Key, v.Size, v.Tags) || v.DeleteMarker && r.Filter.BySize() {
 			continue
 		}
 		switch {
@@ -90,7 +92,7 @@ func (r *Rule) expire(d *Decision, a Action, modified time.Time, day time.Durati
 	}
 }
 
-// EvaluateUpload says when a multipart upload of a key that began then is aborted.
+// EvaluateUpload determines when to abort a multipart upload, given its key and start time.
 func (c *Config) EvaluateUpload(key string, initiated time.Time, day time.Duration) Decision {
 	var d Decision
 	for i := range c.Rules {
@@ -101,7 +103,8 @@ func (c *Config) EvaluateUpload(key string, initiated time.Time, day time.Durati
 	return d
 }
 
-// Removes says whether any rule can ever act: else no version need be looked at.
+// HasActiveRules reports whether any enabled rule can trigger an action. If not, the bucket does
+// not need to be scanned.
 func (c *Config) Removes() bool {
 	for i := range c.Rules {
 		r := &c.Rules[i]
@@ -112,10 +115,11 @@ func (c *Config) Removes() bool {
 	return false
 }
 
-// after is n days after t, at the next midnight UTC.
+// dueTime returns the time n days after t. If day equals Day, the result is rounded up to midnight
+// UTC.
 func after(t time.Time, n int64, day time.Duration) time.Time {
 	t = t.UTC()
-	if day <= 0 || n > math.MaxInt64/int64(day) { // centuries
+	if day <= 0 || n > math.MaxInt64/int64(day) { // invalid day length, or the duration would overflow
 		return time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 	}
 	due := t.Add(time.Duration(n) * day)
@@ -127,8 +131,8 @@ func after(t time.Time, n int64, day time.Duration) time.Time {
 
 const httpDate = "Mon, 02 Jan 2006 15:04:05 GMT"
 
-// ExpirationHeader is the x-amz-expiration header of a current version; "" without a rule. It is
-// told in true days, however long a day is where rules are carried out.
+// ExpirationHeader returns the x-amz-expiration header for a current version, or "" if no rule
+// applies. It always uses 24-hour days, even if rules are executed with a different day length.
 func (c *Config) ExpirationHeader(v *Version) string {
 	if v.DeleteMarker || !v.Current {
 		return ""
@@ -140,8 +144,8 @@ func (c *Config) ExpirationHeader(v *Version) string {
 	return `expiry-date="` + d.Due.Format(httpDate) + `", rule-id="` + url.QueryEscape(d.RuleID) + `"`
 }
 
-// AbortHeaders are the x-amz-abort-date and x-amz-abort-rule-id headers of an upload; "" without a
-// rule. They are told in true days too.
+// AbortHeaders returns the x-amz-abort-date and x-amz-abort-rule-id headers for an upload, or empty
+// strings if no rule applies. It always uses 24-hour days.
 func (c *Config) AbortHeaders(key string, initiated time.Time) (date, ruleID string) {
 	d := c.EvaluateUpload(key, initiated, Day)
 	if d.Action == Nothing {

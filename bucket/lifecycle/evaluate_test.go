@@ -53,7 +53,7 @@ func TestDecisions(t *testing.T) {
 		rules  []string
 		v      *Version
 		action Action
-		due    time.Time // at days of 10 s
+		due    time.Time // with 10-second days
 		rule   string
 	}{
 		{"by days", []string{rule("a", prefix("expire1/"), days("1")), rule("b", prefix("expire3/"), days("5"))}, current("expire3/x"), Expire, start.Add(50 * time.Second), "b"},

@@ -10,8 +10,8 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Parse reads the document. A rule without an ID gets one that follows from what it says, so that
-// the printed document is always the same.
+// Parse parses and validates a LifecycleConfiguration document. A rule without an ID gets one
+// derived from its content, so the same input always produces the same output.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "LifecycleConfiguration", MaxBytes)
 	if err != nil {
@@ -39,7 +39,7 @@ func Parse(doc string) (*Config, error) {
 		seen[r.ID] = true
 		c.Rules = append(c.Rules, r)
 	}
-	if moves { // told last: what is wrong with the document comes first
+	if moves { // checked last, so that validation errors take precedence
 		return nil, kind.New(kind.Unbuilt, "Lifecycle transitions to other storage classes (Transition, NoncurrentVersionTransition) are not implemented")
 	}
 	for i := range c.Rules {
@@ -85,7 +85,7 @@ func parseRule(e xmlio.Element) (r Rule, transitions bool, err error) {
 	return r, transitions, r.validate(transitions)
 }
 
-// parseFilter reads either a Filter, or the Prefix of the older form.
+// parseFilter parses either a Filter element or a legacy top-level Prefix.
 func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	r.Legacy = f.Has("Prefix")
 	switch {
@@ -168,7 +168,8 @@ func (r *Rule) parseAbort(e xmlio.Element) error {
 	return err
 }
 
-// days reads a positive number.
+// parsePositiveInt parses the named field as a positive 32-bit integer. If the value is out of
+// range, it returns an error with the given message.
 func days(f xmlio.Fields, name, refusal string) (int64, error) {
 	n, err := f.Int(name)
 	if err == nil && (n < 1 || n > math.MaxInt32) {
@@ -199,7 +200,8 @@ func invalidDate(s string) error {
 	return xmlio.Invalid("Date is %.64q, want a day such as 2030-01-31", s)
 }
 
-// checkTransition validates what is refused all the same, so that the older mistake is told first.
+// checkTransition validates a Transition element. Transitions are not supported, but a validation
+// error takes precedence over NotImplemented.
 func checkTransition(e xmlio.Element) error {
 	f, err := e.Fields("Days?", "Date?", "StorageClass")
 	if err != nil {
@@ -237,7 +239,7 @@ func checkNoncurrentTransition(e xmlio.Element) error {
 	return err
 }
 
-// storageClasses are those that objects can move to.
+// storageClasses lists the valid targets of a transition.
 var storageClasses = []string{"GLACIER", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "DEEP_ARCHIVE", "GLACIER_IR"}
 
 func badArgument(format string, args ...any) error {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// MaxBytes is the longest document.
+	// MaxBytes is the maximum size of a document.
 	MaxBytes = 4 << 10
 
 	maxDays  = 36500
@@ -18,19 +18,19 @@ const (
 	msgTooLong = "Default retention period is too large."
 )
 
-// Mode says who can take a retention away before its time.
+// Mode determines whether a retention can be removed before it expires.
 type Mode string
 
-// The modes. Any other text is kept for good: nobody can.
+// Retention modes. A retention with an unknown mode can never be removed.
 const (
 	NoMode     Mode = ""
-	Governance Mode = "GOVERNANCE" // who may bypass it
-	Compliance Mode = "COMPLIANCE" // nobody
+	Governance Mode = "GOVERNANCE" // removable with the bypass permission
+	Compliance Mode = "COMPLIANCE" // not removable
 )
 
 func (m Mode) known() bool { return m == Governance || m == Compliance }
 
-// parseMode reads a Mode element, which has to be there.
+// parseMode parses the required Mode element.
 func parseMode(f xmlio.Fields) (Mode, error) {
 	if !f.Has("Mode") {
 		return NoMode, xmlio.Invalid("there is no Mode")
@@ -39,18 +39,18 @@ func parseMode(f xmlio.Fields) (Mode, error) {
 	return Mode(m), err
 }
 
-// Config is the document of a bucket with object lock.
+// Config is the object lock configuration of a bucket.
 type Config struct {
-	Default Default // of new versions; zero: none
+	Default Default // retention for new versions; zero if none
 }
 
-// Default is the retention of new versions that come without one.
+// Default is the retention applied to new versions that do not specify one.
 type Default struct {
 	Mode        Mode
-	Days, Years int64 // one of them is positive
+	Days, Years int64 // exactly one is positive
 }
 
-// Parse reads the bucket's document.
+// Parse parses and validates an ObjectLockConfiguration document.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "ObjectLockConfiguration", MaxBytes)
 	if err != nil {
@@ -101,7 +101,7 @@ func parseDefault(rule xmlio.Element) (d Default, err error) {
 	return d, nil
 }
 
-// WriteXML prints the document.
+// WriteXML writes the ObjectLockConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("ObjectLockConfiguration")
 	x.Elem("ObjectLockEnabled", "Enabled")
@@ -120,8 +120,9 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Close("ObjectLockConfiguration")
 }
 
-// Retention is what a new version gets: from now, or from the latest time that was ever seen if
-// that is later. Without a default there is none.
+// Retention returns the retention for a new version. The period starts at now or at latest, the
+// latest time ever observed, whichever is later. If no default is configured, it returns the zero
+// Retention.
 func (d Default) Retention(now, latest time.Time) Retention {
 	if d.Mode == NoMode {
 		return Retention{}

@@ -1,6 +1,7 @@
-// Package lock is object lock as clients write it: the bucket's ObjectLockConfiguration, a version's Retention and LegalHold. What a lock
-// forbids is decided where versions change, in package fsm.
+// Package lock parses the object lock documents and headers: a bucket's ObjectLockConfiguration,
+// and a version's Retention and LegalHold. Locks are enforced in package fsm, where versions are
+// modified.
 //
-// A new retention is counted from the latest time that was ever seen (Default.Retention), so that a clock that is behind does not make it
-// shorter.
+// A default retention period starts no earlier than the latest time ever observed (see
+// Default.Retention), so that a slow clock cannot shorten it.
 package lock

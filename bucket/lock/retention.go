@@ -7,13 +7,13 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// Retention keeps a version until a time. The zero value keeps nothing.
+// Retention protects a version until a given time. The zero value means no retention.
 type Retention struct {
 	Mode  Mode
 	Until time.Time // UTC, whole milliseconds
 }
 
-// ParseRetention reads the document of a version. An empty one takes the retention away.
+// ParseRetention parses a Retention document. An empty document removes the retention.
 func ParseRetention(doc string, now time.Time) (Retention, error) {
 	root, err := xmlio.Decode(doc, "Retention", MaxBytes)
 	if err != nil {
@@ -38,7 +38,8 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 	return r, r.inFuture(now, "RetainUntilDate")
 }
 
-// inFuture refuses a retention that has ended. argument is where its date came from.
+// checkInFuture returns an error if the retention has already expired. argument is the name of the
+// element or header that supplied the date.
 func (r Retention) inFuture(now time.Time, argument string) error {
 	if !r.Until.After(now) {
 		return wrongArgument(argument, r.Date(), "The retain until date must be in the future!")
@@ -50,7 +51,7 @@ func wrongArgument(name, value, message string) error {
 	return kind.About(kind.New(kind.InvalidArgument, "%s", message), "ArgumentName", name, "ArgumentValue", value)
 }
 
-// parseTime reads ISO 8601, to the millisecond and never sooner than it says.
+// parseTime parses an ISO 8601 timestamp and rounds it up to a whole millisecond.
 func parseTime(s string) (time.Time, bool) {
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
@@ -60,7 +61,7 @@ func parseTime(s string) (time.Time, bool) {
 	return t, t.Year() >= 1970 && t.Year() <= 9999
 }
 
-// ceil rounds up to a whole millisecond.
+// ceilMillisecond rounds t up to a whole millisecond.
 func ceil(t time.Time) time.Time {
 	if down := t.Truncate(time.Millisecond); down.Before(t) {
 		return down.Add(time.Millisecond)
@@ -68,10 +69,10 @@ func ceil(t time.Time) time.Time {
 	return t
 }
 
-// Date is Until as documents and headers have it.
+// Date returns Until in the format used in documents and headers.
 func (r Retention) Date() string { return r.Until.UTC().Format(xmlio.TimeLayout) }
 
-// WriteXML prints the document.
+// WriteXML writes the Retention document to x.
 func (r Retention) WriteXML(x *xmlio.Writer) {
 	x.Root("Retention")
 	if r.Mode != NoMode {
@@ -81,10 +82,10 @@ func (r Retention) WriteXML(x *xmlio.Writer) {
 	x.Close("Retention")
 }
 
-// Hold is a legal hold: on or off.
+// Hold is the status of a legal hold.
 type Hold bool
 
-// ParseHold reads a LegalHold document.
+// ParseHold parses a LegalHold document.
 func ParseHold(doc string) (Hold, error) {
 	root, err := xmlio.Decode(doc, "LegalHold", MaxBytes)
 	if err != nil {
@@ -98,7 +99,7 @@ func ParseHold(doc string) (Hold, error) {
 	return status == "ON", err
 }
 
-// String is the hold as documents and headers have it.
+// String returns "ON" or "OFF", as used in documents and headers.
 func (h Hold) String() string {
 	if h {
 		return "ON"
@@ -106,7 +107,7 @@ func (h Hold) String() string {
 	return "OFF"
 }
 
-// WriteXML prints the document.
+// WriteXML writes the LegalHold document to x.
 func (h Hold) WriteXML(x *xmlio.Writer) {
 	x.Root("LegalHold")
 	x.Elem("Status", h.String())
@@ -118,14 +119,15 @@ const (
 	headerUntil = "x-amz-object-lock-retain-until-date"
 )
 
-// Headers are the lock headers of an upload: x-amz-object-lock-mode, -retain-until-date and
-// -legal-hold; "" is a header that is not there.
+// Headers holds the object lock headers of an upload: x-amz-object-lock-mode, -retain-until-date
+// and -legal-hold. An absent header is an empty string.
 type Headers struct{ Mode, Until, Hold string }
 
-// Any says whether there is one: then the bucket must have object lock (CheckBucket).
+// IsSet reports whether any lock header is present. If so, the bucket must have object lock enabled
+// (see CheckBucket).
 func (h Headers) Any() bool { return h != Headers{} }
 
-// Parse reads the headers.
+// Parse returns the retention and legal hold that the headers specify.
 func (h Headers) Parse(now time.Time) (r Retention, hold Hold, err error) {
 	switch h.Hold {
 	case "ON":

@@ -5,7 +5,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// CheckBucket refuses a lock of a version whose bucket has no object lock.
+// CheckBucket returns an error if object lock is not enabled on the bucket, in which case its
+// versions cannot be locked.
 func CheckBucket(enabled bool) error {
 	if !enabled {
 		return kind.New(kind.InvalidRequest, "Bucket is missing Object Lock Configuration")
@@ -13,7 +14,7 @@ func CheckBucket(enabled bool) error {
 	return nil
 }
 
-// CheckEnable refuses object lock for a bucket that is not versioned.
+// CheckCanEnable returns an error unless versioning is enabled, which object lock requires.
 func CheckEnable(v versioning.State) error {
 	if v != versioning.Enabled {
 		return kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration")

@@ -1,5 +1,6 @@
-// Package logging is a bucket's BucketLoggingStatus: into which bucket the server writes a log of the requests to it. It also has the names of
-// the log objects, and their lines in the format of AWS's server access logs, so that tools for those can read them.
+// Package logging parses a bucket's BucketLoggingStatus, which specifies the target bucket for its
+// access logs. It also builds the keys of log objects, and formats log lines like AWS server access
+// logs so that existing tools can read them.
 package logging
 
 import (
@@ -11,33 +12,36 @@ import (
 )
 
 const (
-	// MaxBytes is the longest document: 100 grants, and little else.
+	// MaxBytes is the maximum size of a document. It is large enough for 100 grants.
 	MaxBytes = 128 << 10
-	// MaxPrefix is the longest prefix of log objects in bytes. The names behind it must fit into a key.
+	// MaxPrefix is the maximum length in bytes of the log object prefix. The prefix and the
+	// generated name must together fit in an object key.
 	MaxPrefix = 800
-	// maxGrants leaves room for that of the bucket's owner in the list of a log object.
+	// maxGrants reserves one grant in the ACL of a log object for the bucket owner.
 	maxGrants = acl.MaxGrants - 1
 )
 
-// Names says how log objects are named behind the prefix.
+// KeyFormat determines the part of a log object's key that follows the prefix.
 type Names string
 
-// The ways to name log objects. With the partitioned ones, the name begins with account, region, bucket and day.
+// Key formats. Partitioned keys start with the account, region, bucket and date.
 const (
-	Unsaid   Names = "" // as Simple, and the document does not say so
+	Unsaid   Names = "" // not specified in the document; same as SimplePrefix
 	Simple   Names = "Simple"
-	Delivery Names = "DeliveryTime" // partitioned by the day on which the object is written
-	Event    Names = "EventTime"    // partitioned by the day of the requests in it
+	Delivery Names = "DeliveryTime" // partitioned by the date the log object is written
+	Event    Names = "EventTime"    // partitioned by the date of the logged requests
 )
 
-// Config is where the log of a bucket goes. Without a Bucket there is none.
+// Config specifies where a bucket's access logs are delivered. Logging is disabled if Bucket is
+// empty.
 type Config struct {
 	Bucket, Prefix string
 	Names          Names
-	Grants         []acl.Grant // who may read log objects besides the bucket's owner; where lists are switched on
+	Grants         []acl.Grant // additional grants on log objects, if ACLs are enabled
 }
 
-// Parse reads the document. Users in grants are taken as they are.
+// Parse parses and validates a BucketLoggingStatus document. It does not verify that grantees
+// exist.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "BucketLoggingStatus", MaxBytes)
 	if err != nil {
@@ -109,7 +113,7 @@ func parseNames(e xmlio.Element) (Names, error) {
 	return Names(source), err
 }
 
-// WriteXML prints the document.
+// WriteXML writes the BucketLoggingStatus document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("BucketLoggingStatus")
 	if c.Bucket != "" {

@@ -2,10 +2,11 @@ package logging
 
 import "time"
 
-// Source is a bucket whose requests are logged.
+// Source identifies a bucket whose requests are logged.
 type Source struct{ Account, Region, Bucket string }
 
-// Key names a log object with requests of one day. unique tells it from others of the same second.
+// Key returns the key of a log object that holds requests from the given day. unique distinguishes
+// objects with the same timestamp.
 func (c *Config) Key(of Source, day, delivered time.Time, unique string) string {
 	at := delivered.UTC()
 	if c.Names == Event {

@@ -10,24 +10,25 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// None is a number that is not known, or that the request does not have.
+// Unknown marks a numeric field that is unknown or does not apply to the request.
 const None = -1
 
-// Record is what a line says of a request. Texts may come from clients: whatever is in them, a line stays one line, with as many fields.
+// Record holds the fields of one access log line. Strings may come from clients, so they are
+// escaped: no value can add a line or change the number of fields.
 type Record struct {
-	Owner, Bucket string // the owner's canonical ID
+	Owner, Bucket string // Owner is a canonical ID
 	Time          time.Time
 	RemoteIP      string
-	Requester     string // canonical ID of an account, or ARN; "": nobody signed the request
+	Requester     string // canonical account ID or ARN; empty for anonymous requests
 	RequestID     string
 	Operation     string
 	Key           string
-	Method, URI   string // as they were sent; the line has no secrets of URI
+	Method, URI   string // as received; secrets in URI are redacted in the log
 	Protocol      string
 	Status        int
-	Error         string // code
-	Sent, Size    int64  // bytes: of the answer, and of the object
-	Total, Turn   int64  // milliseconds: in all, and from the end of the request to the beginning of the answer
+	Error         string // S3 error code
+	Sent, Size    int64  // response size and object size in bytes
+	Total, Turn   int64  // total time, and time from end of request to start of response, in milliseconds
 	Referer       string
 	UserAgent     string
 	VersionID     string
@@ -36,10 +37,10 @@ type Record struct {
 	Authorised    string // AuthHeader or QueryString
 	Host          string
 	TLS           *tls.ConnectionState
-	ByACL         bool // no policy allowed it, but an access control list did
+	ByACL         bool // the request was allowed by an ACL, not by a policy
 }
 
-// Append adds the line to b. Access points and the region that a request comes from are not known here.
+// Append appends the log line to b. The access point and source region fields are always "-".
 func (r *Record) Append(b []byte) []byte {
 	b = word(b, r.Owner)
 	b = word(b, r.Bucket)
@@ -71,7 +72,7 @@ func (r *Record) Append(b []byte) []byte {
 	b = number(b, r.Size)
 	b = number(b, r.Total)
 	b = number(b, r.Turn)
-	page, _, _ := strings.Cut(r.Referer, "?") // a page's query can have its own secrets
+	page, _, _ := strings.Cut(r.Referer, "?") // the query string may contain secrets
 	b = phrase(b, redact.Text(page))
 	b = phrase(b, redact.Text(r.UserAgent))
 	b = word(b, r.VersionID)
@@ -97,7 +98,7 @@ func number(b []byte, n int64) []byte {
 	return append(strconv.AppendInt(b, n, 10), ' ')
 }
 
-// word adds a field without quotes.
+// appendField appends an unquoted field.
 func word(b []byte, s string) []byte {
 	if s == "" {
 		return append(b, "- "...)
@@ -105,7 +106,7 @@ func word(b []byte, s string) []byte {
 	return append(clean(b, redact.Text(s), true), ' ')
 }
 
-// phrase adds a field in quotes.
+// appendQuoted appends a quoted field.
 func phrase(b []byte, s string) []byte {
 	if s == "" {
 		s = "-"
@@ -114,7 +115,8 @@ func phrase(b []byte, s string) []byte {
 	return append(clean(b, s, false), `" `...)
 }
 
-// clean adds a text with those characters percent-encoded that would end its field or line, also for parsers that know \".
+// appendEscaped appends s, percent-encoding characters that would end the field or line.
+// Backslashes are also encoded, because some parsers treat \" as an escape sequence.
 func clean(b []byte, s string, spaces bool) []byte {
 	const hex = "0123456789ABCDEF"
 	for i := range len(s) {
@@ -127,7 +129,7 @@ func clean(b []byte, s string, spaces bool) []byte {
 	return b
 }
 
-// cipher is the cipher suite as OpenSSL names it, like AWS.
+// cipherSuiteName returns the OpenSSL name of the cipher suite, as AWS logs it.
 func cipher(t *tls.ConnectionState) string {
 	if t == nil {
 		return ""

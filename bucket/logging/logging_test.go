@@ -90,7 +90,8 @@ func TestNamesOfLogObjects(t *testing.T) {
 
 const owner = "79a59df900b949e55d96a1e698fbacedfd6e09d98eacf8f8d5218e7cd47ef2be"
 
-// The lines are those of AWS's documentation, with the fields that were added at the end since.
+// The expected lines come from the AWS documentation, extended by the trailing fields that AWS
+// added later.
 func TestLinesAreThoseOfAWS(t *testing.T) {
 	policy := Record{
 		Owner: owner, Bucket: "amzn-s3-demo-bucket1", Time: time.Date(2019, 2, 6, 0, 0, 38, 0, time.UTC), RemoteIP: "192.0.2.3", Requester: owner, RequestID: "A1206F460EXAMPLE",
@@ -119,7 +120,7 @@ func TestLinesAreThoseOfAWS(t *testing.T) {
 	}
 }
 
-// fields is how Athena and others take a line apart.
+// linePattern is the regular expression that Athena and similar tools use to parse a log line.
 var fields = regexp.MustCompile(`^([^ ]+) ([^ ]+) \[(.*?)\] ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ("[^"]*"|-) (-|[0-9]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ("[^"]*"|-) ("[^"]*"|-) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+) ([^ ]+)\n$`)
 
 func FuzzLinesStayWhole(f *testing.F) {

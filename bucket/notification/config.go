@@ -1,4 +1,5 @@
-// Package notification is a bucket's NotificationConfiguration: which events of which keys go to which target.
+// Package notification parses a bucket's NotificationConfiguration, which routes events to targets
+// by event type and object key.
 package notification
 
 import (
@@ -10,13 +11,13 @@ import (
 )
 
 const (
-	// MaxRules bounds the configurations of a bucket, as on AWS.
+	// MaxRules is the maximum number of notification rules per bucket, as on AWS.
 	MaxRules = 100
-	// MaxBytes is the longest document.
+	// MaxBytes is the maximum size of a document.
 	MaxBytes = 256 << 10
 )
 
-// Config is the document.
+// Config holds the notification rules of a bucket.
 type Config struct {
 	Rules []Rule
 }
@@ -25,24 +26,25 @@ type Config struct {
 type Rule struct {
 	ID     string // unique, never empty
 	Kind   Kind
-	ARN    string // as the document has it
-	Target string // the name of the target in it
+	ARN    string // as written in the document
+	Target string // the target name from the ARN
 	Events []string
-	// Filters in their order; each is a prefix or a suffix.
+	// Filters holds the prefix and suffix filters in document order.
 	Filters []Filter
 }
 
-// Kind is what AWS calls the receiver. It makes no difference here: each kind can name each target.
+// Kind is the AWS destination type of a rule. It does not affect delivery: a rule of any kind can
+// refer to any target.
 type Kind uint8
 
-// The kinds, in the order in which S3 lists them.
+// Destination types, in the order in which S3 lists them.
 const (
 	Topic Kind = iota
 	Queue
 	Function
 )
 
-// element is how a kind is spelled in the document: its configuration, and the ARN in that.
+// elementNames holds the XML element names and the ARN service for a Kind.
 type element struct{ config, arn, service string }
 
 func (k Kind) element() element {
@@ -54,12 +56,12 @@ func (k Kind) element() element {
 // Filter is one FilterRule.
 type Filter struct {
 	Suffix bool
-	Name   string // as it was spelled. AWS shows Prefix and Suffix; but MinIO's clients find a rule by what they have sent
+	Name   string // original spelling; AWS normalizes it, but MinIO clients look up rules by the name they sent
 	Value  string
 }
 
-// spellings are the texts that the value stands for. AWS wants special characters in URL encoding, and other servers take them
-// as they are.
+// valueVariants returns the filter value and, if different, its URL-decoded form. AWS expects
+// special characters to be URL-encoded, while other servers take them literally.
 func (f *Filter) spellings() []string {
 	if plain, err := url.QueryUnescape(f.Value); err == nil && plain != f.Value {
 		return []string{f.Value, plain}
@@ -76,7 +78,8 @@ func (f *Filter) matches(key string) bool {
 	})
 }
 
-// Match finds the rule for an event of a key, nil without. Events are named without their "s3:", and there is never more than one rule.
+// Match returns the rule that matches the event and key, or nil. At most one rule can match. The
+// event name has no "s3:" prefix.
 func (c *Config) Match(event, key string) *Rule {
 	if c == nil || event == "" {
 		return nil
@@ -90,7 +93,7 @@ func (c *Config) Match(event, key string) *Rule {
 	return nil
 }
 
-// wants reports whether an event is one of the rule's.
+// matchesEvent reports whether the rule subscribes to event.
 func (r *Rule) wants(event string) bool {
 	return slices.ContainsFunc(r.Events, func(pattern string) bool {
 		pattern = strings.TrimPrefix(pattern, service)
@@ -101,7 +104,7 @@ func (r *Rule) wants(event string) bool {
 	})
 }
 
-// WriteXML prints the document.
+// WriteXML writes the NotificationConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("NotificationConfiguration")
 	for kind := Topic; kind <= Function; kind++ {
@@ -114,7 +117,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Close("NotificationConfiguration")
 }
 
-// WriteXML prints the element of a rule.
+// WriteXML writes the rule's XML element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
 	names := r.Kind.element()
 	x.Open(names.config)

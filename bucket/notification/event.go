@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// service begins the names of events in the document. Events themselves are named without it.
+// eventPrefix is the prefix of event names in a configuration document. Emitted events omit it.
 const service = "s3:"
 
-// The events, without "s3:".
+// Event names, without the "s3:" prefix.
 const (
 	ObjectCreatedPut         = "ObjectCreated:Put"
 	ObjectCreatedPost        = "ObjectCreated:Post"
@@ -28,14 +28,14 @@ const (
 	ObjectAccessedAttributes = "ObjectAccessed:Attributes"
 )
 
-// known are all events that a rule can name.
+// supportedEvents lists all events that a rule can subscribe to.
 var known = []string{
 	ObjectCreatedPut, ObjectCreatedPost, ObjectCreatedCopy, ObjectCreatedMultipart, ObjectRemovedDelete, ObjectRemovedMarker,
 	ObjectTaggingPut, ObjectTaggingDelete, ObjectACLPut, LifecycleExpired, LifecycleMarker, ReplicationCompleted, ReplicationFailed,
 	ObjectAccessedGet, ObjectAccessedHead, ObjectAccessedAttributes,
 }
 
-// meaningless are events of AWS that never happen here, with the reason.
+// unsupportedEvents maps the name prefixes of AWS events that Holdfast never emits to the reason.
 var meaningless = map[string]string{
 	"ReducedRedundancyLostObject": "no storage class here loses objects",
 	"ObjectRestore:":              "there is no archive to restore from",
@@ -45,13 +45,15 @@ var meaningless = map[string]string{
 	"ObjectAnnotation:":           "objects have no annotations",
 }
 
-// wildcard begins the names that a pattern with an asterisk stands for; ok is false for a pattern that S3 does not have.
+// parseWildcard returns the event name prefix that a pattern such as "ObjectCreated:*" matches. ok
+// is false if pattern is not a valid S3 wildcard.
 func wildcard(pattern string) (family string, ok bool) {
 	family, all := strings.CutSuffix(pattern, "*")
 	return family, all && strings.HasSuffix(family, ":") && family != service
 }
 
-// expand is the events that the name in a document stands for, none for an unknown one.
+// expandEvent returns the events that an event name or wildcard in a document matches. The result
+// is empty for an unknown name.
 func expand(name string) []string {
 	event, ok := strings.CutPrefix(name, service)
 	if !ok {
@@ -66,7 +68,8 @@ func expand(name string) []string {
 	return nil
 }
 
-// whyNever says why an event of AWS never happens here; "" if it is none of AWS's.
+// unsupportedReason returns the reason why an AWS event is not supported, or "" if name is not such
+// an event.
 func whyNever(name string) string {
 	for begin, why := range meaningless {
 		if strings.HasPrefix(name, service+begin) {

@@ -14,7 +14,8 @@ func config(rules string) string {
 	return "<NotificationConfiguration>" + rules + "</NotificationConfiguration>"
 }
 
-// queue is a rule for events, separated by spaces, with filters such as prefix=a.
+// queueRule returns a QueueConfiguration for the space-separated events, with filters such as
+// "prefix=a".
 func queue(events string, filters ...string) string {
 	var b strings.Builder
 	b.WriteString("<QueueConfiguration>" + hook)
@@ -46,7 +47,7 @@ func TestMatchFollowsEventsAndFilters(t *testing.T) {
 			queue("s3:ObjectTagging:*", "prefix=two+words/", "suffix=%C3%A9")))
 	for _, row := range []struct {
 		event, key string
-		want       int // rule, -1 for none
+		want       int // rule index, or -1 for no match
 	}{
 		{ObjectCreatedPut, "photos/a.jpg", 0},
 		{ObjectCreatedMultipart, "photos/a.jpg", 0},
@@ -127,7 +128,7 @@ func TestRulesApartDoNotOverlap(t *testing.T) {
 	mustParse(t, config(queue("s3:ObjectCreated:*", "suffix=.jpg")+queue("s3:ObjectCreated:*", "suffix=.png")))
 }
 
-// FuzzConfig: a document has one spelling, and no event of a key belongs to two rules.
+// FuzzConfig checks that a document has one canonical form, and that no event matches two rules.
 func FuzzConfig(f *testing.F) {
 	f.Add(config(queue("s3:ObjectCreated:*", "prefix=a")+queue("s3:ObjectCreated:*", "prefix=b%2B", "suffix=+")), "b+ ")
 	f.Add(config("<TopicConfiguration><Id>x</Id><Topic>arn:aws:sns:::t</Topic><Event>s3:ObjectRemoved:*</Event></TopicConfiguration>"+queue("s3:ObjectAcl:Put")), "a")

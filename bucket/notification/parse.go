@@ -16,7 +16,7 @@ const (
 	maxARN   = 2048 // bytes
 )
 
-// AWS's own sentences.
+// Error messages copied from AWS.
 const (
 	msgNoARN   = "The ARN could not be parsed"
 	msgARN     = "A specified destination ARN does not exist or is not well-formed. Verify the destination ARN."
@@ -24,7 +24,8 @@ const (
 	msgOverlap = "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if the prefixes are overlapping for the same event type."
 )
 
-// Parse reads the document. A rule without an ID gets one that follows from what it says.
+// Parse parses and validates a NotificationConfiguration document. A rule without an ID gets one
+// derived from its content.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "NotificationConfiguration", MaxBytes)
 	if err != nil {
@@ -65,7 +66,7 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 	names := k.element()
 	list := []string{"Id?", names.arn, "Event+", "Filter/?"}
 	if k == Function {
-		list = append(list, "InvocationRole?") // of an older version of S3's API: it says nothing here
+		list = append(list, "InvocationRole?") // from an older S3 API version; ignored
 	}
 	f, err := e.Fields(list...)
 	if err != nil {
@@ -102,7 +103,8 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 	return r, nil
 }
 
-// targetOf is the name of a target in an ARN: arn:aws:sqs:REGION:ACCOUNT:NAME, or MinIO's arn:minio:sqs:REGION:NAME:KIND.
+// parseTargetARN extracts the target name from arn:aws:sqs:REGION:ACCOUNT:NAME or from MinIO's
+// arn:minio:sqs:REGION:NAME:KIND.
 func targetOf(arn, service string) (name string, ok bool) {
 	if len(arn) > maxARN {
 		return "", false
@@ -115,7 +117,8 @@ func targetOf(arn, service string) (name string, ok bool) {
 		name = part[4]
 	case part[1] == "minio" || part[1] == "" || part[2] != service:
 		return "", false
-	case service == "lambda" && (len(part) == 7 || len(part) == 8) && part[5] == "function": // perhaps with a version
+	// the version suffix is optional
+	case service == "lambda" && (len(part) == 7 || len(part) == 8) && part[5] == "function":
 		name = part[6]
 	case service != "lambda" && len(part) == 6:
 		name = part[5]
@@ -123,13 +126,14 @@ func targetOf(arn, service string) (name string, ok bool) {
 	return name, ValidTarget(name)
 }
 
-// Region is that of the ARN; "" if it names none.
+// Region returns the region in the rule's ARN, which may be empty.
 func (r *Rule) Region() string { return strings.Split(r.ARN, ":")[3] }
 
-// maxTarget is the longest name of a target, as of a queue of SQS.
+// maxTargetName is the maximum length of a target name, the same as for an SQS queue.
 const maxTarget = 80
 
-// ValidTarget reports whether a target can have a name: it has to fit into an ARN.
+// IsValidTargetName reports whether name is a valid target name. Target names must be usable in an
+// ARN.
 func ValidTarget(name string) bool {
 	return name != "" && len(name) <= maxTarget && !strings.ContainsFunc(name, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_'
@@ -171,7 +175,7 @@ func parseFilter(e xmlio.Element) (filters []Filter, err error) {
 	return filters, nil
 }
 
-// validate holds the rules against each other, and gives IDs to those without.
+// validate rejects duplicate IDs and overlapping rules, and generates missing IDs.
 func (c *Config) validate() error {
 	ids := map[string]bool{}
 	for i := range c.Rules {
@@ -194,13 +198,14 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// overlaps reports whether one event could be for both rules.
+// overlaps reports whether a single event could match both rules.
 func (r *Rule) overlaps(other *Rule) bool {
 	shared := slices.ContainsFunc(known, func(event string) bool { return r.wants(event) && other.wants(event) })
 	return shared && meet(r.values(false), other.values(false), strings.HasPrefix) && meet(r.values(true), other.values(true), strings.HasSuffix)
 }
 
-// values are the spellings of the prefix or the suffix that keys must have.
+// filterValues returns the variants of the rule's prefix filter or, if suffix is true, its suffix
+// filter.
 func (r *Rule) values(suffix bool) []string {
 	for i := range r.Filters {
 		if r.Filters[i].Suffix == suffix {

@@ -1,5 +1,5 @@
-// Package payer is a bucket's RequestPaymentConfiguration. Nobody is billed here; what is kept is
-// AWS's rule that others must say that they would pay.
+// Package payer parses a bucket's RequestPaymentConfiguration. Holdfast does no billing. It only
+// keeps the AWS rule that other accounts must acknowledge the charge in each request.
 package payer
 
 import (
@@ -8,19 +8,19 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// MaxBytes is the longest document.
+// MaxBytes is the maximum size of a document.
 const MaxBytes = 4 << 10
 
-// Payer says who pays for requests.
+// Payer specifies who pays for requests.
 type Payer string
 
-// The payers. A bucket begins with BucketOwner.
+// Payer values. The default for a new bucket is BucketOwner.
 const (
 	BucketOwner Payer = "BucketOwner"
 	Requester   Payer = "Requester"
 )
 
-// Parse reads the document.
+// Parse parses a RequestPaymentConfiguration document.
 func Parse(doc string) (Payer, error) {
 	root, err := xmlio.Decode(doc, "RequestPaymentConfiguration", MaxBytes)
 	if err != nil {
@@ -34,7 +34,7 @@ func Parse(doc string) (Payer, error) {
 	return Payer(p), err
 }
 
-// WriteXML prints the document.
+// WriteXML writes the RequestPaymentConfiguration document to x.
 func (p Payer) WriteXML(x *xmlio.Writer) {
 	x.Root("RequestPaymentConfiguration")
 	p = cmp.Or(p, BucketOwner)

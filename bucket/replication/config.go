@@ -1,4 +1,4 @@
-// Package replication is a bucket's ReplicationConfiguration: it is validated and printed.
+// Package replication parses, validates and serializes a bucket's ReplicationConfiguration.
 package replication
 
 import (
@@ -9,63 +9,64 @@ import (
 )
 
 const (
-	// MaxRules is S3's limit.
+	// MaxRules is the maximum number of rules, as in S3.
 	MaxRules = 1000
-	// MaxBytes is the longest document, S3's 2 MB.
+	// MaxBytes is the maximum size of a document, as in S3.
 	MaxBytes = 2 << 20
 )
 
-// Switch is a Status; Unsaid if the document has none.
+// Switch is the value of a Status element, or Unset if the element is absent.
 type Switch string
 
-// The values of a Status.
+// Values of a Status element.
 const (
 	Unsaid Switch = ""
 	On     Switch = "Enabled"
 	Off    Switch = "Disabled"
 )
 
-// Config is a bucket's rules, in the order of the document.
+// Config holds the replication rules of a bucket in document order.
 type Config struct {
-	Role  string // an ARN, kept as it is
+	Role  string // an ARN, stored verbatim
 	Rules []Rule
 }
 
-// Rule says what is replicated where.
+// Rule specifies which objects are replicated and to which destination.
 type Rule struct {
 	ID       string // unique, never empty
 	Enabled  bool
-	Legacy   bool  // of the older form: with a Prefix, without Filter and Priority
-	Priority int64 // unique; of rules for one destination the highest counts
+	Legacy   bool  // the rule has a Prefix instead of Filter and Priority
+	Priority int64 // unique; the highest wins among rules with the same destination
 	Filter   filter.Filter
 
 	DeleteMarkers        Switch
 	ExistingObjects      Switch
 	ReplicaModifications Switch
-	KMSEncrypted         Switch // whether objects under SSE-KMS are replicated
+	KMSEncrypted         Switch // whether SSE-KMS objects are replicated
 
 	Destination Destination
 }
 
-// Destination is where replicas go, and how.
+// Destination specifies the destination bucket and how replicas are stored in it.
 type Destination struct {
 	Bucket       string // an ARN
 	Account      string
-	OwnerChanges bool   // the destination's owner owns replicas (AccessControlTranslation)
-	StorageClass string // "": that of the object
+	OwnerChanges bool   // the destination bucket's owner owns the replicas (AccessControlTranslation)
+	StorageClass string // empty to keep the object's storage class
 	KeyID        string // ReplicaKmsKeyID
 	Time         Timed  // ReplicationTime
 	Metrics      Timed
 }
 
-// Timed is a Status with a limit.
+// TimeThreshold is a Status with an optional threshold in minutes.
 type Timed struct {
 	Status  Switch
-	Minutes int64 // 0: not given
+	Minutes int64 // 0 if unset
 }
 
-// Store is the target that the operator has defined, by its name in the place of the account (arn:aws:s3::TARGET:BUCKET); "" if the ARN
-// has none, as on AWS.
+// TargetName returns the name of the operator-defined replication target, which is given in the
+// account field of the ARN (arn:aws:s3::TARGET:BUCKET). It returns "" if that field is empty, as it
+// is on AWS.
 func (d *Destination) Store() string {
 	fields := strings.SplitN(d.Bucket, ":", 6)
 	if len(fields) != 6 {
@@ -74,8 +75,8 @@ func (d *Destination) Store() string {
 	return fields[4]
 }
 
-// Name is the bucket in the destination's ARN (arn:partition:service:region:account:bucket); "" if
-// it is none.
+// BucketName returns the bucket in the destination ARN
+// (arn:partition:service:region:account:bucket), or "" if the ARN is invalid.
 func (d *Destination) Name() string {
 	fields := strings.SplitN(d.Bucket, ":", 6)
 	if len(fields) != 6 || fields[0] != "arn" || fields[1] == "" || fields[2] == "" || len(d.Bucket) > maxARN {
@@ -90,7 +91,7 @@ func (d *Destination) Name() string {
 	return name
 }
 
-// WriteXML prints the document.
+// WriteXML writes the ReplicationConfiguration document to x.
 func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Root("ReplicationConfiguration")
 	x.Elem("Role", c.Role)
@@ -100,7 +101,7 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 	x.Close("ReplicationConfiguration")
 }
 
-// WriteXML prints a Rule element.
+// WriteXML writes the Rule element to x.
 func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open("Rule")
 	x.Some("ID", r.ID)

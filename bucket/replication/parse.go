@@ -13,9 +13,10 @@ import (
 
 const (
 	maxID  = 255  // characters
-	maxARN = 2048 // bytes; of a role or a key
+	maxARN = 2048 // bytes, for role and key ARNs
 
-	// minioARN begins the destinations of rules that MinIO's clients make: arn:minio:replication:REGION:TARGET:BUCKET.
+	// minioARNPrefix is the prefix of destination ARNs created by MinIO clients:
+	// arn:minio:replication:REGION:TARGET:BUCKET.
 	minioARN = "arn:minio:replication:"
 )
 
@@ -23,7 +24,8 @@ func errRole() error {
 	return kind.New(kind.InvalidArgument, "Invalid Role specified in replication configuration")
 }
 
-// Parse reads the document. A rule without an ID gets one that follows from what it says.
+// Parse parses and validates a ReplicationConfiguration document. A rule without an ID gets one
+// derived from its content.
 func Parse(doc string) (*Config, error) {
 	root, err := xmlio.Decode(doc, "ReplicationConfiguration", MaxBytes)
 	if err != nil {
@@ -53,7 +55,7 @@ func Parse(doc string) (*Config, error) {
 	return c, c.validate()
 }
 
-// validate holds the rules against each other, and gives IDs to those without.
+// validate checks the rules for conflicts with each other, and generates missing IDs.
 func (c *Config) validate() error {
 	ids, priorities := make(map[string]bool), make(map[int64]bool)
 	for i := range c.Rules {
@@ -81,8 +83,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// overlapping refuses rules of the older form whose prefixes begin with each other: nothing says
-// which would count. Sorted, the longer one follows the shorter at once.
+// checkOverlappingPrefixes rejects legacy rules if one prefix starts with another, because legacy
+// rules have no priority to resolve the conflict. After sorting, it is enough to compare neighbors.
 func (c *Config) overlapping() error {
 	if !c.Rules[0].Legacy {
 		return nil
@@ -121,8 +123,8 @@ func parseRule(e xmlio.Element) (r Rule, err error) {
 	if r.DeleteMarkers, err = statusOf(f, "DeleteMarkerReplication"); err != nil {
 		return r, err
 	}
-	// "mc replicate add" enables DeleteReplication by default. Deleting a single version never deletes it in the destination, so
-	// the rule comes back without.
+	// "mc replicate add" enables DeleteReplication by default. Deletions of specific versions are
+	// never replicated, so the element is validated and then dropped.
 	if _, err := statusOf(f, "DeleteReplication"); err != nil {
 		return r, err
 	}
@@ -140,7 +142,7 @@ func parseRule(e xmlio.Element) (r Rule, err error) {
 	return r, r.validate(f)
 }
 
-// parseFilter reads the two forms of a rule: with Filter, or with a Prefix (or nothing) alone.
+// parseFilter parses either a Filter element with its Priority, or an optional legacy Prefix.
 func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	if r.Legacy = !f.Has("Filter"); r.Legacy {
 		r.Filter, err = filter.OfPrefix(f.Text("Prefix"))
@@ -194,7 +196,8 @@ func parseSwitch(f xmlio.Fields) (Switch, error) {
 	return Switch(s), err
 }
 
-// statusOf reads an element that has nothing but a Status; Unsaid without, or if that is empty, as MinIO's clients send it.
+// parseStatus parses an element that contains only a Status. It returns Unset if the element is
+// absent, or if the Status is empty, as MinIO clients send it.
 func statusOf(f xmlio.Fields, name string) (Switch, error) {
 	if !f.Has(name) {
 		return Unsaid, nil

@@ -33,16 +33,16 @@ func first(n int) string { return fmt.Sprintf("<Priority>%d</Priority>", n) }
 
 func to(inside string) string { return "<Destination>" + bucket + inside + "</Destination>" }
 
-// rule is one of the newer form.
+// rule returns the content of a rule with a Filter and Priority.
 func rule(name string, priority int, filter, rest string) string {
 	return id(name) + first(priority) + filter + on + rest
 }
 
-// failure is an error as "kind message"; "" for none.
+// formatError formats err as "kind message". It returns "" if err is nil.
 func failure(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
-		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // there always has to be one
+		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
 			return badXML
 		}
 		return strings.Replace(text, badXML, badXML+", without a reason", 1)
@@ -127,7 +127,8 @@ func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
 	}
 }
 
-// TestRulesOfMinIOClients: minio-go and mc send every element they know, also without a value, and DeleteReplication, which S3 does not have.
+// minio-go and mc send every element they support, even if it is empty. They also send
+// DeleteReplication, which S3 does not define.
 func TestRulesOfMinIOClients(t *testing.T) {
 	const unset = "<Status></Status>"
 	sent := func(versions string) string {
@@ -144,7 +145,7 @@ func TestRulesOfMinIOClients(t *testing.T) {
 			t.Errorf("DeleteReplication with %q: %+v, %v", versions, c, err)
 		}
 	}
-	// They send no role if the destination is a remote bucket, and one tag beside an empty prefix.
+	// For a remote destination bucket they send no role. A single tag comes with an empty prefix.
 	noRole := strings.Replace(sent(on), role, "<Role></Role>", 1)
 	if _, err := Parse(noRole); !kind.Is(err, kind.InvalidArgument) {
 		t.Errorf("no role: %v", err)

@@ -1,5 +1,5 @@
-// Package tagging is the tags of an object or a bucket: the Tagging document, the x-amz-tagging
-// header and their limits. Tags stay in the order in which they were given.
+// Package tagging parses and validates object and bucket tags, in the Tagging document and in the
+// x-amz-tagging header. Tags from a document keep their original order.
 package tagging
 
 import (
@@ -13,31 +13,31 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// The limits of S3. Lengths are in characters.
+// S3 limits on tags. Lengths are in characters.
 const (
 	MaxObjectTags = 10
 	MaxBucketTags = 50
 	MaxKey        = 128
 	MaxValue      = 256
 
-	// MaxBytes is the longest document: 50 tags of four-byte characters, each spelled as a
-	// reference of ten bytes, are 192 kB.
+	// MaxBytes is the maximum size of a document. The worst case is 192 kB: 50 tags of four-byte
+	// characters, each written as a ten-byte character reference.
 	MaxBytes = 256 << 10
 )
 
-// Tag is a key and a value. The value may be empty.
+// Tag is a key-value pair. The value may be empty.
 type Tag struct{ Key, Value string }
 
-// Set is the tags of one object or bucket; no two have the same key.
+// Set holds the tags of an object or bucket. Keys are unique.
 type Set []Tag
 
-// ParseObject reads the Tagging document of an object.
+// ParseObject parses the Tagging document of an object.
 func ParseObject(doc string) (Set, error) {
 	return parse(doc, MaxObjectTags,
 		kind.New(kind.BadRequest, "Object tags cannot be greater than %d", MaxObjectTags), "Your TagKey cannot be prefixed with aws:")
 }
 
-// ParseBucket reads the Tagging document of a bucket.
+// ParseBucket parses the Tagging document of a bucket.
 func ParseBucket(doc string) (Set, error) {
 	return parse(doc, MaxBucketTags,
 		kind.New(kind.BadRequest, "Bucket tag count cannot be greater than %d", MaxBucketTags), "System tags cannot be added/updated by requester")
@@ -48,7 +48,7 @@ func parse(doc string, limit int, tooMany error, system string) (Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := root.Fields("TagSet/?") // boto3 leaves out a set that is None
+	f, err := root.Fields("TagSet/?") // boto3 omits a TagSet that is None
 	if err != nil || !f.Has("TagSet") {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func parse(doc string, limit int, tooMany error, system string) (Set, error) {
 	return s, nil
 }
 
-// ReadTag reads a Tag element, of any content.
+// ParseTag parses a Tag element without validating its key or value.
 func ReadTag(e xmlio.Element) (Tag, error) {
 	f, err := e.Fields("Key", "Value")
 	if err != nil {
@@ -85,7 +85,7 @@ func ReadTag(e xmlio.Element) (Tag, error) {
 	return Tag{f.Text("Key"), f.Text("Value")}, nil
 }
 
-// Validate holds a tag against what a client may set on an object.
+// Validate returns an error if t is not a tag that a client may set on an object.
 func (t Tag) Validate() error { return t.validate("Your TagKey cannot be prefixed with aws:") }
 
 func (t Tag) validate(system string) error {
@@ -100,7 +100,8 @@ func (t Tag) validate(system string) error {
 	return nil
 }
 
-// valid: letters, digits and white space of any language, and + - = . _ : / @.
+// isValidTagText reports whether s has a valid length and contains only Unicode letters, digits,
+// spaces and the characters + - = . _ : / @.
 func valid(s string, shortest, longest int) bool {
 	n := utf8.RuneCountInString(s)
 	return utf8.ValidString(s) && shortest <= n && n <= longest && !strings.ContainsFunc(s, func(r rune) bool {
@@ -108,8 +109,9 @@ func valid(s string, shortest, longest int) bool {
 	})
 }
 
-// ParseHeader reads the x-amz-tagging header of an object: pairs as in a query, which have no order and are
-// sorted by key. No header is no tags, and an empty pair is none.
+// ParseHeader parses the x-amz-tagging header, which has the syntax of a URL query. The pairs are
+// unordered, so the result is sorted by key. An empty header yields no tags, and empty pairs are
+// skipped.
 func ParseHeader(header string) (Set, error) {
 	if header == "" {
 		return nil, nil
@@ -122,7 +124,8 @@ func ParseHeader(header string) (Set, error) {
 		rawKey, rawValue, _ := strings.Cut(pair, "=")
 		key, err1 := url.QueryUnescape(rawKey)
 		value, err2 := url.QueryUnescape(rawValue)
-		// A comma that is not encoded separates nothing: who sends one means two pairs.
+		// An unencoded comma is not a separator. Reject it, because the client probably meant two
+		// pairs.
 		if _, twice := s.Get(key); twice || err1 != nil || err2 != nil || strings.Contains(pair, ",") {
 			return nil, kind.About(kind.New(kind.InvalidArgument, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."),
 				"ArgumentName", "x-amz-tagging", "ArgumentValue", header)
@@ -140,7 +143,7 @@ func ParseHeader(header string) (Set, error) {
 	return s, nil
 }
 
-// Header is the set in the form of the header, in one spelling.
+// Header returns the set encoded as an x-amz-tagging header, with canonical escaping.
 func (s Set) Header() string {
 	var b strings.Builder
 	for i, t := range s {
@@ -152,7 +155,7 @@ func (s Set) Header() string {
 	return b.String()
 }
 
-// Get finds a tag's value.
+// Get returns the value of the tag with the given key.
 func (s Set) Get(key string) (string, bool) {
 	for _, t := range s {
 		if t.Key == key {
@@ -162,7 +165,7 @@ func (s Set) Get(key string) (string, bool) {
 	return "", false
 }
 
-// Contains says whether all of these tags are in the set, with these values.
+// Contains reports whether s contains every tag in tags, with the same value.
 func (s Set) Contains(all Set) bool {
 	for _, t := range all {
 		if v, ok := s.Get(t.Key); !ok || v != t.Value {
@@ -172,7 +175,7 @@ func (s Set) Contains(all Set) bool {
 	return true
 }
 
-// WriteXML prints the document.
+// WriteXML writes the Tagging document to x.
 func (s Set) WriteXML(x *xmlio.Writer) {
 	x.Root("Tagging")
 	x.Open("TagSet")
@@ -183,7 +186,7 @@ func (s Set) WriteXML(x *xmlio.Writer) {
 	x.Close("Tagging")
 }
 
-// WriteXML prints a Tag element.
+// WriteXML writes the Tag element to x.
 func (t Tag) WriteXML(x *xmlio.Writer) {
 	x.Open("Tag")
 	x.Elem("Key", t.Key)

@@ -27,11 +27,11 @@ func numbered(n int) (all []string) {
 	return all
 }
 
-// failure is an error as "kind message"; "" for none.
+// formatError formats err as "kind message". It returns "" if err is nil.
 func failure(err error) string {
 	if e := (*kind.Error)(nil); errors.As(err, &e) {
 		text := fmt.Sprint(e.Kind, " ", e.Message)
-		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // there always has to be one
+		if reason, ok := strings.CutPrefix(text, badXML+": "); ok && reason != "" { // a reason is required
 			return badXML
 		}
 		return strings.Replace(text, badXML, badXML+", without a reason", 1)

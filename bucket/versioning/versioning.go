@@ -1,4 +1,4 @@
-// Package versioning is a bucket's VersioningConfiguration.
+// Package versioning parses a bucket's VersioningConfiguration.
 package versioning
 
 import (
@@ -6,27 +6,29 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// MaxBytes is the longest document.
+// MaxBytes is the maximum size of a document.
 const MaxBytes = 4 << 10
 
-// State says what becomes of the versions of a bucket's keys.
+// State is the versioning state of a bucket.
 type State string
 
-// The states. A bucket begins Unset and never returns to it.
+// Versioning states. A bucket starts as Unset and can never return to that state.
 const (
 	Unset     State = ""
 	Enabled   State = "Enabled"
 	Suspended State = "Suspended"
 )
 
-// Config is the document.
+// Config is the versioning configuration of a bucket.
 type Config struct {
 	State State
-	// NoMFADelete: the document says that MFA delete is off, which it always is. Tools that said so look for it again.
+	// NoMFADelete records that the document explicitly disabled MFA delete. MFA delete is always
+	// off, but tools that send the element expect to read it back.
 	NoMFADelete bool
 }
 
-// Parse reads the document. MFA delete can be said to be off, and not be turned on.
+// Parse parses a VersioningConfiguration document. It accepts MfaDelete only with the value
+// Disabled.
 func Parse(doc string) (Config, error) {
 	root, err := xmlio.Decode(doc, "VersioningConfiguration", MaxBytes)
 	if err != nil {
@@ -55,7 +57,7 @@ func Parse(doc string) (Config, error) {
 
 const mfaDisabled = "Disabled"
 
-// CheckLocked refuses what a bucket with object lock must not become.
+// CheckAllowedWithLock returns an error if a bucket with object lock cannot be set to state s.
 func (s State) CheckLocked() error {
 	if s != Enabled {
 		return kind.New(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")
@@ -63,7 +65,8 @@ func (s State) CheckLocked() error {
 	return nil
 }
 
-// WriteXML prints the document, which is empty while versioning is Unset.
+// WriteXML writes the VersioningConfiguration document to x. The document is empty if the state is
+// Unset.
 func (c Config) WriteXML(x *xmlio.Writer) {
 	x.Root("VersioningConfiguration")
 	x.Some("Status", string(c.State))

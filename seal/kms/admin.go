@@ -13,20 +13,21 @@ import (
 	"holdfast/seal"
 )
 
-// saveTries is how often a change is tried that another one came in between.
+// maxSaveAttempts is the maximum number of attempts for an update that conflicts with concurrent
+// updates.
 const saveTries = 4
 
-// Info describes a master key to an operator.
+// KeyInfo describes a master key.
 type Info struct {
 	Name     string
 	Enabled  bool
-	Damaged  string // why it cannot be used, "" if it can
+	Damaged  string // reason why the key is unusable; empty if it is intact
 	Created  time.Time
-	Rotated  time.Time // when its newest version was made
+	Rotated  time.Time // creation time of the newest version
 	Versions int
 }
 
-// List describes all master keys, by name, as the store has them now.
+// List reloads the store and returns all master keys, sorted by name.
 func (b *Builtin) List(ctx context.Context) ([]Info, error) {
 	if err := b.load(ctx, b.cfg.Now()); err != nil {
 		return nil, err
@@ -48,8 +49,8 @@ func (b *Builtin) List(ctx context.Context) ([]Info, error) {
 	return out, nil
 }
 
-// Create makes a master key of a random 256-bit key: kind.Conflict if there is one of that name,
-// kind.InvalidArgument for a name that ValidName refuses or one key too many.
+// Create generates a random 256-bit master key. It returns kind.Conflict if the name is in use, and
+// kind.InvalidArgument if the name is invalid or MaxKeys has been reached.
 func (b *Builtin) Create(ctx context.Context, name string) error {
 	if !ValidName(name) {
 		return kind.New(kind.InvalidArgument, "kms: %q cannot name a master key: letters, digits, and between them . / - _", name)
@@ -74,12 +75,12 @@ func (b *Builtin) Create(ctx context.Context, name string) error {
 	return b.save(ctx, name, nil, r)
 }
 
-// Rotate gives a key a new version, under which data keys are wrapped from now on.
+// Rotate adds a new version to a master key. New data keys are wrapped under that version.
 func (b *Builtin) Rotate(ctx context.Context, name string) error {
 	return b.change(ctx, name, func(r *record) error { return b.addVersion(r, b.cfg.Now()) })
 }
 
-// Disable keeps a key from being used until Enable. The key of SSE-S3 cannot be disabled.
+// Disable prevents use of a master key until Enable is called. The SSE-S3 key cannot be disabled.
 func (b *Builtin) Disable(ctx context.Context, name string) error {
 	if name == KeyS3 {
 		return kind.New(kind.InvalidArgument, "kms: the key of SSE-S3 cannot be disabled")
@@ -87,12 +88,13 @@ func (b *Builtin) Disable(ctx context.Context, name string) error {
 	return b.change(ctx, name, func(r *record) error { r.state = stateDisabled; return nil })
 }
 
-// Enable undoes Disable.
+// Enable makes a disabled master key usable again.
 func (b *Builtin) Enable(ctx context.Context, name string) error {
 	return b.change(ctx, name, func(r *record) error { r.state = stateEnabled; return nil })
 }
 
-// change edits the stored record of a key, again if another change came in between.
+// updateRecord applies edit to the stored record of a key, and retries if a concurrent update
+// conflicts.
 func (b *Builtin) change(ctx context.Context, name string, edit func(*record) error) error {
 	for try := 1; ; try++ {
 		if err := b.load(ctx, b.cfg.Now()); err != nil {
@@ -123,14 +125,15 @@ func (b *Builtin) save(ctx context.Context, name string, old []byte, r record) e
 	if err := b.cfg.Store.Save(ctx, name, old, r.encode()); err != nil {
 		return fmt.Errorf("kms: save master key %q: %w", name, err)
 	}
-	// What was saved holds, whatever becomes of reading it back here.
+	// Invalidate the cache instead of reloading it, so that a failed read cannot fail a successful
+	// save.
 	b.mu.Lock()
 	b.loadedAt, b.tried = time.Time{}, time.Time{}
 	b.mu.Unlock()
 	return nil
 }
 
-// addVersion draws a key and adds it, wrapped, to the record.
+// addVersion generates a key, wraps it and appends it to r as a new version.
 func (b *Builtin) addVersion(r *record, now time.Time) error {
 	number := uint32(1)
 	if n := len(r.versions); n > 0 {
@@ -144,7 +147,7 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 	if _, err := io.ReadFull(b.cfg.Rand, key); err != nil {
 		return fmt.Errorf("kms: read random bytes: %w", err)
 	}
-	b.mu.RLock() // if Close wiped the wrapping key meanwhile, the saved key could never be opened
+	b.mu.RLock() // keep Close from zeroing the wrapping key, which would make the saved key unrecoverable
 	wrapped, err := wrapping{domain: domainMaster, name: r.name, version: number}.wrap(b.wrapper, key, b.cfg.Rand)
 	b.mu.RUnlock()
 	if err != nil {

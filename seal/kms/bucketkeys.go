@@ -10,16 +10,17 @@ import (
 	"holdfast/seal"
 )
 
-// BucketConfig bounds how long one bucket key serves.
+// BucketConfig limits how long and how often a bucket key is used.
 type BucketConfig struct {
-	Now func() time.Time // the clock
+	Now func() time.Time // returns the current time
 
-	// MaxAge is how long a data key is kept, made or opened: so late is it noticed that its master
-	// key was disabled. 0 is 5 min.
+	// MaxAge is how long a generated or decrypted data key is cached. It is also the maximum delay
+	// before disabling its master key takes effect. The default is 5 minutes.
 	MaxAge time.Duration
-	// MaxUses is how many objects one bucket key wraps. 0 is 10,000.
+	// MaxUses is the maximum number of objects wrapped under one bucket key. The default is 10,000.
 	MaxUses int
-	// MaxKeys is how many keys are kept; those used last stay. 0 is 4,096, about 1 MiB.
+	// MaxKeys is the maximum number of cached keys; the least recently used key is evicted first.
+	// The default is 4,096, which takes about 1 MiB.
 	MaxKeys int
 }
 
@@ -29,34 +30,35 @@ const (
 	defaultBucketKeys = 4096
 )
 
-// BucketKeys keeps data keys of buckets for a while, so that not every object costs a call of the
-// KMS. It is safe for concurrent use.
+// BucketKeyCache caches per-bucket data keys, to avoid a KMS call for every object. It is safe for
+// concurrent use.
 type BucketKeys struct {
 	cfg BucketConfig
 
 	mu      sync.Mutex
-	entries map[bucketKeyID]*list.Element // of *bucketEntry
-	recent  *list.List                    // the last used is in front
+	entries map[bucketKeyID]*list.Element // values are *bucketEntry
+	recent  *list.List                    // most recently used first
 }
 
-// bucketKeyID names an entry. The context has the bucket's ARN, so no two buckets share one.
+// bucketKeyID is the cache key of an entry. The context includes the bucket's ARN, so buckets never
+// share an entry.
 type bucketKeyID struct {
 	keyID, context string
-	blob           string // "": the key that new objects of the bucket are wrapped under
+	blob           string // empty for the key that wraps new objects
 }
 
-// bucketEntry is a key, or the wait for one.
+// bucketEntry is a cached key or a pending KMS call.
 type bucketEntry struct {
 	id    bucketKeyID
-	ready chan struct{} // closed when the KMS has answered; then the rest holds still, but for uses
-	err   error         // the KMS's refusal, for all who waited; nil also if the caller who asked went away
-	key   *seal.KMSKey  // nil: it failed
+	ready chan struct{} // closed when the KMS call returns
+	err   error         // KMS error, shared with all waiters; nil if the fetching caller was canceled
+	key   *seal.KMSKey  // nil if the call failed or the entry was evicted
 	blob  []byte
 	until time.Time
 	uses  int
 }
 
-// NewBucketKeys makes an empty cache.
+// NewBucketKeyCache returns an empty cache.
 func NewBucketKeys(cfg BucketConfig) (*BucketKeys, error) {
 	if cfg.Now == nil {
 		return nil, errors.New("kms: bucket keys need a clock")
@@ -73,13 +75,13 @@ func NewBucketKeys(cfg BucketConfig) (*BucketKeys, error) {
 	return &BucketKeys{cfg: cfg, entries: map[bucketKeyID]*list.Element{}, recent: list.New()}, nil
 }
 
-// ForWrite gives the data key that new objects are wrapped under, a copy: the caller zeroes it.
+// ForWrite returns a copy of the data key for wrapping new objects. The caller must zero it.
 func (b *BucketKeys) ForWrite(ctx context.Context, k KMS, keyID string, c seal.Context) (DataKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(c.Canonical())}
 	return b.get(ctx, id, func() (DataKey, error) { return k.GenerateDataKey(ctx, keyID, c) })
 }
 
-// ForRead opens the blob of an object's bucket key, and gives a copy: the caller zeroes it.
+// ForRead returns a copy of the bucket key that blob decrypts to. The caller must zero it.
 func (b *BucketKeys) ForRead(ctx context.Context, k KMS, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	id := bucketKeyID{keyID: keyID, context: string(c.Canonical()), blob: string(blob)}
 	d, err := b.get(ctx, id, func() (DataKey, error) {
@@ -89,8 +91,8 @@ func (b *BucketKeys) ForRead(ctx context.Context, k KMS, keyID string, blob []by
 	return d.Key, err
 }
 
-// get finds the key or has it fetched; of those who ask at once, one asks the KMS, and all get its
-// answer: were each to try in turn, a KMS that is silent would hold up the last for minutes.
+// getOrFetch returns the cached key or calls fetch. Concurrent callers share one KMS call and its
+// result. If they tried in turn, an unresponsive KMS would block the last caller for minutes.
 func (b *BucketKeys) get(ctx context.Context, id bucketKeyID, fetch func() (DataKey, error)) (DataKey, error) {
 	for {
 		e, mine := b.entry(id)
@@ -111,7 +113,8 @@ func (b *BucketKeys) get(ctx context.Context, id bucketKeyID, fetch func() (Data
 	}
 }
 
-// entry finds the entry of an ID; mine says that it is new and the caller's to fill.
+// findOrCreateEntry returns the entry for id. If created is true, the entry is new and the caller
+// must fill it.
 func (b *BucketKeys) entry(id bucketKeyID) (e *bucketEntry, mine bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -127,9 +130,9 @@ func (b *BucketKeys) entry(id bucketKeyID) (e *bucketEntry, mine bool) {
 	return e, true
 }
 
-// fill asks the KMS and wakes those who wait.
+// fillEntry calls fetch, stores the result in e and wakes the waiting callers.
 func (b *BucketKeys) fill(ctx context.Context, e *bucketEntry, fetch func() (DataKey, error)) (d DataKey, err error) {
-	defer func() { // also when fetch panics: nobody may wait for ever
+	defer func() { // deferred so that waiters wake even if fetch panics
 		b.mu.Lock()
 		if e.key == nil {
 			b.drop(e)
@@ -152,14 +155,14 @@ func (b *BucketKeys) fill(ctx context.Context, e *bucketEntry, fetch func() (Dat
 	defer b.mu.Unlock()
 	e.key, e.blob, e.uses = own, append([]byte(nil), made.Blob...), 1
 	e.until = b.cfg.Now().Add(b.cfg.MaxAge)
-	if b.entries[e.id] == nil || b.entries[e.id].Value != e { // pushed out meanwhile
+	if b.entries[e.id] == nil || b.entries[e.id].Value != e { // evicted during the fetch
 		b.drop(e)
 	}
 	return made, nil
 }
 
-// use takes a copy of an entry's key. Where it is spent, too old or gone it is dropped, and the
-// caller looks again.
+// copyKey returns a copy of the entry's key. If the key is missing, has expired or has reached
+// MaxUses, it evicts the entry and returns false, and the caller retries.
 func (b *BucketKeys) use(e *bucketEntry) (DataKey, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -177,7 +180,7 @@ func (b *BucketKeys) use(e *bucketEntry) (DataKey, bool) {
 	return DataKey{Key: key, Blob: append([]byte(nil), e.blob...)}, true
 }
 
-// drop forgets an entry and zeroes its key; the lock is held.
+// evictLocked removes an entry and zeroes its key. b.mu must be held.
 func (b *BucketKeys) drop(e *bucketEntry) {
 	if at := b.entries[e.id]; at != nil && at.Value == e {
 		delete(b.entries, e.id)
@@ -187,7 +190,8 @@ func (b *BucketKeys) drop(e *bucketEntry) {
 	e.key = nil
 }
 
-// Forget drops every key under a master key, "" for all: after it was disabled or rotated here.
+// Invalidate evicts all keys under the given master key, or every key if keyID is empty. Call it
+// after a master key is disabled or rotated on this node.
 func (b *BucketKeys) Forget(keyID string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// counted counts the calls of a KMS and can hold or fail them.
+// countingKMS counts calls to a KMS, and can block them or make them fail.
 type counted struct {
 	kms.KMS
 	made, opened atomic.Int64
@@ -61,7 +61,7 @@ func TestOneBucketKeyServesManyObjectsForABoundedTimeAndNumber(t *testing.T) {
 	}
 	first := write()
 	for range 99 {
-		write().Key.Zero() // a copy each: it costs nobody the key
+		write().Key.Zero() // zeroing a copy must not affect the cached key
 	}
 	if n := k.made.Load(); n != 1 {
 		t.Fatalf("%d calls for 100 objects", n)
@@ -121,8 +121,8 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 	down := errors.New("down")
 	for _, try := range []struct {
 		what          string
-		fails         error // of the first call
-		leaves        bool  // who made the first call
+		fails         error // error from the first KMS call
+		leaves        bool  // the first caller is canceled
 		calls, errors int64
 	}{
 		{"the KMS answers", nil, false, 1, 0},
@@ -185,7 +185,7 @@ func TestBucketKeysKeptAreBounded(t *testing.T) {
 	}
 	for n := range 100 {
 		ask(n)
-		ask(0) // used all the time: stays
+		ask(0) // used constantly, so never evicted
 	}
 	if n := k.made.Load(); n != 100 {
 		t.Errorf("%d calls", n)

@@ -14,36 +14,37 @@ import (
 	"holdfast/seal"
 )
 
-// Store keeps the records of master keys. They hold no key in the clear.
+// Store persists master key records. The records contain no plaintext keys.
 type Store interface {
 	// Load returns all records.
 	Load(ctx context.Context) ([][]byte, error)
-	// Save writes the record of a name if the one that is there equals old (nil: none is), else
-	// kind.Conflict.
+	// Save writes the record for name if the stored record equals old, where nil means that no
+	// record exists. Otherwise it returns kind.Conflict.
 	Save(ctx context.Context, name string, old, record []byte) error
 }
 
-// Config is what the built-in KMS needs.
+// Config configures the built-in KMS.
 type Config struct {
 	Secret secret.Cluster   // wraps the master keys
-	Store  Store            // of their records
-	Rand   io.Reader        // of master keys and data keys
-	Now    func() time.Time // the clock
+	Store  Store            // persists the master key records
+	Rand   io.Reader        // source for master keys and data keys
+	Now    func() time.Time // returns the current time
 
-	// MaxAge is how old what was read from the store may be: so late does a node notice what was
-	// changed on another. 0 is 5 s.
+	// MaxAge is how long records are cached before they are reloaded. It is also the maximum delay
+	// before a node sees a change made on another node. The default is 5 seconds.
 	MaxAge time.Duration
-	// MaxStale is how long old records serve when the store does not answer. 0 is 5 min.
+	// MaxStale is how long cached records remain usable while the store is unavailable. The default
+	// is 5 minutes.
 	MaxStale time.Duration
 }
 
-// Defaults of Config, and a bound of ours.
+// Defaults for Config, and internal limits.
 const (
 	defaultMaxAge   = 5 * time.Second
 	defaultMaxStale = 5 * time.Minute
 
-	// missAge: for a key that is not known the store is asked at most this often, whatever names
-	// clients make up.
+	// minReloadInterval limits how often an unknown key triggers a reload, so that clients cannot
+	// overload the store by inventing key names.
 	missAge = 250 * time.Millisecond
 )
 
@@ -60,26 +61,28 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Builtin is the KMS that needs no other service. It implements KMS.
+// Builtin is a KMS that needs no external service.
 type Builtin struct {
-	cfg      Config
-	wrapper  *seal.KMSKey
-	loading  chan struct{} // held by whoever reads the store
-	mu       sync.RWMutex  // below; read-held while a master key is used, so that none is zeroed meanwhile
+	cfg     Config
+	wrapper *seal.KMSKey
+	loading chan struct{} // semaphore held while reading the store
+	// guards the fields below; read-locked while a master key is in use, so that it cannot be
+	// zeroed
+	mu       sync.RWMutex
 	keys     map[string]*master
 	loadedAt time.Time
-	tried    time.Time // last attempt to load, also a failed one
+	tried    time.Time // time of the last load attempt, successful or not
 }
 
-// master is one master key in memory.
+// masterKey is the in-memory form of a master key.
 type master struct {
 	record  []byte // as stored
 	dec     record
 	opened  map[uint32]*seal.KMSKey
-	damaged error // why it cannot be used
+	damaged error // non-nil if the key is unusable
 }
 
-// NewBuiltin makes a KMS; the store is first read when it is first used.
+// NewBuiltin returns a built-in KMS. It does not read the store until first use.
 func NewBuiltin(cfg Config) (*Builtin, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -95,8 +98,7 @@ func NewBuiltin(cfg Config) (*Builtin, error) {
 	return &Builtin{cfg: cfg, wrapper: w, loading: make(chan struct{}, 1), keys: map[string]*master{}}, nil
 }
 
-// GenerateDataKey implements KMS. The two keys with a meaning of their own are made when they are
-// first needed.
+// GenerateDataKey implements KMS. The reserved keys KeyS3 and KeyDefault are created on first use.
 func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error) {
 	if err := b.fresh(ctx, keyID); err != nil {
 		return DataKey{}, err
@@ -108,7 +110,7 @@ func (b *Builtin) GenerateDataKey(ctx context.Context, keyID string, c seal.Cont
 	if err := b.Create(ctx, keyID); err != nil && !kind.Is(err, kind.Conflict) {
 		return DataKey{}, err
 	}
-	if err := b.load(ctx, b.cfg.Now()); err != nil { // another node may have made it
+	if err := b.load(ctx, b.cfg.Now()); err != nil { // another node may have created it
 		return DataKey{}, err
 	}
 	return b.generate(keyID, c)
@@ -138,7 +140,7 @@ func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal
 	if CodeOf(err) != Internal || b.knows(keyID, version) {
 		return k, err
 	}
-	// Another node has rotated the key since.
+	// The version is unknown, so another node may have rotated the key.
 	if err := b.again(ctx); err != nil {
 		return nil, err
 	}
@@ -163,7 +165,7 @@ func (b *Builtin) open(keyID string, version uint32, wrapped []byte, c seal.Cont
 	return k, nil
 }
 
-// usable finds a key that may be used; the lock is held.
+// usableKeyLocked returns the master key if it exists, is intact and is enabled. b.mu must be held.
 func (b *Builtin) usable(keyID string) (*master, error) {
 	m := b.keys[keyID]
 	switch {
@@ -184,7 +186,7 @@ func (b *Builtin) knows(keyID string, version uint32) bool {
 	return m != nil && m.opened[version] != nil
 }
 
-// fresh reads the store again if what is known is too old, or does not have the key.
+// refreshIfNeeded reloads the store if the cache is too old or does not contain keyID.
 func (b *Builtin) fresh(ctx context.Context, keyID string) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
@@ -195,8 +197,8 @@ func (b *Builtin) fresh(ctx context.Context, keyID string) error {
 	}
 	if age > b.cfg.MaxAge && sinceTry > missAge {
 		select {
-		case b.loading <- struct{}{}: // one reads, the others take what there is
-			_ = b.read(ctx) // what is known serves for MaxStale
+		case b.loading <- struct{}{}: // one caller reloads while the others use the cache
+			_ = b.read(ctx) // on failure, the cache stays valid for MaxStale
 			<-b.loading
 		default:
 		}
@@ -210,7 +212,7 @@ func (b *Builtin) fresh(ctx context.Context, keyID string) error {
 	return b.again(ctx)
 }
 
-// again reads the store unless that was just done.
+// reloadRateLimited reloads the store unless the last attempt was within minReloadInterval.
 func (b *Builtin) again(ctx context.Context) error {
 	now := b.cfg.Now()
 	b.mu.RLock()
@@ -222,7 +224,7 @@ func (b *Builtin) again(ctx context.Context) error {
 	return b.load(ctx, now)
 }
 
-// load reads the store, unless somebody else has done so since.
+// load reads the store, unless another goroutine has loaded it after since.
 func (b *Builtin) load(ctx context.Context, since time.Time) error {
 	select {
 	case b.loading <- struct{}{}:
@@ -239,7 +241,7 @@ func (b *Builtin) load(ctx context.Context, since time.Time) error {
 	return b.read(ctx)
 }
 
-// read takes the store's records in; loading is held.
+// readStore replaces the cache with the records in the store. The caller must hold b.loading.
 func (b *Builtin) read(ctx context.Context) error {
 	now := b.cfg.Now()
 	records, err := b.cfg.Store.Load(ctx)
@@ -268,7 +270,7 @@ func (b *Builtin) read(ctx context.Context) error {
 	return nil
 }
 
-// openRecord unwraps the versions of a record. What fails makes that one key unusable.
+// openRecord decodes a record and unwraps its versions. A failure makes only this key unusable.
 func (b *Builtin) openRecord(raw []byte) *master {
 	m := &master{record: bytes.Clone(raw), opened: map[uint32]*seal.KMSKey{}}
 	if m.dec, m.damaged = decodeRecord(raw); m.damaged != nil {
@@ -285,7 +287,7 @@ func (b *Builtin) openRecord(raw []byte) *master {
 	return m
 }
 
-// nameOf is the name in a record, also in one that is damaged elsewhere.
+// recordName extracts the key name from a record, even if the rest of the record is corrupt.
 func nameOf(raw []byte) string {
 	if len(raw) < 3 || len(raw) < 3+int(raw[2]) {
 		return ""
@@ -299,7 +301,7 @@ func (m *master) zero() {
 	}
 }
 
-// Close forgets all keys. Calls during or after it may fail.
+// Close zeroes all keys. Concurrent and later calls may fail.
 func (b *Builtin) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -73,7 +73,7 @@ func TestRotatedKeyWrapsAnewAndStillOpensWhatIsOld(t *testing.T) {
 	if old.Blob[4] != 1 || fresh.Blob[4] != 2 {
 		t.Fatalf("versions %d and %d", old.Blob[4], fresh.Blob[4])
 	}
-	// The other node still knows the old version only: at a blob of the new one it looks again.
+	// The other node has cached only the old version. A blob with the new version makes it reload.
 	c.pass(time.Second)
 	for what, d := range map[string]kms.DataKey{"old": old, "new": fresh} {
 		for _, n := range []*kms.Builtin{k, other} {
@@ -82,7 +82,7 @@ func TestRotatedKeyWrapsAnewAndStillOpensWhatIsOld(t *testing.T) {
 			}
 		}
 	}
-	again := node(t, store, c, "c") // after a restart
+	again := node(t, store, c, "c") // simulates a restart
 	if got, err := again.Decrypt(t.Context(), "one", old.Blob, contextA); err != nil || !same(t, got, old.Key) {
 		t.Errorf("after a restart: %v", err)
 	}
@@ -204,7 +204,7 @@ func TestListTellsAnOperatorWhatThereIs(t *testing.T) {
 	}
 }
 
-// A record that does not open stops its own key, with a reason, and no other.
+// A corrupt record makes its own key unusable, with a reason, and does not affect other keys.
 func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 	store, c := newMemory(), newClock()
 	k := node(t, store, c, "a")
@@ -212,7 +212,7 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 	ok(t, k.Create(t.Context(), "two"))
 	d := generate(t, k, "two", contextA)
 	good := store.get("one")
-	more := append(bytes.Clone(good), good[len(good)-92:]...) // a version that its count does not have
+	more := append(bytes.Clone(good), good[len(good)-92:]...) // an extra version beyond the count
 	more[len(good)+3]++
 	edits := [][]byte{nil, {1}, good[:len(good)-1], append(bytes.Clone(good), 0), store.get("two"), more}
 	for n := range good {
@@ -220,7 +220,9 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 		f[n] ^= 1
 		edits = append(edits, f)
 	}
-	at := bytes.Index(good, []byte("one")) + 3 // when it was made: 8 bytes that nothing rests on, then 2 of the count, 4 of the number, 8 of when
+	// offset of the unauthenticated creation time (8 bytes), followed by count (2), version number
+	// (4) and version time (8)
+	at := bytes.Index(good, []byte("one")) + 3
 	for n, f := range edits {
 		store.put("one", f)
 		fresh := node(t, store, c, "fresh")
@@ -234,7 +236,7 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 			t.Errorf("edit %d: %v", n, err)
 		}
 	}
-	// Whole records under another name, and keys of another version, do not open either.
+	// A record that was copied to a different name must not open either.
 	store.put("one", bytes.Replace(store.get("two"), []byte("two"), []byte("one"), 1))
 	_, err := node(t, store, c, "x").GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
@@ -252,7 +254,7 @@ func TestRecordHasOneEncoding(t *testing.T) {
 	if again, err := kms.Reencode(good); err != nil || !bytes.Equal(again, good) {
 		t.Fatal(err)
 	}
-	for n := range good { // the count, the numbers and the lengths leave no room
+	for n := range good { // any modified record that decodes must re-encode identically
 		for _, x := range []byte{1, 0xff} {
 			f := bytes.Clone(good)
 			f[n] ^= x
@@ -322,7 +324,7 @@ func TestNamesThatClientsMakeUpDoNotReachTheStoreEachTime(t *testing.T) {
 	other := node(t, store, c, "b")
 	ok(t, other.Create(t.Context(), "two"))
 	c.pass(300 * time.Millisecond)
-	generate(t, k, "two", contextA) // made elsewhere just now
+	generate(t, k, "two", contextA) // just created on another node
 }
 
 func TestUseWhileKeysRotateAndAreReadAnew(t *testing.T) {
@@ -371,7 +373,8 @@ func TestBoundsOfKeysAndVersionsHold(t *testing.T) {
 	}
 }
 
-// source is a random source that does not print what it will give.
+// readerFunc adapts a function to io.Reader, which keeps the underlying bytes out of formatted
+// output.
 type source func([]byte) (int, error)
 
 func (s source) Read(p []byte) (int, error) { return s(p) }
@@ -381,7 +384,7 @@ func TestNothingOfAKeyIsPrinted(t *testing.T) {
 	canary := "canary-canary-canary-canary-0123"
 	k, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: source(strings.NewReader(strings.Repeat(canary, 100)).Read), Now: c.Now})
 	ok(t, err)
-	ok(t, k.Create(t.Context(), "one")) // its bytes are the canary: the first that were drawn
+	ok(t, k.Create(t.Context(), "one")) // the master key is the first read, so it equals the canary
 	d := generate(t, k, "one", contextA)
 	list, _ := k.List(t.Context())
 	buckets, err := kms.NewBucketKeys(kms.BucketConfig{Now: c.Now})
@@ -430,7 +433,8 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestAKeyThatIsMadeBesideCloseOpens, or is not saved: a request may outlast the stop of its server. The race detector sees more.
+// A request can outlive server shutdown. A key created concurrently with Close must either be
+// usable or not be saved. This test is most effective with the race detector.
 func TestAKeyThatIsMadeBesideCloseOpens(t *testing.T) {
 	for i := range 200 {
 		store, clock := newMemory(), newClock()

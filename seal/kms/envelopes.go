@@ -8,23 +8,24 @@ import (
 	"holdfast/seal"
 )
 
-// Envelopes makes and opens the envelopes of managed encryption: it asks the right KMS with the
-// right context. It is safe for concurrent use.
+// Envelopes wraps and unwraps object keys for SSE-S3 and SSE-KMS. It selects the KMS and builds the
+// encryption context for each object. It is safe for concurrent use.
 type Envelopes struct {
-	S3      KMS         // of SSE-S3: the built-in one
-	KMS     KMS         // of SSE-KMS; nil: there is none
-	Buckets *BucketKeys // nil: a bucket key is asked for at each use
-	Rand    io.Reader   // of salts and nonces
+	S3      KMS         // for SSE-S3; always the built-in KMS
+	KMS     KMS         // for SSE-KMS; nil if not configured
+	Buckets *BucketKeys // if nil, every use of a bucket key calls the KMS
+	Rand    io.Reader   // source for salts and nonces
 }
 
-// Place is where an object is: its envelope is bound to the IDs, its context to the names.
+// ObjectLocation identifies an object version. Its envelope is bound to the Binding, and its
+// encryption context to the bucket name and key.
 type Place struct {
 	seal.Binding
 	BucketName string
 }
 
-// Wrap makes the envelope of an object key. s.KeyID is the master key's name (see Names.ID), but
-// for SSE-S3, whose key is the server's.
+// Wrap creates the envelope for an object key. s.KeyID is the name of the master key (see
+// Names.ParseKeyID). It is ignored for SSE-S3, which always uses KeyS3.
 func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p Place) (seal.Managed, error) {
 	r := seal.KeyRef{Method: s.Method, KeyID: s.KeyID, Context: s.Context, BucketKey: s.BucketKey}
 	if s.Method == seal.SSES3 {
@@ -48,7 +49,8 @@ func (e *Envelopes) Wrap(ctx context.Context, key *seal.ObjectKey, s seal.SSE, p
 	return key.WrapManaged(d.Key, r, p.Binding, e.Rand)
 }
 
-// Unwrap opens the envelope of an object: *Error from the KMS, or kind.Damaged from package seal.
+// Unwrap decrypts the object key in an envelope. It returns an *Error if the KMS call fails, and
+// kind.Damaged if the envelope fails authentication.
 func (e *Envelopes) Unwrap(ctx context.Context, m seal.Managed, p Place) (*seal.ObjectKey, error) {
 	k, c, err := e.ask(m.KeyRef, p)
 	if err != nil {
@@ -67,7 +69,7 @@ func (e *Envelopes) Unwrap(ctx context.Context, m seal.Managed, p Place) (*seal.
 	return seal.UnwrapManaged(m, data, p.Binding)
 }
 
-// ask finds the KMS of a method, and the context that it is asked with.
+// selectKMS returns the KMS for r.Method and the encryption context to send to it.
 func (e *Envelopes) ask(r seal.KeyRef, p Place) (KMS, seal.Context, error) {
 	c, err := r.Context.At(p.BucketName, p.Key, r.BucketKey)
 	if err != nil {

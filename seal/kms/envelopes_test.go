@@ -29,7 +29,8 @@ func objectKey(t testing.TB, seed string) *seal.ObjectKey {
 	return k
 }
 
-// opens reports whether two object keys are one: what one seals the other opens.
+// objectKeysEqual reports whether two object keys are equal, by sealing with one and opening with
+// the other.
 func opens(t testing.TB, a, b *seal.ObjectKey) bool {
 	t.Helper()
 	text, err := a.SealSmall("test", []byte("x"), newDice("s"))
@@ -100,7 +101,7 @@ func TestBucketKeysSpareTheKMS(t *testing.T) {
 	}
 }
 
-// A new envelope has the newest version of the master key, and the old one still opens.
+// A new envelope uses the newest master key version, and the old envelope still opens.
 func TestWrapUsesTheNewestVersion(t *testing.T) {
 	e, _, builtin := envelopes(t, false)
 	o, p := objectKey(t, "o"), place("a")

@@ -1,6 +1,6 @@
 package kms
 
-// Reencode decodes the record of a master key and encodes it again.
+// Reencode decodes a master key record and encodes it again.
 func Reencode(b []byte) ([]byte, error) {
 	r, err := decodeRecord(b)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// dice is a random source that depends on its seed alone: SHA-256(seed | counter).
+// seededRand is a deterministic random source that produces SHA-256(seed | counter).
 type dice struct {
 	mu    sync.Mutex
 	seed  string
@@ -63,7 +63,7 @@ func parsed(t testing.TB, raw []byte) secret.Cluster {
 	return c
 }
 
-// clock is set by hand.
+// fakeClock is a clock that tests advance manually.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time
@@ -83,13 +83,13 @@ func (c *clock) pass(d time.Duration) {
 	c.now = c.now.Add(d)
 }
 
-// memory is a store that tests look into and break.
+// memStore is an in-memory Store that tests can inspect and make fail.
 type memory struct {
 	mu      sync.Mutex
 	records map[string][]byte
 	loads   int
 	down    error
-	before  func() // runs ahead of a Save, unlocked
+	before  func() // called once before the next Save, without the lock
 }
 
 func newMemory() *memory { return &memory{records: map[string][]byte{}} }
@@ -145,7 +145,7 @@ func (m *memory) loaded() int {
 	return m.loads
 }
 
-// node is one front's KMS.
+// newTestKMS returns the built-in KMS of one simulated node.
 func node(t testing.TB, store kms.Store, c *clock, seed string) *kms.Builtin {
 	t.Helper()
 	b, err := kms.NewBuiltin(kms.Config{Secret: clusterSecret(t, "cluster"), Store: store, Rand: newDice(seed), Now: c.Now})
@@ -179,7 +179,7 @@ func wantCode(t testing.TB, err error, code kms.Code) {
 	}
 }
 
-// same compares two keys by what they derive.
+// keysEqual compares two keys by deriving a value from each.
 func same(t testing.TB, a, b *seal.KMSKey) bool {
 	t.Helper()
 	x, errX := a.Derive(nil, 32, "test")

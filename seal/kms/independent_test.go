@@ -1,8 +1,8 @@
 package kms_test
 
-// A second reader of all that the built-in KMS keeps, written from the packages' documentation and on
-// nothing but AES-GCM and HMAC: from the cluster's secret to an object key. It imports nothing of
-// package kms or seal.
+// This file is an independent reference reader for the built-in KMS, covering the whole chain from
+// the cluster secret to an object key. It is written from the package comments using only AES-GCM
+// and HMAC, and imports neither kms nor seal.
 
 import (
 	"crypto/aes"
@@ -56,7 +56,7 @@ func indUnwrap(parent, wrapped []byte, domain, name string, version, aad []byte)
 	return indGCM(okm[:32], okm[32:], wrapped[32:], aad)
 }
 
-// indMaster finds the version of a master key in its record.
+// refOpenMasterKey unwraps the given version of a master key from its record.
 func indMaster(clusterSecret, record, version []byte) (name string, master []byte, err error) {
 	if len(record) < 13 || record[0] != 1 || len(record) < 13+int(record[2]) || record[1] != 1 {
 		return "", nil, errIndependent

@@ -6,30 +6,31 @@ import (
 	"strings"
 )
 
-// Names that have a meaning of their own. Both keys are made when they are first needed.
+// Reserved master key names. Both keys are created on first use.
 const (
-	// KeyS3 wraps the keys of SSE-S3. No client can name it.
+	// KeyS3 is the master key for SSE-S3. Clients cannot refer to it.
 	KeyS3 = "sse-s3"
-	// KeyDefault is used by aws:kms without a key ID, as on AWS.
+	// KeyDefault is the master key for aws:kms requests without a key ID, as on AWS.
 	KeyDefault = "aws/s3"
 )
 
-// MaxName is the longest name of a master key in bytes.
+// MaxName is the maximum length of a master key name in bytes.
 const MaxName = 128
 
-const maxKeyIDText = 2048 // bytes, as AWS has it
+const maxKeyIDText = 2048 // bytes, as on AWS
 
-// Names turns what clients call a master key into its name, and back into an ARN. A key has one
-// name, which is its ID and its alias.
+// Names converts between the key IDs that clients send, master key names and ARNs. A key has a
+// single name, which serves as both its ID and its alias.
 type Names struct {
-	Region  string // of ARNs, such as "us-east-1"
-	Account string // of ARNs, twelve digits
-	Default string // the key where none is named; "" is KeyDefault, which a Vault cannot have
+	Region  string // region in ARNs, such as "us-east-1"
+	Account string // twelve-digit account ID in ARNs
+	Default string // key to use if none is specified; defaults to KeyDefault, which is not a valid name in Vault
 }
 
-// ID finds the name of a key in what a client sent: NAME, key/NAME, alias/NAME, or
-// arn:aws:kms:REGION:ACCOUNT:key/NAME or …:alias/NAME; "" is the default key. Whether there is
-// such a key is not looked at. Errors have code NotFound and AWS's sentence.
+// ParseKeyID returns the master key name in a key ID sent by a client. It accepts NAME, key/NAME,
+// alias/NAME, and arn:aws:kms:REGION:ACCOUNT: followed by key/NAME or alias/NAME. An empty ID
+// selects the default key. It does not check that the key exists. Errors have the code NotFound and
+// the AWS error message.
 func (n Names) ID(text string) (string, error) {
 	if text == "" {
 		return cmp.Or(n.Default, KeyDefault), nil
@@ -66,19 +67,19 @@ func (n Names) ID(text string) (string, error) {
 	return name, nil
 }
 
-// ARN is what answers show of a key.
+// ARN returns the ARN that responses use for the named key.
 func (n Names) ARN(name string) string {
 	return "arn:aws:kms:" + n.Region + ":" + n.Account + ":key/" + name
 }
 
-// ValidName reports whether a master key may have this name: 1 to 128 letters, digits, '-', '_',
-// '.' and '/', the first and the last a letter or digit, no two of the others that are not '-' or
-// '_' in a row, and not "key/…" or "alias/…", which would be taken for a prefix.
+// IsValidName reports whether name is a valid master key name. A name consists of 1 to 128 letters,
+// digits, '-', '_', '.' and '/', and starts and ends with a letter or digit. '.' and '/' must not
+// follow a '.' or '/'. The prefixes "key/" and "alias/" are reserved for key IDs.
 func ValidName(name string) bool {
 	if name == "" || len(name) > MaxName || strings.HasPrefix(name, "key/") || strings.HasPrefix(name, "alias/") {
 		return false
 	}
-	mark := true // no mark may come first, nor behind another one
+	mark := true // a separator cannot come first or follow another separator
 	for i := range len(name) {
 		c := name[i]
 		switch {

@@ -9,31 +9,33 @@ import (
 	"holdfast/seal"
 )
 
-// KMS makes data keys under master keys that it never gives away, and opens them again. Errors are
-// *Error. Implementations are safe for concurrent use.
+// KMS generates and decrypts data keys under master keys that it never exposes. Errors are of type
+// *Error. Implementations must be safe for concurrent use.
 type KMS interface {
-	// GenerateDataKey makes a data key under a master key. The blob opens with the same context only.
+	// GenerateDataKey generates a data key under a master key. Decrypting the blob requires the
+	// same context.
 	GenerateDataKey(ctx context.Context, keyID string, c seal.Context) (DataKey, error)
-	// Decrypt opens the blob of a data key. The caller zeroes what it gets.
+	// Decrypt decrypts the blob of a data key. The caller must zero the returned key.
 	Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error)
 }
 
-// DataKey is a fresh data key, and the same wrapped. The caller zeroes the key.
+// DataKey holds a data key in plaintext and in wrapped form. The caller must zero Key.
 type DataKey struct {
 	Key  *seal.KMSKey
-	Blob []byte // at most seal.MaxKMSBlob bytes; the first one says which KMS made it
+	Blob []byte // at most seal.MaxKMSBlob bytes; the first byte identifies the KMS
 }
 
-// The first byte of a blob.
+// Blob formats, stored in the first byte of a blob.
 const (
 	FormatBuiltin = 1
 	FormatVault   = 2
 )
 
-// Code is the error code that S3 shows to a client.
+// Code is the S3 error code returned to the client.
 type Code string
 
-// The codes. All are 400 on S3, but for AccessDenied (403), Unavailable (503) and Internal (500).
+// Error codes. The HTTP status is 400, except for AccessDenied (403), Unavailable (503) and
+// Internal (500).
 const (
 	NotFound     Code = "KMS.NotFoundException"
 	Disabled     Code = "KMS.DisabledException"
@@ -41,11 +43,11 @@ const (
 	InvalidUsage Code = "KMS.InvalidKeyUsageException"
 	AccessDenied Code = "AccessDenied"
 	Unavailable  Code = "ServiceUnavailable"
-	Internal     Code = "InternalError" // a stored blob that does not open, or not with this context
+	Internal     Code = "InternalError" // a stored blob is corrupt or does not match the context
 )
 
-// Error is a refusal of a KMS. Message is for the client, in the words of AWS; Err is for the log.
-// Its kind (internal/kind) is one that fits the status.
+// Error is an error from a KMS. Message is sent to the client and follows the AWS wording; Err is
+// only logged. An Error unwraps to the kind (see internal/kind) that matches its HTTP status.
 type Error struct {
 	Code    Code
 	Message string
@@ -59,7 +61,7 @@ func (e *Error) Error() string {
 	return "kms: " + string(e.Code) + ": " + e.Message + ": " + e.Err.Error()
 }
 
-// Unwrap gives what is behind the error, with a kind in front.
+// Unwrap returns the underlying error, wrapped in the kind that corresponds to e.Code.
 func (e *Error) Unwrap() error {
 	k := kind.InvalidRequest
 	switch e.Code {
@@ -73,7 +75,7 @@ func (e *Error) Unwrap() error {
 	return &kind.Error{Kind: k, Message: e.Message, Err: e.Err}
 }
 
-// CodeOf is the code of an error's *Error, "" if there is none.
+// CodeOf returns the code of the first *Error in err's chain, or "" if there is none.
 func CodeOf(err error) Code {
 	var e *Error
 	if errors.As(err, &e) {
@@ -86,17 +88,19 @@ func notFound(keyID string) error {
 	return &Error{Code: NotFound, Message: fmt.Sprintf("Key '%s' does not exist", keyID)}
 }
 
-// undecryptable is a blob that does not open: altered, of another context, or of another key.
+// decryptError returns the error for a blob that was modified, or that belongs to a different
+// context or master key.
 func undecryptable(keyID, why string) error {
 	return &Error{Code: Internal, Message: "We encountered an internal error. Please try again.",
 		Err: fmt.Errorf("a data key under master key %q does not open: %s", keyID, why)}
 }
 
-// Mux joins several KMS: one makes new data keys, and each opens those it made. So a cluster that
-// went over from one to another still reads what the first one wrapped.
+// Mux combines several KMS implementations. New generates all new data keys, and each blob is
+// decrypted by the KMS that created it. A cluster that switches to a different KMS can therefore
+// still read older objects.
 type Mux struct {
 	New  KMS
-	Open map[byte]KMS // by the first byte of the blob
+	Open map[byte]KMS // keyed by the first byte of the blob
 }
 
 // GenerateDataKey implements KMS.

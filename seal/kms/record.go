@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Bounds of the built-in KMS. All records are held in memory by every front.
+// Limits of the built-in KMS. Every front node keeps all records in memory.
 const (
 	MaxKeys     = 1024 // master keys
-	MaxVersions = 256  // of one key: a rotation a month for twenty years
+	MaxVersions = 256  // per key; enough for monthly rotation over twenty years
 )
 
 const recordFormat = 1
 
-// States of a master key, as stored.
+// Master key states. The values are persisted.
 const (
 	stateEnabled  = 1
 	stateDisabled = 2
@@ -23,22 +23,23 @@ const (
 
 var errRecord = errors.New("kms: a stored master key is damaged")
 
-// record is one master key as the store keeps it.
+// record is the stored form of a master key.
 type record struct {
 	name     string
 	state    byte
-	created  time.Time // in milliseconds
+	created  time.Time // stored with millisecond precision
 	versions []wrappedVersion
 }
 
-// wrappedVersion is the random key of one rotation, wrapped under the cluster's secret.
+// wrappedVersion is one version of a master key, wrapped under a key derived from the cluster
+// secret.
 type wrappedVersion struct {
 	number  uint32
 	created time.Time
 	wrapped [wrappedSize]byte
 }
 
-// encode writes the record in the form that doc.go draws.
+// encode serializes the record in the format described in the package comment.
 func (r record) encode() []byte {
 	b := []byte{recordFormat, r.state, byte(len(r.name))}
 	b = append(b, r.name...)
@@ -52,7 +53,7 @@ func (r record) encode() []byte {
 	return b
 }
 
-// decodeRecord reads a record, strictly: what it takes, encode writes again byte for byte.
+// decodeRecord decodes a record. It accepts only input that encode would reproduce byte for byte.
 func decodeRecord(b []byte) (record, error) {
 	if len(b) > 0 && b[0] != recordFormat {
 		return record{}, fmt.Errorf("kms: a stored master key has format %d, this program knows %d", b[0], recordFormat)

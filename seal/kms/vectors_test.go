@@ -14,7 +14,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// `go test ./seal/kms -update` writes testdata anew; that it changes means that the format changed.
+// `go test ./seal/kms -update` regenerates testdata. Any difference means that the format has
+// changed.
 var update = flag.Bool("update", false, "write testdata anew")
 
 type hexed []byte
@@ -29,11 +30,12 @@ func (h *hexed) UnmarshalText(b []byte) (err error) {
 type vector struct {
 	Name    string `json:"name"`
 	Secret  hexed  `json:"cluster_secret"`
-	Record  hexed  `json:"record"` // of the master key KeyID
+	Record  hexed  `json:"record"` // record of the master key KeyID
 	KeyID   string `json:"key_id"`
 	Blob    hexed  `json:"blob"`
-	Context hexed  `json:"context"` // canonical, as the KMS gets it
-	// Proof is HKDF-SHA256(data key, no salt, LP("test"), 32): package kms gives no data key away.
+	Context hexed  `json:"context"` // canonical encoding, as passed to the KMS
+	// Proof is HKDF-SHA256(data key, no salt, LP("test"), 32). It stands in for the data key, which
+	// package kms never exposes.
 	Proof hexed  `json:"proof,omitempty"`
 	Error string `json:"error,omitempty"`
 }
@@ -79,7 +81,7 @@ func makeVectors(t *testing.T) []vector {
 	bad("record of another format", state, func(v *vector) { v.Record[0] = 2 })
 	bad("record with a wrapped key flipped", state, func(v *vector) { v.Record[len(v.Record)-1] ^= 1 })
 	bad("record with two versions swapped", state, func(v *vector) {
-		at := 13 + len(v.KeyID) // versions of 92 bytes
+		at := 13 + len(v.KeyID) // each version takes 92 bytes
 		two, three := bytes.Clone(v.Record[at+96:at+184]), bytes.Clone(v.Record[at+188:at+276])
 		copy(v.Record[at+96:], three)
 		copy(v.Record[at+188:], two)
@@ -135,7 +137,7 @@ func TestVectorsOfTheBuiltinKMS(t *testing.T) {
 	}
 }
 
-// From the cluster's secret to an object's key by the independent reader alone.
+// The independent reader alone must be able to get from the cluster secret to an object key.
 func TestIndependentReaderOpensAnObject(t *testing.T) {
 	store := newMemory()
 	k := node(t, store, newClock(), "chain")
@@ -164,7 +166,8 @@ func TestIndependentReaderOpensAnObject(t *testing.T) {
 	}
 }
 
-// FuzzRecord: a record that decodes has no other encoding, and what does not decode harms nobody.
+// FuzzRecord checks that only canonical records decode, and that an invalid record does not break
+// the KMS.
 func FuzzRecord(f *testing.F) {
 	store := newMemory()
 	k := node(f, store, newClock(), "fuzz")
@@ -187,7 +190,7 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// FuzzBlob: no bytes but those that were made open.
+// FuzzBlob checks that only the original blob decrypts.
 func FuzzBlob(f *testing.F) {
 	k := node(f, newMemory(), newClock(), "fuzz")
 	ok(f, k.Create(f.Context(), "one"))
@@ -201,7 +204,8 @@ func FuzzBlob(f *testing.F) {
 	})
 }
 
-// FuzzKeyID: what is taken is a valid name, is its own alias, and is never that of SSE-S3.
+// FuzzKeyID checks that a parsed name is valid, survives a round trip through its ARN, and is never
+// the SSE-S3 key.
 func FuzzKeyID(f *testing.F) {
 	n := kms.Names{Region: "r", Account: "1"}
 	for _, s := range []string{"", "a", "alias/a/b", "key/a", "arn:aws:kms:r:1:key/a", "arn:aws:kms:r:1:alias/sse-s3", "a//b", "key/alias/a"} {

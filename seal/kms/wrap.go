@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	domainMaster  = "holdfast/kms-master-key/v1" // a master key under the cluster's secret
-	domainDataKey = "holdfast/kms-data-key/v1"   // a data key under a master key
-	purposeMaster = "kms/master-keys/v1"         // of what is derived from the cluster's secret
+	domainMaster  = "holdfast/kms-master-key/v1" // wraps a master key under the cluster secret
+	domainDataKey = "holdfast/kms-data-key/v1"   // wraps a data key under a master key
+	purposeMaster = "kms/master-keys/v1"         // derives the wrapping key from the cluster secret
 
 	saltSize    = 32
 	nonceSize   = 12
@@ -25,20 +25,21 @@ const (
 	blobSize    = 1 + 4 + wrappedSize
 )
 
-// errNotAuthentic says no more: what is wrong with a wrapped key cannot be told.
+// errAuthFailed carries no details, because the cause of an authentication failure cannot be
+// determined.
 var errNotAuthentic = errors.New("kms: a wrapped key is not authentic")
 
-// wrapping says what one key is wrapped for.
+// wrapParams holds the values that a wrapped key is bound to.
 type wrapping struct {
 	domain  string
-	name    string // of the master key
+	name    string // master key name
 	version uint32
 	aad     []byte
 }
 
-// wrap seals 32 bytes under parent: salt | ciphertext | tag, as doc.go draws it. Each wrap has a key
-// and nonce of its own. The salt depends on the key that is wrapped: a random source that repeats
-// cannot give two keys one salt.
+// wrap encrypts a 32-byte key under parent and returns salt | ciphertext | tag. Each call derives a
+// separate encryption key and nonce. The salt also depends on the key being wrapped, so a repeating
+// random source cannot give two keys the same salt.
 func (w wrapping) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte, error) {
 	var draw [saltSize]byte
 	if _, err := io.ReadFull(rand, draw[:]); err != nil {
@@ -57,7 +58,8 @@ func (w wrapping) wrap(parent *seal.KMSKey, key []byte, rand io.Reader) ([]byte,
 	return aead.Seal(out, nonce, key, w.aad), nil
 }
 
-// unwrap opens what wrap sealed for the same; errNotAuthentic.
+// unwrap decrypts a key that was wrapped with the same parameters. It returns errAuthFailed if
+// authentication fails.
 func (w wrapping) unwrap(parent *seal.KMSKey, wrapped []byte) (*seal.KMSKey, error) {
 	if len(wrapped) != wrappedSize {
 		return nil, errNotAuthentic
@@ -91,7 +93,7 @@ func (w wrapping) derive(parent *seal.KMSKey, salt []byte) (cipher.AEAD, []byte,
 	return aead, okm[seal.KeySize:], nil
 }
 
-// newBlob draws a data key and wraps it under a version of a master key.
+// newDataKey generates a data key and wraps it under one version of a master key.
 func newBlob(master *seal.KMSKey, name string, version uint32, c seal.Context, rand io.Reader) (DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	if _, err := io.ReadFull(rand, key); err != nil {
@@ -107,7 +109,7 @@ func newBlob(master *seal.KMSKey, name string, version uint32, c seal.Context, r
 	return DataKey{Key: k, Blob: append(blob, wrapped...)}, err
 }
 
-// splitBlob takes a blob of the built-in KMS apart.
+// parseBlob splits a blob from the built-in KMS into the master key version and the wrapped key.
 func splitBlob(blob []byte) (version uint32, wrapped []byte, err error) {
 	if len(blob) != blobSize || blob[0] != FormatBuiltin {
 		return 0, nil, errNotAuthentic

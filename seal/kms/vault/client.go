@@ -18,24 +18,24 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Client is a KMS in a Vault. It is safe for concurrent use.
+// Client is a kms.KMS backed by Vault. It is safe for concurrent use.
 type Client struct {
 	cfg  Config
 	http *http.Client
 
 	mu     sync.Mutex
 	token  secret.Text
-	since  time.Time // when it was had
-	until  time.Time // log in again after this; zero: the token has no end that we know
+	since  time.Time // when the token was obtained
+	until  time.Time // when to log in again; zero if the expiry is unknown
 	logins chan struct{}
-	failed int   // logins so far that gave no token
-	why    error // of the last of them
+	failed int   // number of failed logins
+	why    error // error from the last failed login
 	modes  map[string]keyMode
 
-	inquiries map[string]*inquiry // by master key
+	inquiries map[string]*inquiry // keyed by master key name
 }
 
-// New makes a client. Nothing is asked of the Vault yet.
+// New returns a Client. It does not contact Vault.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func New(cfg Config) (*Client, error) {
 	return &Client{cfg: cfg, http: h, logins: make(chan struct{}, 1), modes: map[string]keyMode{}, inquiries: map[string]*inquiry{}}, nil
 }
 
-// Close closes idle connections and forgets the token.
+// Close closes idle connections and discards the token.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()
 	c.mu.Lock()
@@ -55,16 +55,16 @@ func (c *Client) Close() {
 	c.token = secret.Text{}
 }
 
-// statusError is an answer of the Vault that is none of the good ones.
+// statusError is an unsuccessful HTTP response from Vault.
 type statusError struct {
 	status int
-	text   string // Vault's own sentences
+	text   string // error message from Vault
 }
 
 func (e *statusError) Error() string { return fmt.Sprintf("vault: status %d: %s", e.status, e.text) }
 
-// call does one operation with a token, and again where that may help: after faults and
-// overload with a pause, and once with a new token where the token is refused.
+// callWithRetry sends an authenticated request. It retries with backoff after transient failures
+// and overload, and retries once with a new token if the token is rejected.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
 	renewed := false
 	pause := firstPause
@@ -79,7 +79,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 			if _, err := c.login(ctx, token); err != nil {
 				return err
 			}
-			try-- // what was refused was the token
+			try-- // a rejected token does not count as an attempt
 			continue
 		}
 		if err == nil || !again(err) || try >= c.cfg.Tries {
@@ -92,7 +92,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	}
 }
 
-// again reports whether the same call may work in a moment.
+// isRetryable reports whether err is transient.
 func again(err error) bool {
 	var s *statusError
 	if errors.As(err, &s) {
@@ -105,7 +105,7 @@ func unavailable(err error) error {
 	return &kms.Error{Code: kms.Unavailable, Message: "The key management service is not available.", Err: err}
 }
 
-// once sends one request. A status other than 200 and 204 is a *statusError.
+// doRequest sends a single request. It returns a *statusError for any status other than 200 and 204.
 func (c *Client) once(ctx context.Context, method, path string, token secret.Text, in, out any) (int, error) {
 	var body []byte
 	if in != nil {
@@ -113,13 +113,14 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 		if body, err = json.Marshal(in); err != nil {
 			return 0, fmt.Errorf("vault: %w", err)
 		}
-		// It may hold a data key, and is not cleared: the transport may still read it when Do returns.
+		// body may contain a data key, but it cannot be cleared: the transport may still be reading
+		// it after Do returns.
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.cfg.Address+"/v1/"+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, fmt.Errorf("vault: %w", err)
 	}
-	req.Header.Set("X-Vault-Request", "true") // a Vault Agent asks for it, against forged requests
+	req.Header.Set("X-Vault-Request", "true") // Vault Agent can require this header to prevent request forgery
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
@@ -131,7 +132,7 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return 0, unavailable(fmt.Errorf("vault: %w", err)) // net/http names the URL, no header
+		return 0, unavailable(fmt.Errorf("vault: %w", err)) // net/http errors include the URL but no headers
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
@@ -149,17 +150,20 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 		return resp.StatusCode, nil
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		// The text of the error may quote the answer.
+		// Do not wrap err, because it may quote secrets from the response.
 		return resp.StatusCode, unavailable(errors.New("vault: an answer that is not the JSON of its API"))
 	}
 	return resp.StatusCode, nil
 }
 
-// standby is the error for an answer of a standby that does not forward requests, or has just lost the active node. The
-// same address may lead to the active one in a moment, or over another connection where it is a load balancer's. The
-// redirect is not followed: it would take the token to a host that no operator has named.
+// handleStandby closes idle connections and returns a retryable error for a redirect from a standby
+// node. A standby redirects if it does not forward requests or has just lost the active node. A
+// retry may reach the active node after a failover, or through a new connection to a load balancer.
+//
+// The redirect is not followed, because that would send the token to a host that the operator did
+// not configure.
 func (c *Client) standby(resp *http.Response) error {
-	resp.Body.Close() // so that its connection is idle
+	resp.Body.Close() // makes the connection idle, so that it is closed below
 	c.http.CloseIdleConnections()
 	text := "it is a standby"
 	if to, err := resp.Location(); err == nil && to.Host != "" && to.Host != resp.Request.URL.Host {
@@ -168,7 +172,8 @@ func (c *Client) standby(resp *http.Response) error {
 	return &statusError{resp.StatusCode, text}
 }
 
-// sentences are the errors in an answer, cut and printable: somebody's proxy may have made it.
+// extractErrorMessage returns the error messages in a response body, truncated and stripped of
+// control characters. The body is untrusted, because it may come from a proxy.
 func sentences(answer []byte) string {
 	const most = 300
 	var e struct {
@@ -189,8 +194,9 @@ func sentences(answer []byte) string {
 	return text
 }
 
-// login gives a token that is not the refused one: from the configuration, from its file, or by
-// AppRole. Of those who need a new one at once, one gets it, or the failure that all of them answer.
+// getToken returns a token from the configuration, the token file or an AppRole login, replacing
+// the cached token if it has expired or equals rejected. Concurrent callers that need a new token
+// share one login and its result.
 func (c *Client) login(ctx context.Context, refused secret.Text) (secret.Text, error) {
 	if !c.cfg.Token.IsZero() {
 		return c.cfg.Token, nil
@@ -209,20 +215,20 @@ func (c *Client) login(ctx context.Context, refused secret.Text) (secret.Text, e
 	c.mu.Unlock()
 	now := c.cfg.Now()
 	ended := !until.IsZero() && !now.Before(until)
-	// A token that is refused soon after it was had is refused for what was asked: clients that ask
-	// for keys which the policy forbids must not make a login each.
+	// If a token is rejected soon after it was obtained, the policy probably forbids the request.
+	// Keep the token, so that requests for forbidden keys do not each trigger a login.
 	other := token.Reveal() != refused.Reveal() || now.Sub(since) < loginPause
 	if !token.IsZero() && !ended && other {
 		return token, nil
 	}
-	if failed != seen { // while this one waited
+	if failed != seen { // a login failed while this caller was waiting
 		return secret.Text{}, why
 	}
 	token, until, err := c.newToken(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		if ctx.Err() == nil { // else it says nothing to those who wait
+		if ctx.Err() == nil { // do not share this caller's cancellation with the waiters
 			c.failed, c.why = c.failed+1, err
 		}
 		return secret.Text{}, err
@@ -269,7 +275,8 @@ func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
 	return secret.NewText(out.Auth.Token), until, nil
 }
 
-// secretFile reads a token or a secret ID from a file that only its owner may write, and nobody beyond its group read.
+// readSecretFile reads a token or secret ID from a file. The file must be writable only by its
+// owner and must not be world-readable.
 func secretFile(path string) (string, error) {
 	text, err := keyfile.ReadGroupLine(path)
 	if err == nil && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
@@ -281,7 +288,7 @@ func secretFile(path string) (string, error) {
 	return text, nil
 }
 
-// CheckFiles reports whether the files of the token and of the secret ID can be used as they are now.
+// CheckFiles returns an error if the token file or secret ID file is currently unusable.
 func (c *Config) CheckFiles() error {
 	for _, path := range []string{c.TokenFile, c.SecretIDFile} {
 		if path == "" {

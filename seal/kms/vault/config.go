@@ -17,40 +17,42 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Config says where the Vault is and how to log in. Of Token, TokenFile and RoleID, one is set.
+// Config specifies the Vault address and credentials. Exactly one of Token, TokenFile and RoleID
+// must be set.
 type Config struct {
-	Address   string // https://host:port; http to a loopback address only
-	Namespace string // of Vault Enterprise and OpenBao; "" is the root
-	Mount     string // of the transit engine; "" is "transit"
-	CAFile    string // PEM file of the authorities that sign its certificate; "": the system's
+	Address   string // https://host:port; http is allowed only for loopback addresses
+	Namespace string // Vault Enterprise or OpenBao namespace; empty for the root
+	Mount     string // mount path of the Transit engine; defaults to "transit"
+	CAFile    string // PEM file of trusted CAs; defaults to the system roots
 
-	Token        secret.Text // a token
-	TokenFile    string      // a file with a token, read again when the token is refused: Vault Agent keeps one
-	RoleID       string      // AppRole
-	SecretIDFile string      // of AppRole
+	Token        secret.Text // static token
+	TokenFile    string      // token file, e.g. from Vault Agent; read again when the token is rejected
+	RoleID       string      // AppRole role ID
+	SecretIDFile string      // file with the AppRole secret ID
 
-	Timeout time.Duration    // of one call; 0 is 5 s
-	Tries   int              // of one operation, with a pause between; 0 is 3
-	Rand    io.Reader        // of data keys under master keys that are not derived
-	Now     func() time.Time // the clock
+	Timeout time.Duration    // per request; defaults to 5 seconds
+	Tries   int              // attempts per operation, with backoff; defaults to 3
+	Rand    io.Reader        // source for data keys under non-derived master keys
+	Now     func() time.Time // returns the current time
 }
 
-// Defaults and bounds.
+// Defaults and limits.
 const (
 	defaultTimeout = 5 * time.Second
 	defaultTries   = 3
 	maxTries       = 10
-	maxConns       = 32       // to one Vault at a time; further calls wait
-	maxResponse    = 64 << 10 // bytes of an answer; those we ask for have some hundred
-	maxHeader      = 16 << 10 // bytes of an answer's header
+	maxConns       = 32       // concurrent connections to Vault; further calls wait
+	maxResponse    = 64 << 10 // response body bytes; normal responses have a few hundred
+	maxHeader      = 16 << 10 // response header bytes
 	maxPause       = 2 * time.Second
 	firstPause     = 100 * time.Millisecond
-	loginPause     = 10 * time.Second // between two logins because a token was refused
+	loginPause     = 10 * time.Second // between logins caused by a rejected token
 )
 
 func (c *Config) validate() error {
 	c.Address = strings.TrimSpace(c.Address)
-	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.Contains(c.Address, "@") { // which may follow a password
+	// do not echo an address with "@", which may contain a password
+	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.Contains(c.Address, "@") {
 		return fmt.Errorf("vault: --vault-address %q has no scheme; use https://%s", c.Address, c.Address)
 	}
 	u, err := url.Parse(c.Address)
@@ -87,7 +89,8 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// validMount: a mount may have slashes inside, and no segment that a path would resolve.
+// isValidMount reports whether m is a slash-separated path of valid segments, which excludes "."
+// and "..".
 func validMount(m string) bool {
 	for s := range strings.SplitSeq(m, "/") {
 		if !validSegment(s) {
@@ -97,15 +100,16 @@ func validMount(m string) bool {
 	return true
 }
 
-// validSegment is what may stand between two slashes of a path, so that no name reaches another
-// path of the Vault.
+// isValidSegment reports whether s is safe to use as one URL path segment, so that it cannot
+// address a different Vault path.
 func validSegment(s string) bool {
 	return s != "" && s[0] != '.' && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
 	})
 }
 
-// httpClient follows no redirect: the token goes to the configured address only.
+// newHTTPClient returns a client that never follows redirects, so the token is sent only to the
+// configured address.
 func (c *Config) httpClient() (*http.Client, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
@@ -117,8 +121,8 @@ func (c *Config) httpClient() (*http.Client, error) {
 	return &http.Client{
 		Timeout:       c.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		// HTTP/1.1, which it is without ForceAttemptHTTP2: that closes a connection on which an answer is late. HTTP/2 would
-		// go on asking on one that died without a word.
+		// Leave ForceAttemptHTTP2 unset to use HTTP/1.1, which closes a connection after a timeout.
+		// HTTP/2 would keep sending requests on a connection that has silently died.
 		Transport: &http.Transport{
 			TLSClientConfig:        conf,
 			MaxConnsPerHost:        maxConns,
@@ -127,7 +131,7 @@ func (c *Config) httpClient() (*http.Client, error) {
 			MaxResponseHeaderBytes: maxHeader,
 			ResponseHeaderTimeout:  c.Timeout,
 			TLSHandshakeTimeout:    c.Timeout,
-			DisableCompression:     true, // nothing small expands to something large
+			DisableCompression:     true, // prevents decompression bombs
 		},
 	}, nil
 }

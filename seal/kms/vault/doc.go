@@ -1,33 +1,37 @@
-// Package vault is a KMS (package kms) whose master keys are in the Transit engine of HashiCorp Vault or
-// OpenBao. It speaks their HTTP API: https://developer.hashicorp.com/vault/api-docs/secret/transit.
+// Package vault implements a KMS (see package kms) whose master keys are in the Transit engine of
+// HashiCorp Vault or OpenBao. It uses their HTTP API:
+// https://developer.hashicorp.com/vault/api-docs/secret/transit.
 //
-// A data key is bound to its encryption context in the way that its master key allows:
+// How a data key is bound to its encryption context depends on the type of the master key:
 //
 //	mode 1, derived keys (derived=true)   datakey/plaintext with context; decrypt with context
-//	mode 2, other AEAD keys               encrypt and decrypt with associated_data; the data key is drawn
-//	                                      here, because datakey takes no associated data
+//	mode 2, other AEAD keys               encrypt and decrypt with associated_data; the data key is
+//	                                      generated locally, because datakey takes no associated data
 //
-// Vault before 1.13 ignores associated_data. So a key of mode 2 is tried once, and refused if it opens with other data. Data
-// keys that earlier versions of Holdfast wrapped by such a Vault open without associated_data, also after its upgrade.
+// Vault before 1.13 ignores associated_data. A mode 2 key is therefore probed once, and rejected if
+// a ciphertext decrypts with different associated data. Data keys that earlier Holdfast releases
+// wrapped with such a Vault are decrypted without associated_data, even after Vault is upgraded.
 //
-// Keys that can do neither (RSA and the like) are refused: their data keys would open anywhere.
-// encrypt makes a key that is not there if the policy allows create; so a key is looked at first.
+// Keys that support neither mode, such as RSA keys, are rejected, because their data keys would
+// decrypt under any context. The client reads a key before using it, because the encrypt endpoint
+// creates missing keys if the policy allows create.
 //
-// A blob is the byte 2, the mode (1 byte), and Vault's ciphertext ("vault:v1:…").
-// The context is sent as SHA-256 of its canonical form (seal.Context.Canonical) behind the
-// domain "holdfast/vault-context/v1": Vault limits neither, but proxies limit both.
+// A blob consists of the byte 2, the mode (1 byte) and Vault's ciphertext ("vault:v1:…"). The
+// context is sent as the SHA-256 of the domain "holdfast/vault-context/v1" followed by its
+// canonical form (seal.Context.Canonical). Vault does not limit its size, but proxies do.
 //
-// The policy that is needed, for each master key NAME:
+// Each master key NAME requires this policy:
 //
 //	path "transit/keys/NAME"              { capabilities = ["read"] }
 //	path "transit/datakey/plaintext/NAME" { capabilities = ["update"] }
 //	path "transit/encrypt/NAME"           { capabilities = ["update"] }
 //	path "transit/decrypt/NAME"           { capabilities = ["update"] }
 //
-// A redirect is not followed, since it would carry the token to another host. Vault's standbys send one if they do not
-// forward requests: the call is made again at the configured address, over a new connection.
+// Redirects are not followed, because that would send the token to another host. Vault standby
+// nodes send a redirect if they do not forward requests. The client then retries at the configured
+// address on a new connection.
 //
-// A token is not renewed here: AppRole logs in again before its token ends, a token file is read again
-// when its token is refused. Neither tokens nor data keys appear in errors; Vault's own sentences do,
-// cut to a length.
+// Tokens are not renewed. With AppRole, the client logs in again before the token expires. A token
+// file is read again when its token is rejected. Errors never contain tokens or data keys, but they
+// do include Vault's error messages, truncated.
 package vault

@@ -20,7 +20,7 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// fake is a Vault with a transit engine and AppRole, as far as their documentation says.
+// fakeVault implements Vault's Transit engine and AppRole login according to their documentation.
 type fake struct {
 	*httptest.Server
 	mu     sync.Mutex
@@ -30,8 +30,8 @@ type fake struct {
 	logins int
 	calls  []string // method and path
 	sealed bool
-	old    bool                                              // before 1.13: associated data is ignored
-	trap   func(w http.ResponseWriter, r *http.Request) bool // answers in its place
+	old    bool                                              // behave like Vault before 1.13
+	trap   func(w http.ResponseWriter, r *http.Request) bool // returns true if it handled the request
 }
 
 type fakeKey struct {
@@ -172,7 +172,7 @@ func refuse(w http.ResponseWriter, status int, errors ...string) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"errors": errors})
 }
 
-// set changes the fake while it serves.
+// update calls change with the lock held, so that it is safe while the server is running.
 func (f *fake) set(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -190,7 +190,7 @@ func (f *fake) count(call string) (n int) {
 	return n
 }
 
-// config is a good one, with a token.
+// config returns a valid configuration with a static token.
 func (f *fake) config(t testing.TB, c *clock) vault.Config {
 	t.Helper()
 	ca := filepath.Join(t.TempDir(), "ca.pem")

@@ -10,31 +10,31 @@ import (
 	"holdfast/seal/kms"
 )
 
-// modeAge is how long a key's mode is believed; a key's type never changes, but it may be deleted
-// and made anew. A refusal is believed for refusalAge: long enough to spare the Vault, and over when somebody has done what
-// it says. maxModes bounds the names remembered.
+// Limits of the key mode cache. A key's type never changes, but modes expire because the key may be
+// deleted and recreated. Rejections are cached just long enough to limit the load on Vault, so that
+// a fix takes effect quickly.
 const (
 	modeAge    = 5 * time.Minute
 	refusalAge = 10 * time.Second
 	maxModes   = 1024
 )
 
-// keyMode is how a master key binds data keys to their context.
+// keyMode records how a master key binds data keys to their context.
 type keyMode struct {
 	mode  byte
 	until time.Time
-	binds bool  // the Vault has shown that it heeds associated data
-	err   error // the key is of no use
+	binds bool  // Vault is known to enforce associated data
+	err   error // non-nil if the key was rejected
 }
 
-// inquiry is a look at a key that is under way. All who need it wait for the one.
+// modeLookup is an in-flight query for the mode of a key. Concurrent callers share one lookup.
 type inquiry struct {
 	done chan struct{}
 	mode byte
 	err  error
 }
 
-// mode says how a key can bind a context.
+// getMode returns the context binding mode of a master key, from the cache if possible.
 func (c *Client) mode(ctx context.Context, keyID string) (byte, error) {
 	c.mu.Lock()
 	known := c.modes[keyID]
@@ -46,7 +46,8 @@ func (c *Client) mode(ctx context.Context, keyID string) (byte, error) {
 	if q == nil {
 		q = &inquiry{done: make(chan struct{})}
 		c.inquiries[keyID] = q
-		// The others must not fail because the first one's client went away. Each call is bounded by itself.
+		// Detach the lookup from ctx, so that canceling the first caller does not fail the others.
+		// Each request has its own timeout.
 		go c.inquire(context.WithoutCancel(ctx), keyID, known.binds, q)
 	}
 	c.mu.Unlock()
@@ -77,7 +78,8 @@ func (c *Client) inquire(ctx context.Context, keyID string, binds bool, q *inqui
 	c.modes[keyID] = m
 }
 
-// look asks the Vault about a key. binds says that it has been tried with associated data before.
+// fetchKeyMode reads a key's type from Vault and determines its mode. If aadVerified is set, an
+// earlier probe succeeded and is not repeated.
 func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, error) {
 	var out struct {
 		Data struct {
@@ -107,8 +109,9 @@ func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, e
 	return m, nil
 }
 
-// probe tries whether the Vault heeds associated data. One before 1.13 ignores it without a word, and what it wraps would open
-// with any context. A node that may only encrypt cannot find out, and goes on.
+// probeAssociatedData checks whether Vault enforces associated data. Vault before 1.13 silently
+// ignores it, so its ciphertexts would decrypt under any context. If the token may encrypt but not
+// decrypt, the check is impossible, and the key is accepted unverified.
 func (c *Client) probe(ctx context.Context, keyID string) (binds bool, err error) {
 	const text = "holdfast probe"
 	ciphertext, err := c.wrap(ctx, keyID, []byte(text), []byte("one context"))
@@ -117,7 +120,7 @@ func (c *Client) probe(ctx context.Context, keyID string) (binds bool, err error
 	}
 	plain, err := c.unwrap(ctx, keyID, wrapped{Ciphertext: ciphertext, AAD: []byte("another context")})
 	switch code := kms.CodeOf(err); {
-	case code == kms.Internal: // it does not open
+	case code == kms.Internal: // decryption failed, as it should
 		return true, nil
 	case code == kms.AccessDenied:
 		return false, nil

@@ -10,7 +10,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// TestVaultThatIgnoresAssociatedDataIsRefused: what it wraps is not bound to its context.
+// A Vault that ignores associated data would not bind data keys to their context.
 func TestVaultThatIgnoresAssociatedDataIsRefused(t *testing.T) {
 	f := newFake(t)
 	f.old = true
@@ -31,19 +31,19 @@ func TestVaultThatIgnoresAssociatedDataIsRefused(t *testing.T) {
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
 		t.Errorf("a derived key needs no associated data: %v", err)
 	}
-	f.set(func() { f.old = false }) // an upgrade
+	f.set(func() { f.old = false }) // simulate an upgrade
 	clk.pass(time.Minute)
 	if _, err := c.GenerateDataKey(t.Context(), "plain", one); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestKeysOfAnOldVaultOpenAfterItsUpgrade: earlier versions wrapped data keys with such a Vault.
+// Earlier Holdfast releases wrapped data keys with Vault versions that ignored associated data.
 func TestKeysOfAnOldVaultOpenAfterItsUpgrade(t *testing.T) {
 	f := newFake(t)
 	c := client(t, f.config(t, newClock()))
 	one, two := contexts()
-	bound, err := c.GenerateDataKey(t.Context(), "plain", one) // finds a new Vault
+	bound, err := c.GenerateDataKey(t.Context(), "plain", one) // the probe succeeds and is cached
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,8 @@ func TestAKeyIsProbedOnce(t *testing.T) {
 	counts(2, 1)
 }
 
-// TestANodeThatMayOnlyWriteGoesOn: it cannot probe.
+// A token without decrypt permission cannot run the probe, but must still be able to generate data
+// keys.
 func TestANodeThatMayOnlyWriteGoesOn(t *testing.T) {
 	f := newFake(t)
 	f.trap = func(w http.ResponseWriter, r *http.Request) bool {

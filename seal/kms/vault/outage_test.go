@@ -17,7 +17,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// mute is a listener whose connections can die as they do behind a firewall that forgot them: nobody hears of it.
+// blackholeListener is a listener whose connections can silently stop responding, as if a firewall
+// had dropped their state.
 type mute struct {
 	net.Listener
 	mu    sync.Mutex
@@ -47,7 +48,7 @@ func (c *muteConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// die ends all connections that there are.
+// blackholeAll makes all existing connections discard their writes.
 func (m *mute) die() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,13 +57,13 @@ func (m *mute) die() {
 	}
 }
 
-// connKey finds the connection in the context of a request.
+// connKey is the context key for a request's connection.
 type connKey struct{}
 
 func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
 	slowtest.Integration(t)
 	f := newFake(t)
-	var onDead atomic.Int32 // requests
+	var onDead atomic.Int32 // requests received on dead connections
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Context().Value(connKey{}).(*muteConn).dead.Load() {
 			onDead.Add(1)
@@ -73,11 +74,12 @@ func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
 		return context.WithValue(ctx, connKey{}, c.(*tls.Conn).NetConn())
 	}
 	line := &mute{Listener: s.Listener}
-	s.Listener, s.EnableHTTP2 = line, true // as a Vault does
+	s.Listener, s.EnableHTTP2 = line, true // Vault enables HTTP/2
 	s.StartTLS()
 	defer s.Close()
 	cfg := f.config(t, newClock())
-	cfg.Address, cfg.Timeout, cfg.Tries = s.URL, time.Second, 5 // on a busy machine, a try on a new connection may be late too
+	// on a busy machine, even an attempt on a new connection may time out
+	cfg.Address, cfg.Timeout, cfg.Tries = s.URL, time.Second, 5
 	c := client(t, cfg)
 	one, _ := contexts()
 	for range 2 {
@@ -91,7 +93,7 @@ func TestAConnectionThatDiedSilentlyIsNotUsedAgain(t *testing.T) {
 	}
 }
 
-// arriving is a context that tells when somebody begins to wait for its end.
+// notifyingContext calls onWait when a caller starts waiting on Done.
 type arriving struct {
 	context.Context
 	arrived func()

@@ -15,7 +15,8 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// TestRealVault runs the same against a server whose address and root token are in the environment.
+// TestRealVault runs the conformance checks against a real server, whose address and root token
+// come from the environment.
 func TestRealVault(t *testing.T) {
 	address, token := os.Getenv("HOLDFAST_TEST_VAULT"), os.Getenv("HOLDFAST_TEST_VAULT_TOKEN")
 	if address == "" {
@@ -34,7 +35,7 @@ func TestRealVault(t *testing.T) {
 		b, _ := io.ReadAll(resp.Body)
 		return string(b)
 	}
-	run := "-" + strings.ToLower(rand.Text()[:8]) // keys of a run before are rotated already
+	run := "-" + strings.ToLower(rand.Text()[:8]) // keys from earlier runs have already been rotated
 	derived, plain, rsa := "hf-derived"+run, "hf-plain"+run, "hf-rsa"+run
 	do("POST", "sys/mounts/transit", `{"type":"transit"}`)
 	do("POST", "transit/keys/"+derived, `{"derived":true}`)
@@ -60,7 +61,7 @@ func TestRealVault(t *testing.T) {
 	_, err = bad.Decrypt(t.Context(), derived, d.Blob, one)
 	wantCode(t, err, kms.AccessDenied)
 
-	// AppRole with no more than the policy of doc.go.
+	// Use an AppRole limited to the policy in the package comment.
 	do("POST", "sys/auth/approle", `{"type":"approle"}`)
 	policy := strings.ReplaceAll(`path \"transit/keys/NAME\" { capabilities = [\"read\"] } path \"transit/datakey/plaintext/NAME\" { capabilities = [\"update\"] } path \"transit/decrypt/NAME\" { capabilities = [\"update\"] }`, "NAME", derived)
 	do("PUT", "sys/policies/acl/hf", `{"policy":"`+policy+`"}`)

@@ -16,8 +16,8 @@ import (
 
 type connNumber struct{}
 
-// TestStandbyBehindALoadBalancerIsLeft: a balancer keeps a connection at the node that it chose, and a standby that does
-// not forward requests answers each with a redirect.
+// A load balancer pins each connection to one node, and a standby that does not forward requests
+// redirects all of them. The client must retry on a new connection.
 func TestStandbyBehindALoadBalancerIsLeft(t *testing.T) {
 	f := newFake(t)
 	var conns atomic.Int32
@@ -45,7 +45,7 @@ func TestStandbyBehindALoadBalancerIsLeft(t *testing.T) {
 	}
 }
 
-// TestStandbyTakesNoTokenElsewhere: the redirect leads to a host that the operator did not name.
+// The token must not be sent to a redirect target that the operator did not configure.
 func TestStandbyTakesNoTokenElsewhere(t *testing.T) {
 	f, other := newFake(t), newFake(t)
 	f.set(func() {

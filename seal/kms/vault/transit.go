@@ -13,7 +13,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// The ways to bind a data key to its context; the second byte of a blob.
+// Modes for binding a data key to its context, stored in the second byte of a blob.
 const (
 	modeDerived    = 1
 	modeAssociated = 2
@@ -36,7 +36,8 @@ func (c *Client) GenerateDataKey(ctx context.Context, keyID string, ec seal.Cont
 	return c.encrypt(ctx, keyID, ec)
 }
 
-// datakey has the Vault draw a data key; a derived key binds it to the context.
+// generateInVault has Vault generate a data key under a derived master key, which binds it to the
+// context.
 func (c *Client) datakey(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
 	in := struct {
 		Bits    int    `json:"bits"`
@@ -54,7 +55,8 @@ func (c *Client) datakey(ctx context.Context, keyID string, ec seal.Context) (km
 	return dataKey(out.Data.Plaintext, modeDerived, out.Data.Ciphertext)
 }
 
-// encrypt wraps a data key that was drawn here; the context is associated data.
+// generateLocally generates a data key and has Vault encrypt it, with the context as associated
+// data.
 func (c *Client) encrypt(ctx context.Context, keyID string, ec seal.Context) (kms.DataKey, error) {
 	key := make([]byte, seal.KeySize)
 	defer clear(key)
@@ -84,7 +86,7 @@ func (c *Client) wrap(ctx context.Context, keyID string, plaintext, associated [
 	return out.Data.Ciphertext, nil
 }
 
-// dataKey takes the bytes of key and zeroes key.
+// newDataKey builds a kms.DataKey from a key and its Vault ciphertext, and zeroes key.
 func dataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 	defer clear(key)
 	if !validCiphertext(ciphertext) || len(key) != seal.KeySize {
@@ -113,7 +115,9 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal
 	}
 	key, err := c.unwrap(ctx, keyID, in)
 	if in.AAD != nil && kms.CodeOf(err) == kms.Internal {
-		// A Vault that ignores associated data made a ciphertext without. One made with it does not open so.
+		// The blob may come from an older Vault that ignored associated data, so retry without it.
+		// This is safe, because a ciphertext created with associated data does not decrypt without
+		// it.
 		in.AAD = nil
 		if unbound, again := c.unwrap(ctx, keyID, in); again == nil {
 			key, err = unbound, nil
@@ -129,7 +133,7 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal
 	return seal.NewKMSKey(key)
 }
 
-// wrapped is what Vault needs to decrypt.
+// decryptRequest is the body of a Transit decrypt request.
 type wrapped struct {
 	Ciphertext string `json:"ciphertext"`
 	Context    []byte `json:"context,omitempty"`
@@ -156,7 +160,8 @@ func aead(keyType string) bool {
 	return false
 }
 
-// validCiphertext: "vault:v", the version of the key, ":", base64.
+// isValidCiphertext reports whether s has the form "vault:v<key version>:<base64>" and fits in a
+// blob.
 func validCiphertext(s string) bool {
 	rest, ok := strings.CutPrefix(s, "vault:v")
 	version, text, colon := strings.Cut(rest, ":")
@@ -165,14 +170,14 @@ func validCiphertext(s string) bool {
 		strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=") == ""
 }
 
-// bound is the context as the Vault gets it.
+// hashContext returns the hash of the encryption context that is sent to Vault.
 func bound(ec seal.Context) []byte {
 	sum := sha256.Sum256(append([]byte(domainContext), ec.Canonical()...))
 	return sum[:]
 }
 
-// translate gives an answer of the Vault the code that S3 has for it. Vault has a status and
-// English sentences, no codes: where a status has several reasons, its sentence decides.
+// toKMSError maps a Vault error response to an S3 error code. Vault returns only an HTTP status and
+// a message, so the message is used to distinguish errors with the same status.
 func translate(err error, keyID string, opening bool) error {
 	var s *statusError
 	if !errors.As(err, &s) || kms.CodeOf(err) != "" {

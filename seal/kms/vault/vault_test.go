@@ -72,7 +72,7 @@ func contexts() (a, b seal.Context) {
 	return seal.Context{"aws:s3:arn": "arn:aws:s3:::b/a"}, seal.Context{"aws:s3:arn": "arn:aws:s3:::b/b"}
 }
 
-// conforms is what every Vault must do, the fake and a real one.
+// checkConformance tests the behavior that both the fake and a real Vault must have.
 func conforms(t *testing.T, c *vault.Client, derived, plain string) {
 	t.Helper()
 	one, two := contexts()
@@ -162,14 +162,14 @@ func TestAppRoleLogsInOnceAndAgainWhenItsTokenEnds(t *testing.T) {
 	}
 	wait.Wait()
 	logins(1)
-	clk.pass(55 * time.Minute) // nine tenths of an hour
+	clk.pass(55 * time.Minute) // more than 90% of the one-hour lease
 	use()
 	logins(2)
 	clk.pass(time.Minute)
 	f.set(func() { f.tokens = map[string]bool{} }) // revoked
 	use()
 	logins(3)
-	// What the policy forbids makes no login each time.
+	// Requests that the policy forbids must not each trigger a login.
 	for range 20 {
 		_, err := c.GenerateDataKey(t.Context(), "forbidden", one)
 		wantCode(t, err, kms.AccessDenied)
@@ -199,7 +199,7 @@ func TestTokenFileIsReadAgainWhenItsTokenIsRefused(t *testing.T) {
 	f.set(func() { f.tokens = map[string]bool{"t-second-canary": true} })
 	clk.pass(time.Minute)
 	write(t, cfg.TokenFile, "t-second-canary")
-	if err := os.Chmod(cfg.TokenFile, 0o640); err != nil { // as Vault Agent does
+	if err := os.Chmod(cfg.TokenFile, 0o640); err != nil { // Vault Agent's default file mode
 		t.Fatal(err)
 	}
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {
@@ -244,7 +244,7 @@ func TestFaultsAreTriedAgainAFewTimes(t *testing.T) {
 	if n := f.count(call); n != 3 {
 		t.Errorf("%d calls", n)
 	}
-	fails(100, 400) // the Vault has understood, and will not
+	fails(100, 400) // a client error is not retried
 	_, err = c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.InvalidUsage)
 	if n := f.count(call); n != 1 {
@@ -296,7 +296,7 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 		})
 		for _, key := range []string{"derived", "plain"} {
 			if key == "plain" && (what == "no plaintext" || what == "short key" || what == "no base64") {
-				continue // encrypt answers without a plaintext
+				continue // encrypt responses have no plaintext
 			}
 			_, err := c.GenerateDataKey(t.Context(), key, one)
 			if kms.CodeOf(err) != kms.Unavailable || strings.Contains(err.Error(), "anary") {
@@ -351,7 +351,7 @@ func TestAnAnswerWithoutEndIsCutOff(t *testing.T) {
 	one, _ := contexts()
 	_, err := client(t, cfg).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
-	if n := <-sent; n > 64<<20 { // what the sockets hold, and no more
+	if n := <-sent; n > 64<<20 { // allow for socket buffers
 		t.Errorf("%d bytes were taken", n)
 	}
 }
@@ -368,7 +368,8 @@ func TestASilentVaultIsGivenUp(t *testing.T) {
 	wantCode(t, err, kms.Unavailable)
 }
 
-// FuzzAnswer: whatever a Vault or what stands before it says, it is an error or a data key.
+// FuzzAnswer checks that any response from Vault or a proxy results in either a KMS error or a
+// valid data key.
 func FuzzAnswer(f *testing.F) {
 	v := newFake(f)
 	cfg := v.config(f, newClock())
