@@ -43,7 +43,7 @@ func OpenBytes(k *DataKey, stream [16]byte, ciphertext []byte) ([]byte, error) {
 		c.setNonce(n)
 		touch.Reads(ciphertext[:want])
 		if out, err = c.gcm.Open(out, c.nonce[:], ciphertext[:want], c.aad[:]); err != nil {
-			return nil, kind.New(kind.Damaged, "seal: chunk %d is not authentic", n)
+			return nil, kind.New(kind.Damaged, "seal: chunk %d failed authentication", n)
 		}
 		ciphertext = ciphertext[want:]
 	}

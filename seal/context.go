@@ -49,7 +49,7 @@ func DecodeContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	damaged := kind.New(kind.Damaged, "seal: a stored encryption context is damaged")
+	damaged := kind.New(kind.Damaged, "seal: stored encryption context is corrupt")
 	if len(b) < 4 || len(b) > MaxContext {
 		return nil, damaged
 	}
@@ -136,7 +136,7 @@ func (c Context) At(bucket, key string, bucketKey bool) (Context, error) {
 		arn += "/" + key
 	}
 	if own, sent := c[ContextARN]; sent && own != arn {
-		return nil, kind.New(kind.InvalidArgument, "The encryption context names another %s than that of this request", ContextARN)
+		return nil, kind.New(kind.InvalidArgument, "The %s value in the encryption context does not match the resource of this request", ContextARN)
 	}
 	out := make(Context, len(c)+1)
 	maps.Copy(out, c)

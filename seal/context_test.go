@@ -32,28 +32,28 @@ func TestContextHeaderIsBase64OfAFlatObjectOfStrings(t *testing.T) {
 		many[n] = fmt.Sprintf(`"k%d":"v"`, n)
 	}
 	for what, header := range map[string]string{
-		"empty":           "",
-		"not base64":      "{}",
-		"line feed":       b64(`{"a":"b"}`)[:4] + "\n" + b64(`{"a":"b"}`)[4:],
-		"url base64":      strings.ReplaceAll(b64(`{"a":"???>>>"}`), "/", "_"),
-		"no object":       b64(`"a"`),
-		"null":            b64(`null`),
-		"array":           b64(`["a","b"]`),
-		"number":          b64(`{"a":1}`),
-		"null value":      b64(`{"a":null}`),
-		"nested":          b64(`{"a":{"b":"c"}}`),
-		"deep":            b64(strings.Repeat(`{"a":`, 900)),
-		"twice":           b64(`{"a":"b","a":"c"}`),
-		"twice, escaped":  b64(`{"a":"b","\u0061":"c"}`),
-		"more behind":     b64(`{"a":"b"}{}`),
-		"rubbish behind":  b64(`{"a":"b"}x`),
-		"open":            b64(`{"a":"b"`),
-		"empty name":      b64(`{"":"b"}`),
-		"not UTF-8":       b64("{\"a\":\"\xff\"}"),
-		"too many":        b64("{" + strings.Join(many, ",") + "}"),
-		"too long":        b64(`{"a":"` + strings.Repeat("x", seal.MaxContext) + `"}`),
-		"far too long":    strings.Repeat("A", 1<<20),
-		"trailing commas": b64(`{"a":"b",}`),
+		"empty":            "",
+		"not base64":       "{}",
+		"line feed":        b64(`{"a":"b"}`)[:4] + "\n" + b64(`{"a":"b"}`)[4:],
+		"url base64":       strings.ReplaceAll(b64(`{"a":"???>>>"}`), "/", "_"),
+		"no object":        b64(`"a"`),
+		"null":             b64(`null`),
+		"array":            b64(`["a","b"]`),
+		"number":           b64(`{"a":1}`),
+		"null value":       b64(`{"a":null}`),
+		"nested":           b64(`{"a":{"b":"c"}}`),
+		"deep":             b64(strings.Repeat(`{"a":`, 900)),
+		"twice":            b64(`{"a":"b","a":"c"}`),
+		"twice, escaped":   b64(`{"a":"b","\u0061":"c"}`),
+		"trailing object":  b64(`{"a":"b"}{}`),
+		"trailing garbage": b64(`{"a":"b"}x`),
+		"open":             b64(`{"a":"b"`),
+		"empty name":       b64(`{"":"b"}`),
+		"not UTF-8":        b64("{\"a\":\"\xff\"}"),
+		"too many":         b64("{" + strings.Join(many, ",") + "}"),
+		"too long":         b64(`{"a":"` + strings.Repeat("x", seal.MaxContext) + `"}`),
+		"far too long":     strings.Repeat("A", 1<<20),
+		"trailing commas":  b64(`{"a":"b",}`),
 	} {
 		_, err := seal.ParseContext(header)
 		if kind.Of(err) != kind.InvalidArgument || err.Error() != "The header 'x-amz-server-side-encryption-context' shall be Base64-encoded UTF-8 string holding JSON which represents a string-string map" {
@@ -62,7 +62,7 @@ func TestContextHeaderIsBase64OfAFlatObjectOfStrings(t *testing.T) {
 	}
 	c := seal.Context{"b": "2", "a": "1"}
 	if got, err := seal.ParseContext(headerOf(c)); err != nil || !maps.Equal(got, c) {
-		t.Errorf("what was answered does not parse: %v", err)
+		t.Errorf("header round trip failed: %v", err)
 	}
 }
 
@@ -77,19 +77,19 @@ func TestContextHasOneEncoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, err := seal.DecodeContext(nil); c != nil || err != nil {
-		t.Error("no bytes are not no pairs")
+		t.Error("empty input did not decode to an empty context")
 	}
 	for what, b := range map[string]string{
-		"short":        "\x00\x00\x00",
-		"more behind":  want + "\x00",
-		"cut":          want[:len(want)-1],
-		"unordered":    "\x00\x00\x00\x02\x00\x00\x00\x01b\x00\x00\x00\x00\x00\x00\x00\x01a\x00\x00\x00\x00",
-		"twice":        "\x00\x00\x00\x02\x00\x00\x00\x01a\x00\x00\x00\x00\x00\x00\x00\x01a\x00\x00\x00\x00",
-		"empty name":   "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00",
-		"huge count":   "\xff\xff\xff\xff",
-		"huge length":  "\x00\x00\x00\x01\xff\xff\xff\xff",
-		"not UTF-8":    "\x00\x00\x00\x01\x00\x00\x00\x01\xff\x00\x00\x00\x00",
-		"over MaxSize": string(seal.Context{"a": strings.Repeat("x", seal.MaxContext)}.Canonical()),
+		"short":         "\x00\x00\x00",
+		"trailing byte": want + "\x00",
+		"cut":           want[:len(want)-1],
+		"unordered":     "\x00\x00\x00\x02\x00\x00\x00\x01b\x00\x00\x00\x00\x00\x00\x00\x01a\x00\x00\x00\x00",
+		"twice":         "\x00\x00\x00\x02\x00\x00\x00\x01a\x00\x00\x00\x00\x00\x00\x00\x01a\x00\x00\x00\x00",
+		"empty name":    "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00",
+		"huge count":    "\xff\xff\xff\xff",
+		"huge length":   "\x00\x00\x00\x01\xff\xff\xff\xff",
+		"not UTF-8":     "\x00\x00\x00\x01\x00\x00\x00\x01\xff\x00\x00\x00\x00",
+		"over MaxSize":  string(seal.Context{"a": strings.Repeat("x", seal.MaxContext)}.Canonical()),
 	} {
 		if _, err := seal.DecodeContext([]byte(b)); kind.Of(err) != kind.Damaged {
 			t.Errorf("%s: %v", what, err)
@@ -108,13 +108,13 @@ func TestContextGetsTheARNOfObjectOrBucket(t *testing.T) {
 			t.Errorf("%v %v", got, err)
 		}
 		if again, err := got.At("photos", "2026/a b.jpg", x.bucketKey); err != nil || !maps.Equal(again, got) {
-			t.Errorf("the pair that is right anyway: %v", err)
+			t.Errorf("context with the correct ARN: %v", err)
 		}
 		_, err = got.At("other", "2026/a b.jpg", x.bucketKey)
 		wantKind(t, err, kind.InvalidArgument)
 	}
 	if len(c) != 1 {
-		t.Error("At changed its receiver")
+		t.Error("WithARN modified its receiver")
 	}
 }
 
@@ -137,7 +137,7 @@ func FuzzContext(f *testing.F) {
 			}
 		}
 		if c, err := seal.DecodeContext(b); err == nil && len(b) > 0 && !bytes.Equal(c.Canonical(), b) {
-			t.Fatalf("%x has another encoding", b)
+			t.Fatalf("non-canonical encoding %x was accepted", b)
 		}
 	})
 }

@@ -75,7 +75,7 @@ func TestZeroClearsTheKeyForAllItsCopies(t *testing.T) {
 	c.Zero()
 	c.Zero()
 	if !bytes.Equal(seal.BytesOf(&twin), make([]byte, 32)) || twin.MD5() != "" || c.MD5() != "" {
-		t.Fatal("key or hash still there")
+		t.Fatal("key or MD5 was not cleared")
 	}
 	if _, err := seal.Unwrap(env, &twin, place("a")); !errors.Is(err, seal.ErrZeroed) {
 		t.Fatalf("unwrap with a zeroed key: %v", err)
@@ -103,7 +103,7 @@ func TestObjectAndDataKeysCanBeZeroed(t *testing.T) {
 	o.Zero()
 	d.Zero()
 	if !bytes.Equal(seal.BytesOf(o), make([]byte, 32)) || !bytes.Equal(seal.BytesOf(d), make([]byte, 32)) {
-		t.Fatal("bytes still there")
+		t.Fatal("key bytes were not cleared")
 	}
 	for what, err := range map[string]error{
 		"Wrap":       second(o.Wrap(customer(t, roll("c", 32)), place("a"), newDice("w"))),
@@ -207,7 +207,7 @@ func assertHidden(t *testing.T, shown []string, raw []byte) {
 	for _, text := range shown {
 		for _, tell := range tells {
 			if strings.Contains(text, tell) {
-				t.Fatalf("a key shows as %q in %q", tell, text)
+				t.Fatalf("key leaked as %q in %q", tell, text)
 			}
 		}
 	}
@@ -269,7 +269,7 @@ func TestParseCustomerNamesKeysSentAsText(t *testing.T) {
 			t.Errorf("a file of %d bytes, %s: %v", len(file), want, err)
 		}
 		if strings.Contains(err.Error(), strings.TrimSpace(file)) {
-			t.Error("the key is in the error")
+			t.Error("error message contains the key")
 		}
 	}
 }

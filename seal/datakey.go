@@ -18,7 +18,7 @@ const (
 
 // ErrKeyUsed is returned on an attempt to seal a second stream with a data key, which would reuse
 // nonces.
-var ErrSpent = errors.New("seal: this data key has sealed its stream, or was opened and may not seal; make a new one")
+var ErrSpent = errors.New("seal: data key is already used or is decrypt-only; create a new key")
 
 // DataKey encrypts one stream of chunks: a part, or an object uploaded in a single request. A key
 // from NewDataKey can seal only its own stream, and only once. A key from OpenDataKey cannot seal
@@ -59,10 +59,10 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*
 		return nil, err
 	}
 	if len(wrapped) > 0 && wrapped[0] != FormatVersion {
-		return nil, fmt.Errorf("%w: data key %d", ErrFormat, wrapped[0])
+		return nil, fmt.Errorf("%w: data key version %d", ErrFormat, wrapped[0])
 	}
 	if len(wrapped) != wrappedDataSize {
-		return nil, kind.New(kind.Damaged, "seal: wrapped data key of %d bytes", len(wrapped))
+		return nil, kind.New(kind.Damaged, "seal: wrapped data key has invalid length %d", len(wrapped))
 	}
 	wrapper, err := subkey(object, info(domainDataWrap))
 	if err != nil {
@@ -70,7 +70,7 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, stream [16]byte) (*
 	}
 	key, err := wrapper.Open(nil, wrapped[1:1+nonceSize], wrapped[1+nonceSize:], dataKeyAAD(part, stream))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: the wrapped data key of part %d is damaged or belongs elsewhere", part)
+		return nil, kind.New(kind.Damaged, "seal: wrapped data key of part %d is corrupt or belongs to another part", part)
 	}
 	return newDataKey(key, stream), nil
 }

@@ -83,7 +83,7 @@ func TestDataKeySealsOneStreamOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := read(opened, stream); !errors.Is(err, seal.ErrSpent) {
-		t.Errorf("an opened key seals: %v", err)
+		t.Errorf("sealing with an opened key: %v", err)
 	}
 	d, won := make1(), atomic.Int32{}
 	var wait sync.WaitGroup
@@ -96,7 +96,7 @@ func TestDataKeySealsOneStreamOnce(t *testing.T) {
 	}
 	wait.Wait()
 	if won.Load() != 1 {
-		t.Errorf("%d of eight concurrent sealers got through", won.Load())
+		t.Errorf("%d of 8 concurrent seals succeeded, want 1", won.Load())
 	}
 }
 
@@ -133,7 +133,7 @@ func assertNoPad(t *testing.T, name string, plain, text [2][]byte) {
 		}
 	}
 	if same > len(plain[0])/16 {
-		t.Errorf("%s: %d of %d bytes under one key stream", name, same, len(plain[0]))
+		t.Errorf("%s: %d of %d bytes share a keystream", name, same, len(plain[0]))
 	}
 }
 
@@ -170,7 +170,7 @@ func TestSmallOpensUnderItsKeyAndLabelOnly(t *testing.T) {
 			}
 		}
 		if _, err := k.SealSmall("crc", make([]byte, seal.MaxSmall+1), newDice("r")); err == nil {
-			t.Error("too long a value was sealed")
+			t.Error("oversized value was sealed")
 		}
 		if _, err := k.OpenSmall("crc", append([]byte{2}, make([]byte, 40)...)); !errors.Is(err, seal.ErrFormat) {
 			t.Errorf("format 2: %v", err)

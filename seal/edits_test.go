@@ -30,14 +30,14 @@ func wantPrefix(t *testing.T, s sealed, edited []byte, good int, what string) {
 			t.Fatalf("%s: %v", what, err)
 		}
 		if want := s.plain[:min(len(s.plain), good*chunk)]; !bytes.Equal(got, want) {
-			t.Fatalf("%s: %d bytes left, want the %d of %d good chunks", what, len(got), len(want), good)
+			t.Fatalf("%s: wrote %d bytes, want %d from %d intact chunks", what, len(got), len(want), good)
 		}
 	}
 	if _, err := indStream(seal.BytesOf(s.key), edited, string(s.stream[:]), int(size)); err == nil {
-		t.Fatalf("%s: the independent reader takes it", what)
+		t.Fatalf("%s: the independent reader accepted it", what)
 	}
 	if got, err := seal.OpenBytes(s.key, s.stream, edited); err == nil || got != nil {
-		t.Fatalf("%s: OpenBytes takes it", what)
+		t.Fatalf("%s: OpenBytes accepted it", what)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestStreamOfAnotherSizeNeverOpens(t *testing.T) {
 			got, err := open(s.key, s.stream, text, int64(claim), 0, int64(claim), full)
 			wantKind(t, err, kind.Damaged)
 			if !bytes.HasPrefix(s.plain, got) || len(got)%chunk != 0 {
-				t.Errorf("size %d as %d: %d bytes left", size, claim, len(got))
+				t.Errorf("size %d opened as %d: wrote %d bytes", size, claim, len(got))
 			}
 		}
 	}
@@ -176,7 +176,7 @@ func TestFailedChunkIsClearedInPlace(t *testing.T) {
 	o := seal.NewOpener(s.key, s.stream, 2*chunk, 0, 2*chunk, writerFunc(func(b []byte) (int, error) { return len(b), nil }))
 	wantKind(t, o.Write(bad), kind.Damaged)
 	if !bytes.Equal(bad[full:full+chunk], make([]byte, chunk)) {
-		t.Error("the buffer holds what was not authentic")
+		t.Error("buffer still holds unauthenticated data")
 	}
 	wantKind(t, o.Close(), kind.Damaged)
 }
@@ -192,6 +192,6 @@ func TestOpenerStaysShutAfterAnError(t *testing.T) {
 	wantKind(t, o.Write(bytes.Clone(s.text)), kind.Damaged)
 	wantKind(t, o.Close(), kind.Damaged)
 	if out.Len() != 0 {
-		t.Errorf("%d bytes left", out.Len())
+		t.Errorf("wrote %d bytes, want 0", out.Len())
 	}
 }

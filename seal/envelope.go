@@ -101,10 +101,10 @@ func (k *ObjectKey) Wrap(c *CustomerKey, b Binding, rand io.Reader) (Envelope, e
 // was modified, it returns kind.Damaged.
 func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	if e.Version != EnvelopeVersion {
-		return nil, fmt.Errorf("%w: envelope %d", ErrFormat, e.Version)
+		return nil, fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
 	}
 	if len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize {
-		return nil, kind.New(kind.Damaged, "seal: envelope with fields of %d, %d and %d bytes",
+		return nil, kind.New(kind.Damaged, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
 	}
 	aead, commitment, err := c.derive(e.Salt, b)
@@ -116,7 +116,7 @@ func Unwrap(e Envelope, c *CustomerKey, b Binding) (*ObjectKey, error) {
 	}
 	object, err := aead.Open(nil, e.WrappedKey[:nonceSize], e.WrappedKey[nonceSize:], []byte(domainCustomer))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: the wrapped object key is damaged")
+		return nil, kind.New(kind.Damaged, "seal: wrapped object key is corrupt")
 	}
 	return &ObjectKey{hide(object)}, nil
 }
@@ -130,7 +130,7 @@ func (c *CustomerKey) derive(salt []byte, b Binding) (cipher.AEAD, []byte, error
 	}
 	okm, err := hkdf.Key(sha256.New, s.b[:], salt, b.info(domainCustomer), KeySize+commitmentSize)
 	if err != nil {
-		return nil, nil, fmt.Errorf("seal: derive: %w", err)
+		return nil, nil, fmt.Errorf("seal: derive key: %w", err)
 	}
 	aead, err := newGCM(okm[:KeySize])
 	clear(okm[:KeySize])

@@ -41,7 +41,7 @@ func FuzzOpener(f *testing.F) {
 			t.Fatalf("range %d+%d, unchanged %v: %d bytes, %v", off, n, same, len(got), err)
 		}
 		if !same && len(got) > 0 && (int(off)+len(got))%chunk != 0 {
-			t.Fatalf("part of a chunk left: %d bytes from %d", len(got), off)
+			t.Fatalf("wrote a partial chunk: %d bytes from offset %d", len(got), off)
 		}
 	})
 }
@@ -125,7 +125,7 @@ func FuzzParseCustomer(f *testing.F) {
 			return
 		}
 		if c.MD5() != sum || base64.StdEncoding.EncodeToString(seal.BytesOf(c)) != key {
-			t.Fatal("accepted another key or sum")
+			t.Fatal("accepted key does not match the input key or MD5")
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"errors"
 )
 
-var errIndependent = errors.New("independent: does not open")
+var errIndependent = errors.New("independent reader: decryption failed")
 
 func indHMAC(key, data []byte) []byte {
 	m := hmac.New(sha256.New, key)

@@ -19,7 +19,7 @@ const KeySize = 32
 const Redacted = "REDACTED"
 
 // ErrZeroed is returned by operations on a key that has been zeroed or was never set.
-var ErrZeroed = errors.New("seal: the key is gone: it was zeroed or never set")
+var ErrZeroed = errors.New("seal: key is zeroed or uninitialized")
 
 // keyMaterial holds the bytes and state of one key. Always pass it by pointer, because stack traces
 // print arguments.
@@ -97,7 +97,7 @@ func info(domain string, fields ...[]byte) string {
 func expand(key []byte, in string, n int) ([]byte, error) {
 	out, err := hkdf.Expand(sha256.New, key, in, n)
 	if err != nil {
-		return nil, fmt.Errorf("seal: derive: %w", err)
+		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}
 	return out, nil
 }
@@ -113,7 +113,7 @@ func hedged(key []byte, in string, n int, rand io.Reader) ([]byte, error) {
 	defer clear(draw[:])
 	out, err := hkdf.Key(sha256.New, key, draw[:], in, n)
 	if err != nil {
-		return nil, fmt.Errorf("seal: derive: %w", err)
+		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}
 	return out, nil
 }

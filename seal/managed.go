@@ -71,7 +71,7 @@ func NewKMSKey(b []byte) (*KMSKey, error) {
 	if len(b) != KeySize {
 		n := len(b)
 		clear(b)
-		return nil, kind.New(kind.Damaged, "seal: a key of %d bytes from the KMS", n)
+		return nil, kind.New(kind.Damaged, "seal: KMS key has invalid length %d", n)
 	}
 	return &KMSKey{hide(b)}, nil
 }
@@ -85,7 +85,7 @@ func (k *KMSKey) Derive(salt []byte, n int, domain string, fields ...[]byte) ([]
 	}
 	okm, err := hkdf.Key(sha256.New, key, salt, info(domain, fields...), n)
 	if err != nil {
-		return nil, fmt.Errorf("seal: derive: %w", err)
+		return nil, fmt.Errorf("seal: derive key: %w", err)
 	}
 	return okm, nil
 }
@@ -173,13 +173,13 @@ func (k *ObjectKey) WrapManaged(w *KMSKey, r KeyRef, b Binding, rand io.Reader) 
 // is no wrong-key error, because the client does not supply the key.
 func UnwrapManaged(m Managed, w *KMSKey, b Binding) (*ObjectKey, error) {
 	if m.Version != ManagedVersion {
-		return nil, fmt.Errorf("%w: managed envelope %d", ErrFormat, m.Version)
+		return nil, fmt.Errorf("%w: managed envelope version %d", ErrFormat, m.Version)
 	}
 	if err := m.check(); err != nil {
 		return nil, err
 	}
 	if len(m.Salt) != saltSize || len(m.WrappedKey) != wrappedSize || len(m.Commitment) != commitmentSize {
-		return nil, kind.New(kind.Damaged, "seal: managed envelope with fields of %d, %d and %d bytes",
+		return nil, kind.New(kind.Damaged, "seal: managed envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(m.Salt), len(m.WrappedKey), len(m.Commitment))
 	}
 	aead, commitment, err := m.derive(w, m.Salt, b)
@@ -187,11 +187,11 @@ func UnwrapManaged(m Managed, w *KMSKey, b Binding) (*ObjectKey, error) {
 		return nil, err
 	}
 	if subtle.ConstantTimeCompare(commitment, m.Commitment) != 1 {
-		return nil, kind.New(kind.Damaged, "seal: the managed envelope was altered or belongs elsewhere")
+		return nil, kind.New(kind.Damaged, "seal: managed envelope was modified or belongs to another object")
 	}
 	object, err := aead.Open(nil, m.WrappedKey[:nonceSize], m.WrappedKey[nonceSize:], []byte(m.Method.domain()))
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: the wrapped object key is damaged")
+		return nil, kind.New(kind.Damaged, "seal: wrapped object key is corrupt")
 	}
 	return &ObjectKey{hide(object)}, nil
 }
@@ -201,7 +201,7 @@ func (r KeyRef) check() error {
 	case r.Method.domain() == "":
 		return fmt.Errorf("%w: encryption method %d", ErrFormat, r.Method)
 	case r.KeyID == "" || len(r.KeyID) > MaxKMSKeyID, len(r.Blob) == 0 || len(r.Blob) > MaxKMSBlob:
-		return kind.New(kind.Damaged, "seal: a key ID of %d and a wrapped data key of %d bytes", len(r.KeyID), len(r.Blob))
+		return kind.New(kind.Damaged, "seal: invalid KMS key reference: key ID is %d bytes, wrapped data key is %d bytes", len(r.KeyID), len(r.Blob))
 	}
 	return r.Context.check()
 }

@@ -133,7 +133,7 @@ func TestEnvelopesOfOneBucketKeyDoNotMix(t *testing.T) {
 	r.BucketKey = true
 	one, two := wrapManaged(t, objectKey(t, "1"), w, r, b, "same"), wrapManaged(t, objectKey(t, "2"), w, r, b, "same")
 	if bytes.Equal(one.Salt, two.Salt) || bytes.Equal(one.WrappedKey[:12], two.WrappedKey[:12]) {
-		t.Error("two object keys share a salt or a nonce under a source that repeats")
+		t.Error("two object keys share a salt or nonce when the random source repeats")
 	}
 	for mask := 1; mask < 7; mask++ {
 		mix := one
@@ -152,7 +152,7 @@ func TestEnvelopesOfOneBucketKeyDoNotMix(t *testing.T) {
 	}
 	moved := place("b")
 	if _, err := seal.UnwrapManaged(one, w, moved); kind.Of(err) != kind.Damaged {
-		t.Errorf("the same bucket key opens the envelope elsewhere: %v", err)
+		t.Errorf("envelope opened with a different binding: %v", err)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestManagedKeysCanBeZeroedAndFailingSourcesSealNothing(t *testing.T) {
 	}
 	w.Zero()
 	if !bytes.Equal(seal.BytesOf(w), make([]byte, 32)) {
-		t.Error("bytes still there")
+		t.Error("key bytes were not cleared")
 	}
 	for what, k := range map[string]*seal.KMSKey{"zeroed": w, "nil": nil, "empty": {}} {
 		if _, err := seal.UnwrapManaged(m, k, b); !errors.Is(err, seal.ErrZeroed) {
@@ -202,12 +202,12 @@ func TestManagedKeysCanBeZeroedAndFailingSourcesSealNothing(t *testing.T) {
 		}
 	}
 	if _, err := seal.UnwrapManaged(m, twin, b); err != nil {
-		t.Errorf("a clone went with its original: %v", err)
+		t.Errorf("clone was zeroed along with the original: %v", err)
 	}
 	for _, n := range []int{0, 31, 33} {
 		raw := roll("r", n)
 		if k, err := seal.NewKMSKey(raw); err == nil || k != nil || !bytes.Equal(raw, make([]byte, n)) {
-			t.Errorf("a key of %d bytes", n)
+			t.Errorf("key of %d bytes was accepted or not cleared", n)
 		}
 	}
 }
@@ -301,7 +301,7 @@ func TestWriterStillMakesTheManagedVectors(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%s is not what the writer makes now: %v", path, err)
+		t.Errorf("%s differs from the current writer output: %v", path, err)
 	}
 }
 

@@ -28,7 +28,7 @@ type Opener struct {
 func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *Opener {
 	o := &Opener{out: out, left: n}
 	if !validRange(off, n, size) {
-		o.err = fmt.Errorf("seal: range %d+%d of a stream of %d bytes", off, n, size)
+		o.err = fmt.Errorf("seal: invalid range %d+%d for a stream of %d bytes", off, n, size)
 		return o
 	}
 	if o.c, o.err = newChunks(k, stream, size); o.err != nil {
@@ -47,7 +47,7 @@ func NewOpener(k *DataKey, stream [16]byte, size, off, n int64, out io.Writer) *
 func (o *Opener) Write(b []byte) error {
 	for len(b) > 0 && o.err == nil {
 		if o.next >= o.end {
-			o.err = kind.New(kind.Damaged, "seal: more ciphertext than the range has")
+			o.err = kind.New(kind.Damaged, "seal: ciphertext is longer than the requested range")
 			break
 		}
 		want := o.c.plainLen(o.next) + Overhead
@@ -97,7 +97,7 @@ func (o *Opener) emit(chunk []byte) {
 // Close returns an error unless the whole range has been written.
 func (o *Opener) Close() error {
 	if o.err == nil && o.next < o.end {
-		o.err = kind.New(kind.Damaged, "seal: the ciphertext ends in or before chunk %d", o.next)
+		o.err = kind.New(kind.Damaged, "seal: ciphertext is truncated at chunk %d", o.next)
 	}
 	return o.err
 }

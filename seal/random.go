@@ -8,7 +8,7 @@ import (
 )
 
 // ErrRandom is returned by a guarded random source once it has repeated its output.
-var ErrRandom = errors.New("seal: the random source repeats itself; nothing is sealed with it any more")
+var ErrRandom = errors.New("seal: random source repeated its output; refusing to encrypt")
 
 const (
 	guardWindow  = 1024 // number of recent reads to compare against

@@ -18,7 +18,7 @@ func TestStuckRandomSourceDoesNotRepeatKeysForOtherParts(t *testing.T) {
 	seen := map[string]string{}
 	add := func(what string, bytes []byte) {
 		if was, ok := seen[string(bytes)]; ok {
-			t.Errorf("%s has the bytes of %s", what, was)
+			t.Errorf("%s equals %s", what, was)
 		}
 		seen[string(bytes)] = what
 	}
@@ -79,7 +79,7 @@ func TestStuckRandomSourceStillRewrapsUnderAnotherKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if bytes.Equal(one.WrappedKey[12:], two.WrappedKey[12:]) || bytes.Equal(one.Commitment, two.Commitment) {
-		t.Error("two customer keys gave one wrapped key")
+		t.Error("two customer keys produced the same wrapped key or commitment")
 	}
 }
 
@@ -89,21 +89,21 @@ func TestGuardStopsASourceThatRepeats(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := seal.NewObjectKey(g); !errors.Is(err, seal.ErrRandom) {
-		t.Fatalf("second draw of a stuck source: %v", err)
+		t.Fatalf("second read from a constant source: %v", err)
 	}
 	if _, err := io.ReadFull(g, make([]byte, 1)); !errors.Is(err, seal.ErrRandom) {
-		t.Fatalf("a broken source came back: %v", err)
+		t.Fatalf("read after a detected repeat: %v", err)
 	}
 	cycle := bytes.Repeat(roll("cycle", 32*seal.GuardWindow), 2)
 	g = seal.Guard(bytes.NewReader(cycle))
 	buf := make([]byte, 32)
 	for n := range seal.GuardWindow {
 		if _, err := io.ReadFull(g, buf); err != nil {
-			t.Fatalf("draw %d: %v", n, err)
+			t.Fatalf("read %d: %v", n, err)
 		}
 	}
 	if _, err := io.ReadFull(g, buf); !errors.Is(err, seal.ErrRandom) || !bytes.Equal(buf, make([]byte, 32)) {
-		t.Fatalf("a cycle of %d draws: %v", seal.GuardWindow, err)
+		t.Fatalf("cycle of %d reads: %v", seal.GuardWindow, err)
 	}
 }
 
@@ -117,6 +117,6 @@ func TestGuardLetsAGoodSourceThrough(t *testing.T) {
 		}
 	}
 	if _, err := seal.Guard(bytes.NewReader([]byte("short"))).Read(make([]byte, 32)); err == nil {
-		t.Error("a short draw passed")
+		t.Error("short read was accepted")
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrSourceTooLong is returned when a source has more bytes than its declared size.
-var ErrLongSource = errors.New("seal: the source is longer than announced")
+var ErrLongSource = errors.New("seal: source is longer than its declared size")
 
 // maxEmptyReads is the number of consecutive empty reads after which a source is considered broken.
 const maxEmptyReads = 100

@@ -55,7 +55,7 @@ func (d *DataKey) OpenSmall(label string, sealed []byte) ([]byte, error) {
 
 func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]byte, error) {
 	if len(plaintext) > MaxSmall {
-		return nil, fmt.Errorf("seal: %d bytes are too many for SealSmall (%d)", len(plaintext), MaxSmall)
+		return nil, fmt.Errorf("seal: value of %d bytes exceeds the SealSmall limit of %d", len(plaintext), MaxSmall)
 	}
 	aead, nonceKey, err := smallKeys(key, label)
 	if err != nil {
@@ -79,10 +79,10 @@ func sealSmall(key []byte, label string, plaintext []byte, rand io.Reader) ([]by
 
 func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 	if len(sealed) > 0 && sealed[0] != FormatVersion {
-		return nil, fmt.Errorf("%w: sealed value %d", ErrFormat, sealed[0])
+		return nil, fmt.Errorf("%w: sealed value version %d", ErrFormat, sealed[0])
 	}
 	if len(sealed) < 1+nonceSize+Overhead || len(sealed) > 1+nonceSize+MaxSmall+Overhead {
-		return nil, kind.New(kind.Damaged, "seal: sealed value of %d bytes", len(sealed))
+		return nil, kind.New(kind.Damaged, "seal: sealed value has invalid length %d", len(sealed))
 	}
 	aead, _, err := smallKeys(key, label)
 	if err != nil {
@@ -90,7 +90,7 @@ func openSmall(key []byte, label string, sealed []byte) ([]byte, error) {
 	}
 	plain, err := aead.Open(nil, sealed[1:1+nonceSize], sealed[1+nonceSize:], sealed[:1])
 	if err != nil {
-		return nil, kind.New(kind.Damaged, "seal: the sealed value %q is damaged", label)
+		return nil, kind.New(kind.Damaged, "seal: sealed value %q is corrupt", label)
 	}
 	return plain, nil
 }

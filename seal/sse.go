@@ -13,7 +13,7 @@ const (
 	msgIncompatible = "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
 	msgNotHere      = "x-amz-server-side-encryption header is not supported for this operation."
 	msgBucketKey    = "The value of x-amz-server-side-encryption-bucket-key-enabled is true or false"
-	msgTwice        = "A header of server-side encryption was given more than once."
+	msgTwice        = "A server-side encryption header was specified more than once."
 )
 
 // SSEHeaders holds the SSE-S3 and SSE-KMS headers of a request, or the equivalent POST form fields.

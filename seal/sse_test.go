@@ -101,6 +101,6 @@ func TestRequestWinsOverTheBucketsDefault(t *testing.T) {
 		}
 	}
 	if seal.SSES3.Header() != "AES256" || seal.SSEKMS.Header() != "aws:kms" || seal.Method(0).Header() != "" {
-		t.Error("values of the header")
+		t.Error("Method.Header returned a wrong value")
 	}
 }

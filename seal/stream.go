@@ -48,7 +48,7 @@ func PlainLen(n int64) (int64, error) {
 			return plain, nil
 		}
 	}
-	return 0, kind.New(kind.Damaged, "seal: no stream has %d bytes of ciphertext", n)
+	return 0, kind.New(kind.Damaged, "seal: invalid ciphertext length %d", n)
 }
 
 // isValidRange reports whether [off, off+n) lies within a stream of size bytes.
@@ -90,7 +90,7 @@ type chunks struct {
 // nonce) pair.
 func newChunks(k *DataKey, stream [16]byte, size int64) (*chunks, error) {
 	if size < 0 || size > MaxStream {
-		return nil, fmt.Errorf("seal: a stream of %d bytes", size)
+		return nil, fmt.Errorf("seal: invalid stream size %d", size)
 	}
 	key, err := k.bytes()
 	if err != nil {
@@ -138,7 +138,7 @@ func (c *chunks) open(n int64, p []byte) ([]byte, error) {
 	plain, err := c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])
 	if err != nil {
 		clear(p)
-		return nil, kind.New(kind.Damaged, "seal: chunk %d is not authentic", n)
+		return nil, kind.New(kind.Damaged, "seal: chunk %d failed authentication", n)
 	}
 	return plain, nil
 }

@@ -108,7 +108,7 @@ func TestLocateOfARangeOutsideTheStreamIsEmpty(t *testing.T) {
 		}
 		o := seal.NewOpener(seal.DataKeyOf(roll("d", 32), roll16("s")), roll16("s"), r[2], r[0], r[1], io.Discard)
 		if o.Write(make([]byte, full)) == nil || o.Close() == nil {
-			t.Errorf("an Opener took the range %v", r)
+			t.Errorf("Opener accepted the range %v", r)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestSealReaderGivesTheSameForReadsOfAnyLength(t *testing.T) {
 				}
 			}
 			if !bytes.Equal(got, s.text) {
-				t.Fatalf("size %d step %d: other ciphertext", size, step)
+				t.Fatalf("size %d step %d: ciphertext differs", size, step)
 			}
 			if n, err := r.Read(buf); n != 0 || err != io.EOF {
 				t.Fatalf("after the end: %d, %v", n, err)
@@ -200,7 +200,7 @@ func TestSealReaderReadsPlaintextStraightIntoTheCallersBuffer(t *testing.T) {
 	}
 	for i := range 4 {
 		if &src.into[i][0] != &buf[i*full] {
-			t.Errorf("chunk %d was read elsewhere", i)
+			t.Errorf("chunk %d was not read into the caller's buffer", i)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestSealReaderNeverEndsAStreamWhoseSourceIsWrong(t *testing.T) {
 			"fails at start": {&failing{0, broken}, broken, false},
 			"fails inside":   {&failing{size / 2, broken}, broken, size == 0},
 			"fails at end":   {&failing{size, broken}, broken, false}, // where a checksum mismatch is reported
-			"says nothing":   {&failing{size, nil}, io.ErrNoProgress, false},
+			"no progress":    {&failing{size, nil}, io.ErrNoProgress, false},
 		} {
 			if c.skip {
 				continue
@@ -310,7 +310,7 @@ func TestRangeNeedsItsOwnChunksAndNoOther(t *testing.T) {
 	got, err := open(s.key, s.stream, s.text[at:at+length], 2*chunk, chunk, chunk, full)
 	wantKind(t, err, kind.Damaged)
 	if len(got) != 0 {
-		t.Fatal("bytes of a truncated stream left")
+		t.Fatal("Opener wrote plaintext from a truncated stream")
 	}
 }
 

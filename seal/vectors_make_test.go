@@ -43,7 +43,7 @@ func TestWriterStillMakesTheVectors(t *testing.T) {
 			}
 		}
 		if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s is not what the writer makes now: %v", path, err)
+			t.Errorf("%s differs from the current writer output: %v", path, err)
 		}
 	}
 }

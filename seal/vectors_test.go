@@ -17,7 +17,7 @@ import (
 
 // The test vectors are described in testdata/README.md. `go test ./seal -update` regenerates them.
 // Any difference means that the format has changed.
-var update = flag.Bool("update", false, "write testdata anew")
+var update = flag.Bool("update", false, "regenerate the files in testdata")
 
 // hexBytes is a byte slice that is hex-encoded in JSON.
 type hexed []byte

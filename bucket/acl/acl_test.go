@@ -97,12 +97,12 @@ func TestDocuments(t *testing.T) {
 		{"type without prefix", document(grant(`<Grantee type="CanonicalUser"><ID>alt-id</ID></Grantee>`, "READ_ACP")), "Main: Alt=READ_ACP", ""},
 		{"hundred", document(strings.Repeat(full, 100)), "Main:" + strings.Repeat(" Main=FULL_CONTROL", 100), ""},
 		{"too many", document(strings.Repeat(full, 101)), "", badXML},
-		{"nobody known", document(grant(user("_foo"), "FULL_CONTROL")), "", badUser},
-		{"nobody named", document(grant(user(""), "READ")), "", badUser},
-		{"no e-mail", document(grant(email("doesnotexist@dreamhost.com.invalid"), "READ")), "", "324 The email address you provided does not match any account on record."},
-		{"no group", document(grant(group("http://acs.amazonaws.com/groups/global/Everybody"), "READ")), "", "109 Invalid group uri"},
-		{"no permission", document(grant(user("alt-id"), "DELETE")), "", badXML},
-		{"quiet permission", document(grant(user("alt-id"), "read")), "", badXML},
+		{"unknown user", document(grant(user("_foo"), "FULL_CONTROL")), "", badUser},
+		{"empty user ID", document(grant(user(""), "READ")), "", badUser},
+		{"unknown email", document(grant(email("doesnotexist@dreamhost.com.invalid"), "READ")), "", "324 The email address you provided does not match any account on record."},
+		{"unknown group", document(grant(group("http://acs.amazonaws.com/groups/global/Everybody"), "READ")), "", "109 Invalid group uri"},
+		{"unknown permission", document(grant(user("alt-id"), "DELETE")), "", badXML},
+		{"lowercase permission", document(grant(user("alt-id"), "read")), "", badXML},
 		{"no type", document(grant("<Grantee><ID>alt-id</ID></Grantee>", "READ")), "", badXML},
 		{"other type", document(grant(`<Grantee xsi:type="Root"><ID>alt-id</ID></Grantee>`, "READ")), "", badXML},
 		{"type of another element", document(`<Grant xsi:type="CanonicalUser"><Grantee><ID>alt-id</ID></Grantee><Permission>READ</Permission></Grant>`), "", badXML},
@@ -130,10 +130,10 @@ func TestDocumentsArePrinted(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if again, err := Parse(want, nil); err != nil || xmlio.Document(again) != want {
-		t.Errorf("what was stored is %+v, %v", again, err)
+		t.Errorf("parsing the stored document: got %+v, %v", again, err)
 	}
 	if _, err := Parse(document(grant(email("alt@example.com"), "READ")), nil); !kind.Is(err, kind.UnresolvableGrant) {
-		t.Error("an address without a directory")
+		t.Error("email address was accepted without a directory")
 	}
 }
 
@@ -191,7 +191,7 @@ func TestGrantHeaders(t *testing.T) {
 		{Headers{Read: "id=alt-id,"}, "", badEntry},
 		{Headers{Read: `id="alt-id`}, "", badEntry},
 		{Headers{Read: `name="Alt"`}, "", badEntry},
-		{Headers{Read: many}, "", "109 The list has more than 100 grants"},
+		{Headers{Read: many}, "", "109 An ACL cannot have more than 100 grants"},
 		{Headers{Canned: "private", Read: "id=alt-id"}, "", "110 Specifying both Canned ACLs and Header Grants is not allowed"},
 	} {
 		l, err := row.h.List(Object, main, main, people{})

@@ -54,7 +54,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 	var none *List
 	if none.Allows(main.ID, Read, false) || none.Public() || (&List{Owner: main}).Allows(main.ID, "DELETE", false) || (&List{}).Allows("", ReadACP, false) {
-		t.Error("what is not there allows")
+		t.Error("a nil ACL, empty ACL or unknown permission allowed access")
 	}
 }
 
@@ -168,7 +168,7 @@ func TestWhoOwnsANewObject(t *testing.T) {
 	}
 	l, err := Writer.NewObject(Headers{}, User{}, main, people{})
 	if err != nil || l.Owner.ID != AnonymousID || l.Allows("", Read, false) || l.Allows("", ReadACP, false) {
-		t.Errorf("written by nobody: %+v, %v", l, err)
+		t.Errorf("anonymous writer: %+v, %v", l, err)
 	}
 }
 

@@ -48,7 +48,7 @@ func (h Headers) List(target Target, owner, bucketOwner User, dir Directory) (*L
 		}
 		for entry := range strings.SplitSeq(one.header, ",") {
 			if len(l.Grants) == MaxGrants {
-				return nil, kind.New(kind.InvalidArgument, "The list has more than %d grants", MaxGrants)
+				return nil, kind.New(kind.InvalidArgument, "An ACL cannot have more than %d grants", MaxGrants)
 			}
 			g, err := parseEntry("x-amz-grant-"+one.name, entry, dir)
 			if err != nil {

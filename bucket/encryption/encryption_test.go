@@ -123,7 +123,7 @@ func TestResetKeepsABlockAlone(t *testing.T) {
 	}
 	for _, c := range []*Config{nil, {Algorithm: SSES3}, {Algorithm: SSES3, Blocked: BlockNone}} {
 		if got := c.Reset(); got != nil {
-			t.Errorf("%+v leaves %+v", c, got)
+			t.Errorf("Reset of %+v returned %+v, want nil", c, got)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func Parse(e xmlio.Element, sizes bool) (Filter, error) {
 			return fl, err
 		}
 		if len(f) == 0 || len(f) == 1 && len(f["Tag"]) < 2 {
-			return fl, xmlio.Invalid("And has fewer than two conditions; write one without And")
+			return fl, xmlio.Invalid("And must contain at least two conditions; specify a single condition without And")
 		}
 		if err := fl.add(f); err != nil {
 			return fl, err
@@ -91,7 +91,7 @@ func (fl *Filter) add(f xmlio.Fields) error {
 		case strings.HasPrefix(p.Prefix, fl.Prefix):
 			fl.Prefix = p.Prefix // the longer prefix implies the shorter one
 		case !strings.HasPrefix(fl.Prefix, p.Prefix):
-			return xmlio.Invalid("no key begins with both %.64q and %.64q", fl.Prefix, p.Prefix)
+			return xmlio.Invalid("conflicting prefixes %.64q and %.64q", fl.Prefix, p.Prefix)
 		}
 		fl.HasPrefix = true
 	}
@@ -107,7 +107,7 @@ func (fl *Filter) add(f xmlio.Fields) error {
 			return kind.New(kind.InvalidRequest, "Duplicate Tag Keys are not allowed.")
 		}
 		if len(fl.Tags) == tagging.MaxObjectTags {
-			return xmlio.Invalid("a filter has more than %d tags, which no object has", tagging.MaxObjectTags)
+			return xmlio.Invalid("a filter cannot have more than %d tags", tagging.MaxObjectTags)
 		}
 		fl.Tags = append(fl.Tags, t)
 	}
@@ -128,7 +128,7 @@ func size(f xmlio.Fields, name string, least int64, to *int64) error {
 	case n < least || n == math.MaxInt64:
 		return kind.New(kind.InvalidRequest, "'%s' must be at least %d", name, least)
 	case *to != None:
-		return xmlio.Invalid("%s is there twice", name)
+		return xmlio.Invalid("%s is specified more than once", name)
 	}
 	*to = n
 	return nil

@@ -85,7 +85,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	if _, err := parse(over, false); !kind.Is(err, kind.MalformedXML) {
-		t.Errorf("a size without sizes: %v", err)
+		t.Errorf("size condition with sizes disallowed: %v", err)
 	}
 	many := ""
 	for i := range 11 {

@@ -94,7 +94,7 @@ func TestDecisions(t *testing.T) {
 			t.Errorf("%s: %+v", row.name, d)
 		}
 		if d.Reached(d.Due) != (row.action != Nothing) || d.Reached(d.Due.Add(-1)) {
-			t.Errorf("%s is reached at another time", row.name)
+			t.Errorf("%s: wrong result at or just before the due time", row.name)
 		}
 	}
 }
@@ -109,12 +109,12 @@ func TestTrueDaysEndAtMidnight(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := after(at, 3, Day).Format(time.RFC3339Nano); got != want {
-			t.Errorf("three days after %s are %s", in, got)
+			t.Errorf("three days after %s: got %s", in, got)
 		}
 	}
 	for _, day := range []time.Duration{Day, 1 << 62, 0, -1} {
 		if got := after(start, 1<<31-1, day); got.Year() != 9999 {
-			t.Errorf("the end of time in days of %v is %v", day, got)
+			t.Errorf("overflow with day length %v: got %v, want year 9999", day, got)
 		}
 	}
 	if got := after(start, 106000, Day); got.Year() != 2317 {
@@ -133,7 +133,7 @@ func TestHeaders(t *testing.T) {
 	hidden, m := current("days1/foo"), current("days1/foo")
 	hidden.Current, m.DeleteMarker = false, true
 	if c.ExpirationHeader(hidden) != "" || c.ExpirationHeader(m) != "" {
-		t.Error("what is not current expires")
+		t.Error("got an expiration header for a noncurrent version or delete marker")
 	}
 	for key, want := range map[string]string{"days1/foo": "Tue, 24 Nov 2026 00:00:00 GMT up2", "foo": "Wed, 25 Nov 2026 00:00:00 GMT up"} {
 		if date, rule := c.AbortHeaders(key, start); date+" "+rule != want {
@@ -141,7 +141,7 @@ func TestHeaders(t *testing.T) {
 		}
 	}
 	if date, rule := parsed(t, all+on+oneDay).AbortHeaders("k", start); date+rule != "" {
-		t.Errorf("aborted by another action: %s %s", date, rule)
+		t.Errorf("got abort headers without an abort rule: %s %s", date, rule)
 	}
 }
 

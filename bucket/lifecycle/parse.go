@@ -22,7 +22,7 @@ func Parse(doc string) (*Config, error) {
 		return nil, err
 	}
 	if n := len(f["Rule"]); n > MaxRules {
-		return nil, xmlio.Invalid("there are %d rules, and %d are allowed", n, MaxRules)
+		return nil, xmlio.Invalid("found %d rules, the maximum is %d", n, MaxRules)
 	}
 	c := &Config{}
 	seen := make(map[string]bool)
@@ -90,7 +90,7 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 	r.Legacy = f.Has("Prefix")
 	switch {
 	case r.Legacy == f.Has("Filter"):
-		return xmlio.Invalid("Rule must have either Filter or the older Prefix")
+		return xmlio.Invalid("Rule must have either Filter or the legacy Prefix")
 	case r.Legacy:
 		r.Filter, err = filter.OfPrefix(f.Text("Prefix"))
 	default:
@@ -123,7 +123,7 @@ func (r *Rule) parseExpiration(e xmlio.Element) error {
 		return err
 	}
 	if len(f) != 1 {
-		return xmlio.Invalid("Expiration must have one of Days, Date and ExpiredObjectDeleteMarker")
+		return xmlio.Invalid("Expiration must have exactly one of Days, Date and ExpiredObjectDeleteMarker")
 	}
 	gone, err := f.Bool("ExpiredObjectDeleteMarker")
 	switch {
@@ -197,7 +197,7 @@ func parseDate(s string) (time.Time, error) {
 }
 
 func invalidDate(s string) error {
-	return xmlio.Invalid("Date is %.64q, want a day such as 2030-01-31", s)
+	return xmlio.Invalid("Date is %.64q, must be a date such as 2030-01-31", s)
 }
 
 // checkTransition validates a Transition element. Transitions are not supported, but a validation

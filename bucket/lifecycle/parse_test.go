@@ -88,7 +88,7 @@ func TestRefusals(t *testing.T) {
 		{"no rule", "<LifecycleConfiguration/>", badXML},
 		{"long ID", document(id(strings.Repeat("i", 256)) + all + on + oneDay), "109 ID length should not exceed allowed limit of 255"},
 		{"same ID", document(id("r")+all+on+oneDay, id("r")+all+on+abort), "109 Rule ID must be unique. Found same ID for more than one rule"},
-		{"quiet status", document(all + "<Status>enabled</Status>" + oneDay), badXML},
+		{"lowercase status", document(all + "<Status>enabled</Status>" + oneDay), badXML},
 		{"no status", document(all + oneDay), badXML},
 		{"no filter", document(on + oneDay), badXML},
 		{"prefix and filter", document("<Prefix/>" + all + on + oneDay), badXML},
@@ -107,7 +107,7 @@ func TestRefusals(t *testing.T) {
 		{"no date", document(all + on + date("20200101")), badXML},
 		{"year 0", document(all + on + date("0000-01-01")), badXML},
 		{"year 1", document(all + on + date("0001-01-01")), badXML},
-		{"beyond the years", document(all + on + date("9999-12-31T23:00:00-01:00")), badXML},
+		{"year out of range", document(all + on + date("9999-12-31T23:00:00-01:00")), badXML},
 		{"markers by tag", document(tagged + on + markers), "110 ExpiredObjectDeleteMarker cannot be specified with Tags."},
 		{"markers by size", document(sized + on + markers), "110 ExpiredObjectDeleteMarker cannot be specified with Object Size."},
 		{"abort by tag", document(tagged + on + abort), "110 AbortIncompleteMultipartUpload cannot be specified with Tags."},
@@ -120,9 +120,9 @@ func TestRefusals(t *testing.T) {
 		{"transition", document(all + on + transition("<Days>0</Days><StorageClass>GLACIER</StorageClass>")), unbuilt},
 		{"old transition", document(all + on + "<NoncurrentVersionTransition><NoncurrentDays>1</NoncurrentDays><StorageClass>GLACIER</StorageClass></NoncurrentVersionTransition>"), unbuilt},
 		{"transition at noon", document(all + on + oneDay + transition("<Date>2022-09-27T12:00:00Z</Date><StorageClass>GLACIER</StorageClass>")), midnight},
-		{"transition to nothing", document(all + on + transition("<Days>1</Days>")), badXML},
-		{"transition to elsewhere", document(all + on + transition("<Days>1</Days><StorageClass>TAPE</StorageClass>")), badXML},
-		{"transition never", document(all + on + transition("<StorageClass>GLACIER</StorageClass>")), badXML},
+		{"transition without storage class", document(all + on + transition("<Days>1</Days>")), badXML},
+		{"transition to unknown storage class", document(all + on + transition("<Days>1</Days><StorageClass>TAPE</StorageClass>")), badXML},
+		{"transition without days or date", document(all + on + transition("<StorageClass>GLACIER</StorageClass>")), badXML},
 		{"transition, then a mistake", document(all+on+transition("<Days>1</Days><StorageClass>GLACIER</StorageClass>"), all+on), "110 At least one action needs to be specified in a rule."},
 		{"unknown", document(all + on + oneDay + "<Delete/>"), badXML},
 		{"long", document(all+on+oneDay) + strings.Repeat(" ", MaxBytes), badXML},
@@ -146,11 +146,11 @@ func TestRulesWithoutIDsGetTheirOwn(t *testing.T) {
 		seen[r.ID] = true
 	}
 	if again, err := Parse(document(all+on+oneDay, all+on+oneDay, all+on+abort, id("mine")+all+on+oneDay)); err != nil || xmlio.Document(again) != xmlio.Document(c) {
-		t.Errorf("the same document got other IDs: %v", err)
+		t.Errorf("the same document produced different IDs: %v", err)
 	}
 	taken, err := Parse(document(id(c.Rules[0].ID)+all+on+abort, all+on+oneDay))
 	if err != nil || taken.Rules[0].ID == taken.Rules[1].ID {
-		t.Errorf("an ID that was there is given again: %v", err)
+		t.Errorf("a generated ID duplicates an existing ID: %v", err)
 	}
 }
 

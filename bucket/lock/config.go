@@ -33,7 +33,7 @@ func (m Mode) known() bool { return m == Governance || m == Compliance }
 // parseMode parses the required Mode element.
 func parseMode(f xmlio.Fields) (Mode, error) {
 	if !f.Has("Mode") {
-		return NoMode, xmlio.Invalid("there is no Mode")
+		return NoMode, xmlio.Invalid("Mode is required")
 	}
 	m, err := f.OneOf("Mode", string(Governance), string(Compliance))
 	return Mode(m), err

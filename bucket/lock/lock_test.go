@@ -181,7 +181,7 @@ func TestHeaders(t *testing.T) {
 
 func TestBuckets(t *testing.T) {
 	if CheckBucket(true) != nil || failure(CheckBucket(false)) != "110 Bucket is missing Object Lock Configuration" {
-		t.Error("a bucket without object lock")
+		t.Error("CheckBucket returned the wrong result")
 	}
 	for v, ok := range map[versioning.State]bool{versioning.Enabled: true, versioning.Suspended: false, versioning.Unset: false} {
 		if err := CheckEnable(v); (err == nil) != ok || !ok && !kind.Is(err, kind.InvalidBucketState) {

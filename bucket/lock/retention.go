@@ -32,7 +32,7 @@ func ParseRetention(doc string, now time.Time) (Retention, error) {
 	}
 	until, ok := parseTime(f.Word("RetainUntilDate"))
 	if !ok {
-		return Retention{}, xmlio.Invalid("RetainUntilDate is %.64q, want a time such as 2030-01-31T00:00:00Z", f.Word("RetainUntilDate"))
+		return Retention{}, xmlio.Invalid("RetainUntilDate is %.64q, must be a timestamp such as 2030-01-31T00:00:00Z", f.Word("RetainUntilDate"))
 	}
 	r := Retention{Mode: mode, Until: until}
 	return r, r.inFuture(now, "RetainUntilDate")

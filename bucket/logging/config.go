@@ -58,9 +58,9 @@ func Parse(doc string) (*Config, error) {
 	c := &Config{Bucket: f.Word("TargetBucket"), Prefix: f.Text("TargetPrefix")}
 	switch {
 	case c.Bucket == "":
-		return nil, xmlio.Invalid("TargetBucket is empty")
+		return nil, xmlio.Invalid("TargetBucket must not be empty")
 	case len(c.Prefix) > MaxPrefix:
-		return nil, kind.New(kind.InvalidArgument, "TargetPrefix has %d bytes; it can have %d", len(c.Prefix), MaxPrefix)
+		return nil, kind.New(kind.InvalidArgument, "TargetPrefix is %d bytes long; the maximum is %d", len(c.Prefix), MaxPrefix)
 	}
 	if f.Has("TargetGrants") {
 		if c.Grants, err = parseGrants(f["TargetGrants"][0]); err != nil {
@@ -79,7 +79,7 @@ func parseGrants(e xmlio.Element) (grants []acl.Grant, err error) {
 		return nil, err
 	}
 	if len(f["Grant"]) > maxGrants {
-		return nil, xmlio.Invalid("TargetGrants has %d grants; it can have %d", len(f["Grant"]), maxGrants)
+		return nil, xmlio.Invalid("TargetGrants has %d grants; the maximum is %d", len(f["Grant"]), maxGrants)
 	}
 	for _, one := range f["Grant"] {
 		g, err := acl.ParseGrant(one, nil)
@@ -87,7 +87,7 @@ func parseGrants(e xmlio.Element) (grants []acl.Grant, err error) {
 			return nil, err
 		}
 		if !slices.Contains([]acl.Permission{acl.FullControl, acl.Read, acl.Write}, g.Permission) {
-			return nil, xmlio.Invalid("Permission is %q, want FULL_CONTROL, READ or WRITE", g.Permission)
+			return nil, xmlio.Invalid("Permission is %q, must be FULL_CONTROL, READ or WRITE", g.Permission)
 		}
 		grants = append(grants, g)
 	}

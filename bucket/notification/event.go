@@ -37,12 +37,12 @@ var known = []string{
 
 // unsupportedEvents maps the name prefixes of AWS events that Holdfast never emits to the reason.
 var meaningless = map[string]string{
-	"ReducedRedundancyLostObject": "no storage class here loses objects",
-	"ObjectRestore:":              "there is no archive to restore from",
-	"LifecycleTransition":         "objects stay in their storage class",
-	"IntelligentTiering":          "objects stay in their storage class",
-	"Replication:":                "replication has no time limit",
-	"ObjectAnnotation:":           "objects have no annotations",
+	"ReducedRedundancyLostObject": "no storage class has reduced redundancy",
+	"ObjectRestore:":              "there are no archive storage classes",
+	"LifecycleTransition":         "objects never change storage class",
+	"IntelligentTiering":          "objects never change storage class",
+	"Replication:":                "replication has no time threshold",
+	"ObjectAnnotation:":           "object annotations are not supported",
 }
 
 // parseWildcard returns the event name prefix that a pattern such as "ObjectCreated:*" matches. ok

@@ -67,7 +67,7 @@ func TestMatchFollowsEventsAndFilters(t *testing.T) {
 		}
 	}
 	if (*Config)(nil).Match(ObjectCreatedPut, "a") != nil {
-		t.Error("a bucket without rules has a match")
+		t.Error("nil Config matched an event")
 	}
 }
 
@@ -148,7 +148,7 @@ func FuzzConfig(f *testing.F) {
 			for i := range c.Rules {
 				one := Config{Rules: c.Rules[i : i+1]}
 				if r := one.Match(event, key); r != nil && r != first {
-					t.Fatalf("%s of %q belongs to %q and %q", event, key, first.ID, r.ID)
+					t.Fatalf("%s for key %q matches both %q and %q", event, key, first.ID, r.ID)
 				}
 			}
 		}

@@ -36,7 +36,7 @@ func Parse(doc string) (*Config, error) {
 		return nil, err
 	}
 	if f.Has("EventBridgeConfiguration") {
-		return nil, kind.New(kind.Unbuilt, "EventBridgeConfiguration is not available: there is no Amazon EventBridge here. Name a target in a QueueConfiguration instead.")
+		return nil, kind.New(kind.Unbuilt, "EventBridgeConfiguration is not supported. Specify a target in a QueueConfiguration instead.")
 	}
 	c := &Config{}
 	for k := Topic; k <= Function; k++ {
@@ -87,7 +87,7 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 		name := e.Word()
 		if len(expand(name)) == 0 {
 			if why := whyNever(name); why != "" {
-				return r, kind.New(kind.Unbuilt, "The event %s never happens here: %s.", name, why)
+				return r, kind.New(kind.Unbuilt, "The event %s is not supported: %s.", name, why)
 			}
 			return r, about("Event", name, "%s", msgEvent)
 		}

@@ -62,7 +62,7 @@ func (c *Config) validate() error {
 		r := &c.Rules[i]
 		switch {
 		case r.Legacy != c.Rules[0].Legacy:
-			return badRequest("All rules in the replication configuration must be of one version: with Filter and Priority, or with Prefix alone.")
+			return badRequest("All rules in the replication configuration must use the same schema version: either Filter and Priority, or Prefix only.")
 		case r.ID != "" && ids[r.ID]:
 			return kind.New(kind.InvalidArgument, "Rule Id must be unique. Found same Id for more than one rule")
 		case !r.Legacy && priorities[r.Priority]:
@@ -149,13 +149,13 @@ func (r *Rule) parseFilter(f xmlio.Fields) (err error) {
 		return err
 	}
 	if f.Has("Prefix") {
-		return xmlio.Invalid("Rule has both Filter and the older Prefix")
+		return xmlio.Invalid("Rule cannot have both Filter and the legacy Prefix")
 	}
 	if r.Filter, err = filter.Parse(f["Filter"][0], false); err != nil {
 		return err
 	}
 	if r.Priority, err = f.Int("Priority"); err == nil && (r.Priority < 0 || r.Priority > math.MaxInt32) {
-		err = xmlio.Invalid("Priority is %d, want a number from 0 to %d", r.Priority, math.MaxInt32)
+		err = xmlio.Invalid("Priority is %d, must be between 0 and %d", r.Priority, math.MaxInt32)
 	}
 	return err
 }

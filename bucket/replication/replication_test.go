@@ -90,15 +90,15 @@ func TestRefusals(t *testing.T) {
 		{"same priority", document(ok, rule("b", 1, "<Filter/>", dest+markers)), "110 Found duplicate priority 1 in the replication configuration. Priority must be unique."},
 		{"no priority", document("<Filter/>" + on + dest + markers), "110 Priority must be specified" + version},
 		{"negative priority", document(rule("a", -1, "<Filter/>", dest+markers)), badXML},
-		{"no word on markers", document(rule("a", 1, "<Filter/>", dest)), "110 DeleteMarkerReplication must be specified" + version},
+		{"no DeleteMarkerReplication", document(rule("a", 1, "<Filter/>", dest)), "110 DeleteMarkerReplication must be specified" + version},
 		{"markers by tag", document(rule("a", 1, tagged, dest+strings.Replace(markers, "Disabled", "Enabled", 1))),
 			"110 Delete marker replication is not supported if any Tag filter is specified. Please refer to S3 Developer Guide for more information."},
 		{"prefix and filter", document(rule("a", 1, "<Prefix/><Filter/>", dest+markers)), badXML},
 		{"size", document(rule("a", 1, "<Filter><ObjectSizeLessThan>5</ObjectSizeLessThan></Filter>", dest+markers)), badXML},
 		{"old with priority", document(rule("a", 1, "<Prefix/>", dest)), "110 Priority and DeleteMarkerReplication cannot be specified" + version},
-		{"old and new", document(ok, "<Prefix/>"+on+dest), "110 All rules in the replication configuration must be of one version: with Filter and Priority, or with Prefix alone."},
+		{"old and new", document(ok, "<Prefix/>"+on+dest), "110 All rules in the replication configuration must use the same schema version: either Filter and Priority, or Prefix only."},
 		{"old, overlapping", document("<Prefix>ab</Prefix>"+on+dest, "<Prefix>c</Prefix>"+on+dest, "<Prefix>a</Prefix>"+on+dest), "110 Found overlapping prefixes 'a' and 'ab'"},
-		{"old, elsewhere", document("<Prefix>a</Prefix>"+on+dest, "<Prefix>b</Prefix>"+on+strings.Replace(dest, "copies", "others", 1)), "110 The destination bucket must be same for all rules"},
+		{"old, different destinations", document("<Prefix>a</Prefix>"+on+dest, "<Prefix>b</Prefix>"+on+strings.Replace(dest, "copies", "others", 1)), "110 The destination bucket must be same for all rules"},
 		{"bad status", document(strings.Replace(ok, "Enabled", "enabled", 1)), badXML},
 		{"no status", document("<Prefix/>" + dest), badXML},
 		{"no destination", document(rule("a", 1, "<Filter/>", markers)), badXML},
@@ -159,7 +159,7 @@ func TestRulesOfMinIOClients(t *testing.T) {
 		t.Errorf("%s", xmlio.Document(c))
 	}
 	if _, err := Parse(strings.Replace(sent(unset), markers, "<DeleteMarkerReplication>"+unset+"</DeleteMarkerReplication>", 1)); failure(err) != "110 DeleteMarkerReplication must be specified"+version {
-		t.Errorf("no word on delete markers: %v", err)
+		t.Errorf("empty DeleteMarkerReplication status: %v", err)
 	}
 }
 

@@ -67,7 +67,7 @@ func TestDocumentsOfObjects(t *testing.T) {
 		{"control", document("k=a&#10;b"), "", badValue},
 		{"same key", document("a=1", "a=2"), "", "304 Cannot provide multiple Tags with the same key"},
 		{"system", document("aws:x=1"), "", "304 Your TagKey cannot be prefixed with aws:"},
-		{"system, loud", document("AWS:x=1"), "", "304 Your TagKey cannot be prefixed with aws:"},
+		{"system, uppercase", document("AWS:x=1"), "", "304 Your TagKey cannot be prefixed with aws:"},
 		{"aws alone", document("aws=1"), "aws=1", ""},
 		{"no set", "<Tagging/>", "", ""},
 		{"two sets", "<Tagging><TagSet/><TagSet/></Tagging>", "", badXML},

@@ -53,7 +53,7 @@ func (b *Builtin) List(ctx context.Context) ([]Info, error) {
 // kind.InvalidArgument if the name is invalid or MaxKeys has been reached.
 func (b *Builtin) Create(ctx context.Context, name string) error {
 	if !ValidName(name) {
-		return kind.New(kind.InvalidArgument, "kms: %q cannot name a master key: letters, digits, and between them . / - _", name)
+		return kind.New(kind.InvalidArgument, "kms: invalid master key name %q: use letters and digits, optionally separated by . / - or _", name)
 	}
 	if err := b.load(ctx, b.cfg.Now()); err != nil {
 		return err
@@ -63,9 +63,9 @@ func (b *Builtin) Create(ctx context.Context, name string) error {
 	b.mu.RUnlock()
 	switch {
 	case there:
-		return kind.New(kind.Conflict, "kms: master key %q is there already", name)
+		return kind.New(kind.Conflict, "kms: master key %q already exists", name)
 	case full:
-		return kind.New(kind.InvalidArgument, "kms: there are %d master keys, and no more can be", MaxKeys)
+		return kind.New(kind.InvalidArgument, "kms: the limit of %d master keys has been reached", MaxKeys)
 	}
 	now := b.cfg.Now()
 	r := record{name: name, state: stateEnabled, created: now}
@@ -83,7 +83,7 @@ func (b *Builtin) Rotate(ctx context.Context, name string) error {
 // Disable prevents use of a master key until Enable is called. The SSE-S3 key cannot be disabled.
 func (b *Builtin) Disable(ctx context.Context, name string) error {
 	if name == KeyS3 {
-		return kind.New(kind.InvalidArgument, "kms: the key of SSE-S3 cannot be disabled")
+		return kind.New(kind.InvalidArgument, "kms: the SSE-S3 key cannot be disabled")
 	}
 	return b.change(ctx, name, func(r *record) error { r.state = stateDisabled; return nil })
 }
@@ -140,7 +140,7 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 		number = r.versions[n-1].number + 1
 	}
 	if len(r.versions) >= MaxVersions || number == 0 {
-		return kind.New(kind.InvalidArgument, "kms: master key %q has %d versions, and no more can be", r.name, len(r.versions))
+		return kind.New(kind.InvalidArgument, "kms: master key %q has reached the limit of %d versions", r.name, len(r.versions))
 	}
 	key := make([]byte, seal.KeySize)
 	defer clear(key)
@@ -154,7 +154,7 @@ func (b *Builtin) addVersion(r *record, now time.Time) error {
 		return err
 	}
 	if len(wrapped) != wrappedSize {
-		return errors.New("kms: a wrapped key has another length")
+		return errors.New("kms: wrapped key has an unexpected length")
 	}
 	r.versions = append(r.versions, wrappedVersion{number: number, created: now, wrapped: [wrappedSize]byte(wrapped)})
 	return nil

@@ -61,7 +61,7 @@ type bucketEntry struct {
 // NewBucketKeyCache returns an empty cache.
 func NewBucketKeys(cfg BucketConfig) (*BucketKeys, error) {
 	if cfg.Now == nil {
-		return nil, errors.New("kms: bucket keys need a clock")
+		return nil, errors.New("kms: BucketConfig.Now is required")
 	}
 	if cfg.MaxAge <= 0 {
 		cfg.MaxAge = defaultBucketAge

@@ -88,7 +88,7 @@ func TestOneBucketKeyServesManyObjectsForABoundedTimeAndNumber(t *testing.T) {
 		t.Errorf("two buckets share a key: %v", err)
 	}
 	if _, err := b.ForRead(t.Context(), k, "one", first.Blob, nil); kms.CodeOf(err) != kms.Internal {
-		t.Errorf("the cache was asked with another context: %v", err)
+		t.Errorf("read with a different context: %v", err)
 	}
 }
 
@@ -125,9 +125,9 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 		leaves        bool  // the first caller is canceled
 		calls, errors int64
 	}{
-		{"the KMS answers", nil, false, 1, 0},
+		{"KMS succeeds", nil, false, 1, 0},
 		{"the KMS is down", down, false, 1, 51},
-		{"who asked has left, the next one tries", context.Canceled, true, 2, 1},
+		{"first caller is canceled and the next one retries", context.Canceled, true, 2, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, k, _ := buckets(t, kms.BucketConfig{})
@@ -158,7 +158,7 @@ func TestWhoAsksAtOnceSharesOneCallAndItsAnswer(t *testing.T) {
 			gone, cancel := context.WithCancel(t.Context())
 			cancel()
 			if _, err := b.ForWrite(gone, k, "one", contextA); !errors.Is(err, context.Canceled) {
-				t.Errorf("a caller that went away: %v", err)
+				t.Errorf("canceled caller: %v", err)
 			}
 			synctest.Wait()
 			if try.leaves {
@@ -194,11 +194,11 @@ func TestBucketKeysKeptAreBounded(t *testing.T) {
 		ask(n)
 	}
 	if n := k.made.Load(); n != 100 {
-		t.Errorf("%d calls after those of the last eight", n)
+		t.Errorf("%d calls after requesting the most recent keys, want 100", n)
 	}
 	ask(92)
 	if n := k.made.Load(); n != 101 {
-		t.Errorf("%d calls: more than eight are kept", n)
+		t.Errorf("%d calls, want 101: more than eight keys are cached", n)
 	}
 }
 

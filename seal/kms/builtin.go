@@ -50,7 +50,7 @@ const (
 
 func (c *Config) validate() error {
 	if c.Secret.IsZero() || c.Store == nil || c.Rand == nil || c.Now == nil {
-		return errors.New("kms: the built-in KMS needs the cluster's secret, a store, a random source and a clock")
+		return errors.New("kms: the built-in KMS requires a cluster secret, a store, a random source and a clock")
 	}
 	if c.MaxAge <= 0 {
 		c.MaxAge = defaultMaxAge
@@ -131,7 +131,7 @@ func (b *Builtin) generate(keyID string, c seal.Context) (DataKey, error) {
 func (b *Builtin) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	version, wrapped, err := splitBlob(blob)
 	if err != nil {
-		return nil, undecryptable(keyID, "it is no blob of the built-in KMS")
+		return nil, undecryptable(keyID, "blob is not in the built-in KMS format")
 	}
 	if err := b.fresh(ctx, keyID); err != nil {
 		return nil, err
@@ -156,11 +156,11 @@ func (b *Builtin) open(keyID string, version uint32, wrapped []byte, c seal.Cont
 	}
 	master := m.opened[version]
 	if master == nil {
-		return nil, undecryptable(keyID, fmt.Sprintf("there is no version %d", version))
+		return nil, undecryptable(keyID, fmt.Sprintf("version %d does not exist", version))
 	}
 	k, err := wrapping{domainDataKey, keyID, version, c.Canonical()}.unwrap(master, wrapped)
 	if err != nil {
-		return nil, undecryptable(keyID, "altered, or another context")
+		return nil, undecryptable(keyID, "blob was modified or the encryption context differs")
 	}
 	return k, nil
 }
@@ -279,7 +279,7 @@ func (b *Builtin) openRecord(raw []byte) *master {
 	for _, v := range m.dec.versions {
 		k, err := wrapping{domain: domainMaster, name: m.dec.name, version: v.number}.unwrap(b.wrapper, v.wrapped[:])
 		if err != nil {
-			m.damaged = fmt.Errorf("master key %q version %d: %w (another cluster secret?)", m.dec.name, v.number, err)
+			m.damaged = fmt.Errorf("master key %q version %d: %w (wrong cluster secret?)", m.dec.name, v.number, err)
 			return m
 		}
 		m.opened[v.number] = k

@@ -58,7 +58,7 @@ func TestDataKeyOpensUnderItsMasterKeyAndContextOnly(t *testing.T) {
 		wantCode(t, err, kms.Internal)
 	}
 	if e := generate(t, k, "one", contextA); same(t, e.Key, d.Key) || bytes.Equal(e.Blob, d.Blob) {
-		t.Error("two data keys are one")
+		t.Error("two data keys are equal")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestServersOwnKeysAreMadeWhenNeededAndOnce(t *testing.T) {
 	_, err := nodes[0].GenerateDataKey(t.Context(), "other", contextA)
 	wantCode(t, err, kms.NotFound)
 	if _, err := nodes[0].Decrypt(t.Context(), "nobody", blobs[0].Blob, nil); kms.CodeOf(err) != kms.NotFound || len(store.records) != 2 {
-		t.Errorf("Decrypt made a key: %v", err)
+		t.Errorf("Decrypt created a key: %v", err)
 	}
 }
 
@@ -166,11 +166,11 @@ func TestChangesAtOnceAreAllKept(t *testing.T) {
 		t.Fatalf("%+v, %v", list, err)
 	}
 	if err := k.Create(t.Context(), "one"); !kind.Is(err, kind.Conflict) {
-		t.Errorf("made twice: %v", err)
+		t.Errorf("duplicate Create: %v", err)
 	}
 	store.before = func() { ok(t, other.Create(t.Context(), "two")) }
 	if err := k.Create(t.Context(), "two"); !kind.Is(err, kind.Conflict) {
-		t.Errorf("made at once: %v", err)
+		t.Errorf("concurrent Create: %v", err)
 	}
 	for _, change := range []func(context.Context, string) error{k.Rotate, k.Enable, k.Disable} {
 		wantCode(t, change(t.Context(), "nobody"), kms.NotFound)
@@ -241,7 +241,7 @@ func TestDamagedRecordStopsItsOwnKeyOnly(t *testing.T) {
 	_, err := node(t, store, c, "x").GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
 	if err := node(t, store, c, "x").Rotate(t.Context(), "one"); kms.CodeOf(err) != kms.InvalidState {
-		t.Errorf("a damaged record was changed: %v", err)
+		t.Errorf("Rotate on a corrupt record: %v", err)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestRecordHasOneEncoding(t *testing.T) {
 			f := bytes.Clone(good)
 			f[n] ^= x
 			if again, err := kms.Reencode(f); err == nil && !bytes.Equal(again, f) {
-				t.Errorf("byte %d: another encoding", n)
+				t.Errorf("byte %d: non-canonical encoding was accepted", n)
 			}
 		}
 	}
@@ -267,7 +267,7 @@ func TestRecordHasOneEncoding(t *testing.T) {
 	more := append(bytes.Clone(good), last...)
 	more[len(good)+3]++
 	if _, err := kms.Reencode(more); err == nil {
-		t.Error("more versions than the count says")
+		t.Error("record with more versions than its count was accepted")
 	}
 }
 
@@ -278,7 +278,7 @@ func TestAnotherClusterSecretOpensNothing(t *testing.T) {
 	ok(t, err)
 	_, err = k.GenerateDataKey(t.Context(), "one", contextA)
 	wantCode(t, err, kms.InvalidState)
-	if !strings.Contains(err.Error(), "another cluster secret?") {
+	if !strings.Contains(err.Error(), "wrong cluster secret?") {
 		t.Error(err)
 	}
 }
@@ -291,7 +291,7 @@ func TestStoreThatDoesNotAnswerStopsTheKMSAfterAWhile(t *testing.T) {
 	store.breaks(errors.New("no quorum"))
 	c.pass(4 * time.Minute)
 	if _, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil {
-		t.Fatalf("soon after: %v", err)
+		t.Fatalf("within MaxStale: %v", err)
 	}
 	c.pass(2 * time.Minute)
 	_, err := k.Decrypt(t.Context(), "one", d.Blob, contextA)
@@ -303,7 +303,7 @@ func TestStoreThatDoesNotAnswerStopsTheKMSAfterAWhile(t *testing.T) {
 	wantCode(t, err, kms.Unavailable)
 	store.breaks(nil)
 	if _, err := k.Decrypt(t.Context(), "one", d.Blob, contextA); err != nil {
-		t.Errorf("when it is back: %v", err)
+		t.Errorf("after the store recovered: %v", err)
 	}
 }
 
@@ -409,7 +409,7 @@ func TestNothingOfAKeyIsPrinted(t *testing.T) {
 	for _, format := range []string{"%s", "%x", "%X", "% x", "%v", "%#v", "%b", "%o", "%d", "%U", "%c", "%q", "% X", "%#x"} {
 		tell := strings.Trim(fmt.Sprintf(format, part), `[]{}"`)
 		if at := slices.IndexFunc(shown, func(s string) bool { return strings.Contains(s, tell) }); at >= 0 {
-			t.Fatalf("a key shows as %q in %q", tell, shown[at])
+			t.Fatalf("key leaked as %q in %q", tell, shown[at])
 		}
 	}
 }
@@ -425,11 +425,11 @@ func TestConfigIsChecked(t *testing.T) {
 		c := good
 		edit(&c)
 		if _, err := kms.NewBuiltin(c); err == nil {
-			t.Errorf("no %s, no error", what)
+			t.Errorf("config without %s was accepted", what)
 		}
 	}
 	if _, err := kms.NewBucketKeys(kms.BucketConfig{}); err == nil {
-		t.Error("no clock, no error")
+		t.Error("config without a clock was accepted")
 	}
 }
 

@@ -81,7 +81,7 @@ func (e *Envelopes) ask(r seal.KeyRef, p Place) (KMS, seal.Context, error) {
 	}
 	switch {
 	case r.Method.Header() == "":
-		return nil, nil, errors.New("kms: an envelope without a method")
+		return nil, nil, errors.New("kms: envelope has no encryption method")
 	case k == nil:
 		return nil, nil, &Error{Code: Unavailable, Message: "No key management service is configured."}
 	}

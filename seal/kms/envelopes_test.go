@@ -97,7 +97,7 @@ func TestBucketKeysSpareTheKMS(t *testing.T) {
 		ok(t, err)
 	}
 	if k.made.Load() != 4 {
-		t.Errorf("a bucket key was used where none was asked for: %d calls", k.made.Load())
+		t.Errorf("bucket key was used although not requested: %d calls", k.made.Load())
 	}
 }
 
@@ -138,12 +138,12 @@ func TestErrorsOfTheKMSReachTheCaller(t *testing.T) {
 	wantCode(t, err, kms.NotFound)
 	_, err = e.Wrap(t.Context(), objectKey(t, "o"), seal.SSE{}, p)
 	if err == nil {
-		t.Error("an envelope without a method")
+		t.Error("Wrap without a method succeeded")
 	}
 	s.Context = seal.Context{seal.ContextARN: "arn:aws:s3:::elsewhere/x"}
 	_, err = e.Wrap(t.Context(), objectKey(t, "o"), s, p)
 	if !kind.Is(err, kind.InvalidArgument) {
-		t.Errorf("a false ARN: %v", err)
+		t.Errorf("mismatched ARN: %v", err)
 	}
 	e.KMS = nil
 	_, err = e.Unwrap(t.Context(), m, p)

@@ -13,7 +13,7 @@ import (
 	"errors"
 )
 
-var errIndependent = errors.New("independent: does not open")
+var errIndependent = errors.New("independent reader: decryption failed")
 
 func indHKDF(secret, salt []byte, n int, info string) (okm []byte) {
 	mac := func(key, data []byte) []byte {

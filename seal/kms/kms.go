@@ -92,7 +92,7 @@ func notFound(keyID string) error {
 // context or master key.
 func undecryptable(keyID, why string) error {
 	return &Error{Code: Internal, Message: "We encountered an internal error. Please try again.",
-		Err: fmt.Errorf("a data key under master key %q does not open: %s", keyID, why)}
+		Err: fmt.Errorf("cannot decrypt data key under master key %q: %s", keyID, why)}
 }
 
 // Mux combines several KMS implementations. New generates all new data keys, and each blob is
@@ -114,7 +114,7 @@ func (m Mux) GenerateDataKey(ctx context.Context, keyID string, c seal.Context) 
 // Decrypt implements KMS.
 func (m Mux) Decrypt(ctx context.Context, keyID string, blob []byte, c seal.Context) (*seal.KMSKey, error) {
 	if len(blob) == 0 {
-		return nil, undecryptable(keyID, "it is empty")
+		return nil, undecryptable(keyID, "blob is empty")
 	}
 	k := m.Open[blob[0]]
 	if k == nil {

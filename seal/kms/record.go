@@ -21,7 +21,7 @@ const (
 	stateDisabled = 2
 )
 
-var errRecord = errors.New("kms: a stored master key is damaged")
+var errRecord = errors.New("kms: master key record is corrupt")
 
 // record is the stored form of a master key.
 type record struct {
@@ -56,7 +56,7 @@ func (r record) encode() []byte {
 // decodeRecord decodes a record. It accepts only input that encode would reproduce byte for byte.
 func decodeRecord(b []byte) (record, error) {
 	if len(b) > 0 && b[0] != recordFormat {
-		return record{}, fmt.Errorf("kms: a stored master key has format %d, this program knows %d", b[0], recordFormat)
+		return record{}, fmt.Errorf("kms: master key record has unsupported format %d, want %d", b[0], recordFormat)
 	}
 	const versionSize = 4 + 8 + wrappedSize
 	if len(b) < 3 || len(b) < 3+int(b[2])+8+2 {

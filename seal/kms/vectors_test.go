@@ -16,7 +16,7 @@ import (
 
 // `go test ./seal/kms -update` regenerates testdata. Any difference means that the format has
 // changed.
-var update = flag.Bool("update", false, "write testdata anew")
+var update = flag.Bool("update", false, "regenerate the files in testdata")
 
 type hexed []byte
 
@@ -99,7 +99,7 @@ func TestWriterStillMakesTheVectors(t *testing.T) {
 		ok(t, os.WriteFile(path, want, 0o644))
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%s is not what the writer makes now: %v", path, err)
+		t.Errorf("%s differs from the current writer output: %v", path, err)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestVectorsOfTheBuiltinKMS(t *testing.T) {
 		}
 		if err == nil {
 			if proof, err := got.Derive(nil, 32, "test"); err != nil || !bytes.Equal(proof, v.Proof) {
-				t.Errorf("%s: another data key", v.Name)
+				t.Errorf("%s: wrong data key", v.Name)
 			}
 		}
 		ind, indErr := indBlob(v.Secret, v.Record, v.Blob, v.Context)
@@ -178,7 +178,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add([]byte("\x01\x01\x01a\x00\x00\x00\x00\x00\x00\x00\x00\xff\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if again, err := kms.Reencode(b); err == nil && !bytes.Equal(again, b) {
-			t.Fatalf("%x has another encoding", b)
+			t.Fatalf("non-canonical encoding %x was accepted", b)
 		}
 		s := newMemory()
 		s.put("one", b)

@@ -27,7 +27,7 @@ const (
 
 // errAuthFailed carries no details, because the cause of an authentication failure cannot be
 // determined.
-var errNotAuthentic = errors.New("kms: a wrapped key is not authentic")
+var errNotAuthentic = errors.New("kms: wrapped key failed authentication")
 
 // wrapParams holds the values that a wrapped key is bound to.
 type wrapping struct {

@@ -139,9 +139,9 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 	defer clear(answer)
 	switch {
 	case err != nil:
-		return 0, unavailable(fmt.Errorf("vault: read the answer: %w", err))
+		return 0, unavailable(fmt.Errorf("vault: read response: %w", err))
 	case len(answer) > maxResponse:
-		return 0, unavailable(fmt.Errorf("vault: an answer of more than %d bytes", maxResponse))
+		return 0, unavailable(fmt.Errorf("vault: response exceeds %d bytes", maxResponse))
 	case resp.StatusCode == http.StatusTemporaryRedirect:
 		return resp.StatusCode, c.standby(resp)
 	case resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent:
@@ -151,7 +151,7 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
 		// Do not wrap err, because it may quote secrets from the response.
-		return resp.StatusCode, unavailable(errors.New("vault: an answer that is not the JSON of its API"))
+		return resp.StatusCode, unavailable(errors.New("vault: response is not valid Vault API JSON"))
 	}
 	return resp.StatusCode, nil
 }
@@ -165,9 +165,9 @@ func (c *Client) once(ctx context.Context, method, path string, token secret.Tex
 func (c *Client) standby(resp *http.Response) error {
 	resp.Body.Close() // makes the connection idle, so that it is closed below
 	c.http.CloseIdleConnections()
-	text := "it is a standby"
+	text := "server is a standby node"
 	if to, err := resp.Location(); err == nil && to.Host != "" && to.Host != resp.Request.URL.Host {
-		text = fmt.Sprintf("it is a standby of %.100q; set --vault-address to that, or to a load balancer that finds the active node", to.Scheme+"://"+to.Host)
+		text = fmt.Sprintf("server is a standby for %.100q; set --vault-address to that address, or to a load balancer that routes to the active node", to.Scheme+"://"+to.Host)
 	}
 	return &statusError{resp.StatusCode, text}
 }
@@ -266,7 +266,7 @@ func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
 		return secret.Text{}, time.Time{}, err
 	}
 	if out.Auth.Token == "" {
-		return secret.Text{}, time.Time{}, unavailable(errors.New("vault: AppRole gave no token"))
+		return secret.Text{}, time.Time{}, unavailable(errors.New("vault: AppRole login returned no token"))
 	}
 	until := time.Time{}
 	if s := min(out.Auth.Seconds, int64(365*24*time.Hour/time.Second)); s > 0 {
@@ -280,10 +280,10 @@ func (c *Client) newToken(ctx context.Context) (secret.Text, time.Time, error) {
 func secretFile(path string) (string, error) {
 	text, err := keyfile.ReadGroupLine(path)
 	if err == nil && strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		err = fmt.Errorf("%s holds more than a token: it has spaces or characters beyond ASCII", path)
+		err = fmt.Errorf("%s must contain only a token, but has whitespace or non-ASCII characters", path)
 	}
 	if err != nil {
-		return "", fmt.Errorf("vault: read a secret: %w", err)
+		return "", fmt.Errorf("vault: read secret file: %w", err)
 	}
 	return text, nil
 }

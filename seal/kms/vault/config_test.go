@@ -21,22 +21,22 @@ func TestCertificateAndConfigurationAreChecked(t *testing.T) {
 	_, err := client(t, stranger).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	if len(f.calls) > 0 {
-		t.Error("a token was sent to a Vault with a certificate that nobody vouches for")
+		t.Error("token was sent to a server with an untrusted certificate")
 	}
 	for what, edit := range map[string]func(*vault.Config){
-		"no address":     func(c *vault.Config) { c.Address = "" },
-		"plain HTTP":     func(c *vault.Config) { c.Address = "http://vault.example:8200" },
-		"path":           func(c *vault.Config) { c.Address += "/v1/x" },
-		"user":           func(c *vault.Config) { c.Address = "https://u:canary@h" },
-		"no way in":      func(c *vault.Config) { c.Token = secret.Text{} },
-		"two ways in":    func(c *vault.Config) { c.TokenFile = "x" },
-		"half a role":    func(c *vault.Config) { c.Token, c.RoleID = secret.Text{}, "r" },
-		"mount":          func(c *vault.Config) { c.Mount = "../sys" },
-		"namespace":      func(c *vault.Config) { c.Namespace = "a\r\nX: y" },
-		"no CA":          func(c *vault.Config) { c.CAFile = "/nowhere" },
-		"no certificate": func(c *vault.Config) { c.CAFile = os.Args[0] },
-		"no rand":        func(c *vault.Config) { c.Rand = nil },
-		"no clock":       func(c *vault.Config) { c.Now = nil },
+		"no address":             func(c *vault.Config) { c.Address = "" },
+		"plain HTTP":             func(c *vault.Config) { c.Address = "http://vault.example:8200" },
+		"path":                   func(c *vault.Config) { c.Address += "/v1/x" },
+		"user":                   func(c *vault.Config) { c.Address = "https://u:canary@h" },
+		"no credentials":         func(c *vault.Config) { c.Token = secret.Text{} },
+		"two auth methods":       func(c *vault.Config) { c.TokenFile = "x" },
+		"role without secret ID": func(c *vault.Config) { c.Token, c.RoleID = secret.Text{}, "r" },
+		"mount":                  func(c *vault.Config) { c.Mount = "../sys" },
+		"namespace":              func(c *vault.Config) { c.Namespace = "a\r\nX: y" },
+		"no CA":                  func(c *vault.Config) { c.CAFile = "/nowhere" },
+		"no certificate":         func(c *vault.Config) { c.CAFile = os.Args[0] },
+		"no rand":                func(c *vault.Config) { c.Rand = nil },
+		"no clock":               func(c *vault.Config) { c.Now = nil },
 	} {
 		cfg := good
 		edit(&cfg)
@@ -47,7 +47,7 @@ func TestCertificateAndConfigurationAreChecked(t *testing.T) {
 	c := client(t, good)
 	shown := fmt.Sprintf("%v %+v %#v %v %+v %#v", c, c, c, good, good, good)
 	if strings.Contains(shown, "canary") {
-		t.Errorf("the token shows in %s", shown)
+		t.Errorf("token leaked in %s", shown)
 	}
 }
 
@@ -57,9 +57,9 @@ func TestConfigErrorsNameTheMistake(t *testing.T) {
 	write(t, empty, "\r\n")
 	write(t, two, "t-canary t-canary")
 	for want, edit := range map[string]func(*vault.Config){
-		"use https://vault.example:8200": func(c *vault.Config) { c.Address = "vault.example:8200" },
-		empty + " is empty":              func(c *vault.Config) { c.TokenFile = empty },
-		two + " holds more than a token": func(c *vault.Config) { c.SecretIDFile = two },
+		"use https://vault.example:8200":   func(c *vault.Config) { c.Address = "vault.example:8200" },
+		empty + " is empty":                func(c *vault.Config) { c.TokenFile = empty },
+		two + " must contain only a token": func(c *vault.Config) { c.SecretIDFile = two },
 	} {
 		cfg := good
 		edit(&cfg)

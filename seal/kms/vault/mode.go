@@ -97,7 +97,7 @@ func (c *Client) look(ctx context.Context, keyID string, binds bool) (keyMode, e
 		return keyMode{}, &kms.Error{Code: kms.InvalidState, Message: fmt.Sprintf("%s is pending deletion.", keyID)}
 	case !aead(out.Data.Type):
 		return keyMode{}, &kms.Error{Code: kms.InvalidUsage, Message: fmt.Sprintf("%s cannot wrap data keys with an encryption context.", keyID),
-			Err: fmt.Errorf("vault: the key's type is %.40q; make one of aes256-gcm96", out.Data.Type)}
+			Err: fmt.Errorf("vault: unsupported key type %.40q; create a key of type aes256-gcm96", out.Data.Type)}
 	case out.Data.Derived:
 		m.mode = modeDerived
 	case !binds:
@@ -127,7 +127,7 @@ func (c *Client) probe(ctx context.Context, keyID string) (binds bool, err error
 	case err != nil:
 		return false, err
 	case string(plain) != text:
-		return false, unavailable(errors.New("vault: an answer without the text that was encrypted"))
+		return false, unavailable(errors.New("vault: decrypt response does not match the probe plaintext"))
 	}
 	return false, &kms.Error{Code: kms.InvalidUsage, Message: fmt.Sprintf("%s cannot wrap data keys with an encryption context: "+
 		"its Vault ignores associated data. Upgrade Vault to version 1.13 or later, or use a key with derived=true.", keyID)}

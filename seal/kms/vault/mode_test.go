@@ -54,7 +54,7 @@ func TestKeysOfAnOldVaultOpenAfterItsUpgrade(t *testing.T) {
 	}
 	f.set(func() { f.old = false })
 	if got, err := c.Decrypt(t.Context(), "plain", d.Blob, one); err != nil || !same(t, got, d.Key) {
-		t.Errorf("it does not open: %v", err)
+		t.Errorf("decrypting the old blob: %v", err)
 	}
 	_, err = c.Decrypt(t.Context(), "plain", bound.Blob, two)
 	wantCode(t, err, kms.Internal)
@@ -67,7 +67,7 @@ func TestAKeyIsProbedOnce(t *testing.T) {
 	counts := func(looks, decrypts int) {
 		t.Helper()
 		if l, d := f.count("GET transit/keys/plain"), f.count("POST transit/decrypt/plain"); l != looks || d != decrypts {
-			t.Errorf("%d looks and %d probes, want %d and %d", l, d, looks, decrypts)
+			t.Errorf("%d key reads and %d probes, want %d and %d", l, d, looks, decrypts)
 		}
 	}
 	var wait sync.WaitGroup

@@ -137,7 +137,7 @@ func TestWhoWaitsForALoginThatFailsIsAnsweredWithIt(t *testing.T) {
 	close(fail)
 	all.Wait()
 	if n := len(asked); n != 0 {
-		t.Errorf("%d of those who waited tried one after the other", n)
+		t.Errorf("%d waiters attempted their own login", n)
 	}
 	f.set(func() { f.trap = nil })
 	if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil {

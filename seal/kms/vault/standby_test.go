@@ -58,12 +58,12 @@ func TestStandbyTakesNoTokenElsewhere(t *testing.T) {
 	_, err := client(t, f.config(t, newClock())).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	if !strings.Contains(err.Error(), other.URL) || !strings.Contains(err.Error(), "--vault-address") {
-		t.Errorf("%v does not say what to do", err)
+		t.Errorf("error does not suggest a fix: %v", err)
 	}
 	if n := f.count("GET transit/keys/derived"); n != 3 {
 		t.Errorf("%d attempts", n)
 	}
 	if len(other.calls) > 0 {
-		t.Errorf("the other host was asked for %q", other.calls)
+		t.Errorf("redirect target received requests: %q", other.calls)
 	}
 }

@@ -90,7 +90,7 @@ func (c *Client) wrap(ctx context.Context, keyID string, plaintext, associated [
 func dataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 	defer clear(key)
 	if !validCiphertext(ciphertext) || len(key) != seal.KeySize {
-		return kms.DataKey{}, unavailable(errors.New("vault: an answer without a data key"))
+		return kms.DataKey{}, unavailable(errors.New("vault: response contains no valid data key"))
 	}
 	k, err := seal.NewKMSKey(key)
 	if err != nil {
@@ -102,7 +102,7 @@ func dataKey(key []byte, mode byte, ciphertext string) (kms.DataKey, error) {
 // Decrypt implements kms.KMS.
 func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal.Context) (*seal.KMSKey, error) {
 	if !validSegment(keyID) || len(blob) < 2 || len(blob) > seal.MaxKMSBlob || blob[0] != kms.FormatVault || !validCiphertext(string(blob[2:])) {
-		return nil, damaged(errors.New("vault: it is no blob of a Vault"))
+		return nil, damaged(errors.New("vault: invalid key name or blob format"))
 	}
 	in := wrapped{Ciphertext: string(blob[2:])}
 	switch blob[1] {
@@ -111,7 +111,7 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal
 	case modeAssociated:
 		in.AAD = bound(ec)
 	default:
-		return nil, damaged(fmt.Errorf("vault: blob of mode %d", blob[1]))
+		return nil, damaged(fmt.Errorf("vault: unknown blob mode %d", blob[1]))
 	}
 	key, err := c.unwrap(ctx, keyID, in)
 	if in.AAD != nil && kms.CodeOf(err) == kms.Internal {
@@ -128,7 +128,7 @@ func (c *Client) Decrypt(ctx context.Context, keyID string, blob []byte, ec seal
 	}
 	if len(key) != seal.KeySize {
 		clear(key)
-		return nil, unavailable(errors.New("vault: an answer without a data key"))
+		return nil, unavailable(errors.New("vault: response contains no valid data key"))
 	}
 	return seal.NewKMSKey(key)
 }
@@ -190,7 +190,7 @@ func translate(err error, keyID string, opening bool) error {
 	case s.status == http.StatusNotFound, says("encryption key not found"), says("key not found"):
 		return &kms.Error{Code: kms.NotFound, Message: fmt.Sprintf("Key '%s' does not exist", keyID), Err: err}
 	case s.status == http.StatusBadRequest && (says("disallowed by policy") || says("soft deleted") || says("soft-deleted")):
-		return &kms.Error{Code: kms.InvalidState, Message: fmt.Sprintf("%s is not in a state for this request.", keyID), Err: err}
+		return &kms.Error{Code: kms.InvalidState, Message: fmt.Sprintf("%s is not in a valid state for this request.", keyID), Err: err}
 	case s.status == http.StatusBadRequest && opening:
 		return damaged(err)
 	case s.status == http.StatusBadRequest:

@@ -54,7 +54,7 @@ func wantCode(t testing.TB, err error, code kms.Code) {
 		t.Fatalf("error %v (code %q), want %q", err, kms.CodeOf(err), code)
 	}
 	if strings.Contains(err.Error(), "canary") {
-		t.Fatalf("a secret in %v", err)
+		t.Fatalf("secret leaked in %v", err)
 	}
 }
 
@@ -103,7 +103,7 @@ func conforms(t *testing.T, c *vault.Client, derived, plain string) {
 		_, err = c.Decrypt(t.Context(), key, f, one)
 		wantCode(t, err, kms.Internal)
 		if e, err := c.GenerateDataKey(t.Context(), key, one); err != nil || same(t, e.Key, d.Key) {
-			t.Errorf("%s: two data keys are one (%v)", key, err)
+			t.Errorf("%s: two data keys are equal (%v)", key, err)
 		}
 	}
 	_, err := c.Decrypt(t.Context(), derived, blobs[0][:1], one)
@@ -126,11 +126,11 @@ func TestVaultWrapsDataKeysBoundToTheirContext(t *testing.T) {
 		wantCode(t, err, kms.NotFound)
 	}
 	if f.count("GET transit/keys/derived") != 1 {
-		t.Error("a key was looked at for each data key")
+		t.Error("key mode was not cached")
 	}
 	for _, call := range f.calls {
 		if strings.HasPrefix(call, "POST transit/encrypt/nobody") || strings.Contains(call, "..") {
-			t.Errorf("%s: it could make a key", call)
+			t.Errorf("%s: request could create a key", call)
 		}
 	}
 }
@@ -317,7 +317,7 @@ func TestAnswersThatAreNotTheAPIsAreRefused(t *testing.T) {
 	_, err = c.Decrypt(t.Context(), "plain", d.Blob, one)
 	wantCode(t, err, kms.Unavailable)
 	if f.count("POST elsewhere") != 0 {
-		t.Error("the token was carried elsewhere")
+		t.Error("redirect was followed")
 	}
 	f.set(func() {
 		f.trap = func(w http.ResponseWriter, _ *http.Request) bool {
@@ -352,7 +352,7 @@ func TestAnAnswerWithoutEndIsCutOff(t *testing.T) {
 	_, err := client(t, cfg).GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.Unavailable)
 	if n := <-sent; n > 64<<20 { // allow for socket buffers
-		t.Errorf("%d bytes were taken", n)
+		t.Errorf("client accepted %d bytes", n)
 	}
 }
 
