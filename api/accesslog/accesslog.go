@@ -1,7 +1,10 @@
-// Package accesslog collects the lines of buckets' access logs until they are objects in the buckets that are to have them.
+// Package accesslog buffers server access log lines and delivers them as log objects to the target
+// buckets.
 //
-// The lines wait in memory, so the end of the process takes those of the last minutes; a clean stop delivers all. No request waits for that, and
-// memory is bounded: if a target cannot take its objects, the oldest lines of the bucket with the most of them are lost, and counted.
+// Lines are buffered in memory, so a crash loses the last few minutes, while a clean shutdown
+// delivers everything. Requests never wait for delivery. Memory use is limited: if a target does
+// not accept log objects, the oldest lines of the bucket with the largest backlog are dropped and
+// counted as lost.
 package accesslog
 
 import (
@@ -19,42 +22,48 @@ import (
 )
 
 const (
-	// every is how long the first line of an object waits for others, and retry how long an object waits that could not be stored.
+	// flushInterval is how long a batch collects lines before it is stored. retryInterval is the
+	// delay after a failed attempt to store it.
 	every = 2 * time.Minute
 	retry = time.Minute
-	// maxObject bounds a log object, and maxWaiting all lines that wait, in bytes.
+	// maxObjectBytes is the maximum size of a log object. maxBufferedBytes limits the total size of
+	// all buffered lines.
 	maxObject  = 4 << 20
 	maxWaiting = 32 << 20
-	// pieceSize is how much memory a busy bucket takes at once.
+	// maxChunkSize is the most memory that a batch allocates at a time, unless a single line is
+	// longer.
 	pieceSize = 64 << 10
-	// maxAge is how long lines wait for a target that does not take them.
+	// maxAge is how long a batch is retried before it is dropped.
 	maxAge = 24 * time.Hour
-	// storeTimeout bounds an attempt, and lastTimeout all of those at the end of the process.
+	// storeTimeout limits one attempt to store a batch. shutdownTimeout limits the final flush of
+	// all batches.
 	storeTimeout = 30 * time.Second
 	lastTimeout  = 4 * time.Second
-	// atOnce is how many targets get objects at the same time: one that hangs does not hold up the others.
+	// maxConcurrentTargets is the number of targets written in parallel, so that a hung target does
+	// not block the others.
 	atOnce = 16
-	// batchCost is what a batch takes besides its lines, in bytes.
+	// batchOverhead is the memory used by a batch in addition to its lines, in bytes.
 	batchCost = 2 << 10
 )
 
-// Batch is the lines of one log object.
+// Batch holds the lines of one log object.
 type Batch struct {
-	Bucket string // whose requests they tell of
-	Owner  string // its owner's canonical ID
+	Bucket string // source bucket, whose requests are logged
+	Owner  string // canonical ID of the source bucket's owner
 	Config *logging.Config
-	Day    time.Time // of the requests, in UTC
-	// Key is for who stores it: an attempt whose outcome is unknown must not be repeated under another name.
+	Day    time.Time // UTC date of the requests
+	// Key is the object key, which the store callback sets. A retry must reuse it, because the
+	// previous attempt may have succeeded.
 	Key string
 
 	place
-	pieces     [][]byte // of the text: one that grew would be copied while requests wait
-	size       int      // of all pieces
-	count      uint64   // of lines
+	pieces     [][]byte // chunked, because growing one buffer would block requests during the copy
+	size       int      // total bytes in chunks
+	count      uint64   // number of lines
 	began, due time.Time
 }
 
-// Text is the log object.
+// Bytes returns the contents of the log object.
 func (b *Batch) Text() []byte { return bytes.Join(b.pieces, nil) }
 
 func (b *Batch) add(line []byte) {
@@ -68,31 +77,33 @@ func (b *Batch) add(line []byte) {
 	b.count++
 }
 
-// Log has the lines of a node. Its methods are safe for concurrent use.
+// Log buffers the access log lines of one node. It is safe for concurrent use.
 type Log struct {
 	logger *slog.Logger
 	wake   chan struct{}
 
 	mu              sync.Mutex
-	waiting         []*Batch // by began
+	waiting         []*Batch // oldest first
 	open            map[place]*Batch
 	size            int
 	delivered, lost uint64
-	failing         map[string]bool // buckets whose last object could not be stored
+	failing         map[string]bool // buckets whose most recent delivery failed
 }
 
-// place is where a line belongs. Requests of two days are never in one object.
+// batchKey identifies the batch that a line belongs to. It includes the day so that a log object
+// never spans two days.
 type place struct {
 	bucket, document string
 	day              time.Time
 }
 
-// New makes a Log.
+// New returns an empty Log.
 func New(logger *slog.Logger) *Log {
 	return &Log{logger: logger, wake: make(chan struct{}, 1), open: map[place]*Batch{}, failing: map[string]bool{}}
 }
 
-// Add takes the line of a request to a bucket, of which the document says config.
+// Add buffers the log line for one request. document is the bucket's logging configuration as
+// stored, and config is its parsed form.
 func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 	line := r.Append(make([]byte, 0, 1<<10))
 	at := place{r.Bucket, document, r.Time.UTC().Truncate(24 * time.Hour)}
@@ -119,12 +130,13 @@ func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 	}
 }
 
-// rouse has Run look what is due.
+// wakeUp signals Run to check for due batches.
 func (l *Log) rouse() {
 	beat.Poke(l.wake)
 }
 
-// makeRoom drops lines until an eighth of the memory is free, so that it is seldom needed.
+// evictLines drops the oldest batches of the buckets with the largest backlog. It frees an eighth
+// of the buffer so that it rarely needs to run.
 func (l *Log) makeRoom() {
 	sizes := map[string]int{}
 	for _, b := range l.waiting {
@@ -148,7 +160,7 @@ func (l *Log) makeRoom() {
 
 func (b *Batch) cost() int { return b.size + batchCost }
 
-// drop gives up the batches that are doomed.
+// discardIf removes the matching batches and counts their lines as lost.
 func (l *Log) drop(doomed func(*Batch) bool) {
 	l.remove(func(b *Batch) bool {
 		if !doomed(b) {
@@ -175,14 +187,15 @@ func (l *Log) remove(which func(*Batch) bool) {
 	l.waiting = kept
 }
 
-// Counts is how many lines are in log objects, and how many were lost.
+// Counts returns the number of lines delivered and the number lost.
 func (l *Log) Counts() (delivered, lost uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.delivered, l.lost
 }
 
-// Run stores log objects until ctx ends, and then all that is left.
+// Run stores batches as they become due. When ctx is done, it flushes the remaining batches and
+// returns.
 func (l *Log) Run(ctx context.Context, store func(context.Context, *Batch) error) {
 	timer := time.NewTimer(every)
 	defer timer.Stop()
@@ -202,7 +215,7 @@ func (l *Log) Run(ctx context.Context, store func(context.Context, *Batch) error
 	}
 }
 
-// next is when the next batch is due, if there is one.
+// nextDue returns the time at which the next batch is due. ok is false if no batches are pending.
 func (l *Log) next() (at time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +227,7 @@ func (l *Log) next() (at time.Time, ok bool) {
 	return at, ok
 }
 
-// finish makes a last attempt to store all that waits.
+// flushOnShutdown tries one last time to store all pending batches.
 func (l *Log) finish(ctx context.Context, store func(context.Context, *Batch) error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastTimeout)
 	defer cancel()
@@ -228,14 +241,15 @@ func (l *Log) finish(ctx context.Context, store func(context.Context, *Batch) er
 	}
 }
 
-// deliver stores all that is due at a time. After an object that cannot be stored, the next ones of its bucket for the same target wait.
+// deliver stores the batches that are due by the given time. If a batch fails, later batches with
+// the same source bucket and target are postponed.
 func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) error, until time.Time) {
 	lanes := map[place][]*Batch{}
 	for _, b := range l.due(until) {
 		to := place{bucket: b.bucket, document: b.document}
 		lanes[to] = append(lanes[to], b)
 	}
-	var hanging sync.Map // targets
+	var hanging sync.Map // target buckets that timed out
 	slots, all := make(chan struct{}, atOnce), sync.WaitGroup{}
 	for _, list := range lanes {
 		slots <- struct{}{}
@@ -260,7 +274,7 @@ func (l *Log) deliver(ctx context.Context, store func(context.Context, *Batch) e
 	all.Wait()
 }
 
-// due takes no more lines for the batches that it returns.
+// takeDueBatches returns the batches that are due by the given time and closes them to new lines.
 func (l *Log) due(until time.Time) (list []*Batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -271,13 +285,13 @@ func (l *Log) due(until time.Time) (list []*Batch) {
 		if l.open[b.place] == b {
 			delete(l.open, b.place)
 		}
-		b.due = time.Now().Add(retry) // unless it is stored now
+		b.due = time.Now().Add(retry) // applies if this attempt fails
 		list = append(list, b)
 	}
 	return list
 }
 
-// settle notes how an attempt ended.
+// recordResult records the outcome of an attempt to store b.
 func (l *Log) settle(b *Batch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,11 +14,11 @@ import (
 	"holdfast/bucket/logging"
 )
 
-// target is where log objects go.
+// fakeTarget records the log objects that it receives.
 type target struct {
 	mu     sync.Mutex
 	away   error
-	stored []string // bucket and number of lines
+	stored []string // bucket name and one "|" per line
 }
 
 func (s *target) store(_ context.Context, b *Batch) error {
@@ -40,7 +40,7 @@ func (s *target) set(err error) {
 func (s *target) take() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	slices.Sort(s.stored) // targets get their objects at the same time
+	slices.Sort(s.stored) // targets are written concurrently
 	all := strings.Join(s.stored, ", ")
 	s.stored = nil
 	return all
@@ -74,7 +74,7 @@ func TestLinesAreDelivered(t *testing.T) {
 		add("a")
 		time.Sleep(every)
 		synctest.Wait()
-		add("a") // to another object, as the first may be stored
+		add("a") // starts a new batch, because the failed one may have been stored
 		time.Sleep(retry)
 		want("")
 		to.set(nil)
@@ -84,7 +84,7 @@ func TestLinesAreDelivered(t *testing.T) {
 		time.Sleep(24*time.Hour - time.Duration(time.Now().UnixNano())%(24*time.Hour) - time.Second)
 		add("a")
 		time.Sleep(time.Second)
-		add("a") // on another day
+		add("a") // the next day
 		add("b")
 		stop()
 		<-ended
@@ -147,7 +147,7 @@ func TestATargetThatHangsHoldsUpNoOther(t *testing.T) {
 			}
 			return to.store(ctx, b)
 		})
-		for range 3 { // read anew each time, as after a change of another setting
+		for range 3 { // new Config values each time, as after a change to another bucket setting
 			l.Add(&logging.Config{Bucket: "hangs"}, "hangs", &logging.Record{Bucket: "a", Time: time.Now()})
 			l.Add(&logging.Config{Bucket: "logs"}, "logs", &logging.Record{Bucket: "a", Time: time.Now()})
 			l.Add(&logging.Config{Bucket: "logs"}, "logs", &logging.Record{Bucket: "b", Time: time.Now()})

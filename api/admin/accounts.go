@@ -13,7 +13,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Accounts makes and unmakes accounts; *access.Store is one.
+// Accounts manages accounts. It is implemented by *access.Store.
 type Accounts interface {
 	Accounts(ctx context.Context) ([]access.Account, error)
 	FindAccount(ctx context.Context, name string) (access.Account, error)
@@ -22,16 +22,17 @@ type Accounts interface {
 	DeleteAccount(ctx context.Context, name string) error
 	CreateKey(ctx context.Context, account, user string, given *access.GivenKey, expires time.Time) (*access.Key, sigv4.Credentials, error)
 	Export(ctx context.Context, to []byte) ([]byte, error)
-	// PrincipalName is the ARN of a user or role by its unique ID; false if there is none.
+	// PrincipalName returns the ARN of the user or role with the given unique ID, and whether it
+	// exists.
 	PrincipalName(ctx context.Context, id string) (string, bool, error)
 }
 
-// Exported is the answer to accounts/export.
+// Exported is the response to accounts/export.
 type Exported struct {
-	Sealed []byte `json:"sealed"` // for the key of who asked
+	Sealed []byte `json:"sealed"` // encrypted to the caller's public key
 }
 
-// Account is an account as the API tells it.
+// Account is the API representation of an account.
 type Account struct {
 	ID        string    `json:"id"`           // twelve digits, as in ARNs
 	Canonical string    `json:"canonical_id"` // 64 hex digits, as in ACLs
@@ -41,7 +42,8 @@ type Account struct {
 	Disabled  bool      `json:"disabled,omitempty"`
 }
 
-// NewAccount is one that was just made, with the only copy of its root's secret.
+// NewAccount is an account together with a newly created root key. The secret key is returned only
+// once.
 type NewAccount struct {
 	Account
 	AccessKey string `json:"access_key"`
@@ -52,7 +54,8 @@ func told(a access.Account) Account {
 	return Account{ID: a.ID, Canonical: a.Canonical, Name: a.Name, Email: a.Email, Created: a.Created, Disabled: a.Disabled}
 }
 
-// accountCalls are the calls about accounts. owns reports whether an account, by its canonical ID, has a bucket.
+// accountCalls returns the account management calls. ownsBuckets reports whether the account with
+// the given canonical ID owns any buckets.
 func accountCalls(all Accounts, owns func(ctx context.Context, account string) (bool, error)) map[string]call {
 	return map[string]call{
 		"GET accounts": {do: func(ctx context.Context, _ url.Values) (any, error) {
@@ -68,8 +71,9 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 			audited.Of(ctx).NewAccessKey = createdKey(key, err)
 			return NewAccount{told(a), key.AccessKey, key.SecretKey}, err
 		})),
-		// What another cluster imports. It has the secret keys that users have now. Root can make keys for everybody anyway, but
-		// reads existing ones only here.
+		// The export is meant for import into another cluster and contains all current secret keys.
+		// Root can always create keys for any user, but this is the only call that reveals existing
+		// secrets.
 		"POST accounts/export": secretly(change([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {
@@ -78,7 +82,7 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 			sealed, err := all.Export(ctx, to)
 			return Exported{sealed}, err
 		})),
-		// A key of the root besides those it has, for who lost it.
+		// Creates an additional root key, for an account that has lost its credentials.
 		"POST accounts/key": secretly(change([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
 			a, err := all.FindAccount(ctx, q.Get("name"))
 			if err != nil {
@@ -124,7 +128,7 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 	}
 }
 
-// accessFault is how a refusal of package access is told.
+// accessErrorResponse maps an access.Error to an HTTP status, error code and message.
 func accessFault(e *access.Error) (status int, code, message string) {
 	switch e.Code {
 	case access.CodeNoSuchEntity:

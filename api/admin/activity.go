@@ -7,7 +7,7 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// Activity shows what clients did; *operate.Operator has it.
+// Activity reports recent client activity. It is implemented by *operate.Operator.
 type Activity interface {
 	Activity(ctx context.Context) operate.Activity
 }

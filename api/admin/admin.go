@@ -18,71 +18,81 @@ import (
 	"holdfast/internal/audit"
 )
 
-// Prefix is where the API lives; no bucket can have that name.
+// Prefix is the URL path prefix of the API. It cannot collide with a bucket name.
 const Prefix = "/-/admin/v1/"
 
 const (
-	// maxBody bounds a request's body in bytes: a cluster secret, or the credentials and certificates of a source.
+	// maxBody is the maximum size of a request body in bytes. The largest bodies hold a cluster
+	// secret, or the credentials and certificates of an import source.
 	maxBody = 256 << 10
-	// bodyMemory is what the bodies of all requests may hold together, in bytes, and bodyPatience how long one waits for it.
+	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
+	// long a request waits for its share.
 	bodyMemory   = 8 << 20
 	bodyPatience = 10 * time.Second
-	// maxQuery bounds the arguments in bytes: a path and a name.
+	// maxQuery is the maximum length of the query string in bytes, enough for a path and a name.
 	maxQuery = 8 << 10
-	// callTimeout bounds a call. Adding a drive formats it and opens a database; all else is faster.
+	// callTimeout limits the duration of a call. The slowest call is adding a drive, which formats
+	// it and opens a database.
 	callTimeout = time.Minute
 )
 
-// Config is what a Server is made of.
+// Config configures a Server.
 type Config struct {
-	// Credentials finds the secret of an access key. Required.
+	// Credentials looks up the secret for an access key. Required.
 	Credentials sigv4.Lookup
-	// Operates reports whether an access key may use this API. The refusal says so to others whose signature is right. nil: all
-	// that Credentials finds.
+	// IsOperator reports whether an access key may use this API. Other correctly signed requests
+	// get an error that explains the restriction. If nil, every key known to Credentials is
+	// allowed.
 	Operates func(accessKey string) bool
-	// Region is what requests are signed for; "" is us-east-1.
+	// Region is the signing region. The default is us-east-1.
 	Region string
-	// Operator answers. Required, but for a server that has the calls of Revival alone.
+	// Operator executes the cluster operations. It is required unless the server offers only the
+	// Revival calls.
 	Operator Operator
-	// Revival is for metadata groups that have lost most of their replicas. nil leaves those calls out.
+	// Revival recovers metadata groups that have lost their quorum. If nil, those calls are
+	// disabled.
 	Revival Revival
-	// Lost finds versions that cannot be read. nil leaves those calls out.
+	// Lost finds unreadable object versions. If nil, those calls are disabled.
 	Lost Lost
-	// Activity is what clients did in the last hour. nil leaves that call out.
+	// Activity reports client activity in the last hour. If nil, that call is disabled.
 	Activity Activity
-	// Accounts are the cluster's. nil leaves those calls out.
+	// Accounts manages the cluster's accounts. If nil, those calls are disabled.
 	Accounts Accounts
-	// Buckets are those of all accounts. Required with Accounts; nil leaves the calls about buckets out.
+	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
+	// nil, the bucket calls are disabled.
 	Buckets Buckets
-	// Growth is how the buckets grew. nil leaves that call out.
+	// Growth provides the storage usage history. If nil, that call is disabled.
 	Growth Growth
-	// WhoMay tells who may use a bucket. nil leaves that call out.
+	// ListBucketUsers lists the principals that can access a bucket. If nil, that call is disabled.
 	WhoMay func(ctx context.Context, bucket string) (rights.BucketUsers, error)
-	// MasterKeys are those that the cluster keeps. nil leaves those calls out.
+	// MasterKeys manages the keys of the built-in KMS. If nil, those calls are disabled.
 	MasterKeys MasterKeys
-	// Secrets changes the cluster secret. nil leaves those calls out.
+	// Secrets rotates the cluster secret. If nil, those calls are disabled.
 	Secrets Secrets
-	// Tokens are those of identity providers. nil leaves the call about them out.
+	// Tokens verifies identity provider tokens. If nil, the oidc/test call is disabled.
 	Tokens Tokens
-	// Imports copies buckets of other stores. nil leaves those calls out.
+	// Imports copies buckets from other stores. If nil, those calls are disabled.
 	Imports Imports
-	// Targets are the receivers of events. nil leaves those calls out.
+	// Targets manages event targets. If nil, those calls are disabled.
 	Targets Targets
-	// Replication looks through buckets for objects to replicate. nil leaves that call out.
+	// Replication scans buckets for objects to replicate. If nil, those calls are disabled.
 	Replication Replication
-	// Sources are the clusters that may replicate to this one. They need Buckets; nil leaves those calls out.
+	// Sources manages the clusters that may replicate to this cluster. It requires Buckets. If nil,
+	// those calls are disabled.
 	Sources Sources
-	// Secure reports whether a request came over TLS, which a new secret wants. Default: the connection has it.
+	// IsSecure reports whether a request arrived over TLS, which is required for requests that
+	// contain secrets. The default checks the connection.
 	Secure func(*http.Request) bool
-	// Private reports whether an answer may have a new secret key. Default: as Secure.
+	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
+	// default is IsSecure.
 	Private func(*http.Request) bool
-	// AuditLogs are those of all nodes. nil leaves that call out.
+	// AuditLogs searches the audit logs of all nodes. If nil, that call is disabled.
 	AuditLogs Audit
-	// Audit is asked whether changes must be refused, because nobody could tell of them later. nil: never.
+	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
 	Audit *audit.Log
-	// Now is time.Now but in tests.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Logger gets a line for each call that changes something.
+	// Logger receives one entry per mutating call.
 	Logger *slog.Logger
 }
 
@@ -106,21 +116,22 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Server is the API as an http.Handler.
+// Server is the http.Handler for the admin API.
 type Server struct {
 	cfg      Config
 	verifier *sigv4.Verifier
 	bodies   *intake.Intake
-	calls    map[string]call // by method and path below Prefix
+	calls    map[string]call // keyed by method and path relative to Prefix
 }
 
-// New makes a Server.
+// New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, calls: map[string]call{}}
-	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 3 * n }, Patience: bodyPatience}) // as received, and what it says
+	// the raw body plus its parsed form
+	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 3 * n }, Patience: bodyPatience})
 	if cfg.Operator != nil {
 		maps.Copy(s.calls, calls(cfg.Operator))
 	}
@@ -173,7 +184,7 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// ServeHTTP authenticates before it looks at anything else.
+// ServeHTTP authenticates the request and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	what := strings.TrimPrefix(r.URL.Path, Prefix)
 	read := s.calls[r.Method+" "+what].body
@@ -221,5 +232,5 @@ func reply(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the client may be gone; there is nobody else to tell
+	_ = json.NewEncoder(w).Encode(body) // a write error means that the client disconnected
 }

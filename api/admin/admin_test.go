@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// fake is an Operator that notes what it is told.
+// fakeOperator is an Operator that records the calls it receives.
 type fake struct {
 	calls  []string
 	refuse error
@@ -111,7 +111,7 @@ func newServer(t *testing.T) *fixture {
 	return f
 }
 
-// ask sends a request signed with a secret; "" leaves it unsigned.
+// request sends a request signed with secret, or an unsigned request if secret is empty.
 func (f *fixture) ask(t *testing.T, method, path, secret, body string) (int, string) {
 	t.Helper()
 	r := httptest.NewRequest(method, "http://127.0.0.1:9000"+path, strings.NewReader(body))
@@ -147,7 +147,8 @@ func TestOnlySignedCallsAreAnswered(t *testing.T) {
 	}
 }
 
-// The refusal of a user says that only root may, and not that the signature is wrong. Without the right secret nobody learns that the key is known.
+// A non-operator with a valid signature must get an error about root credentials, not about the
+// signature. Without the correct secret, the response must not reveal that the key exists.
 func TestUsersAreToldWhoMay(t *testing.T) {
 	f := newServer(t)
 	f.cfg.Operates = func(string) bool { return false }
@@ -209,7 +210,8 @@ func TestWhatIsNotUnderstoodDoesNothing(t *testing.T) {
 		{"POST", "status", "", 405},
 		{"GET", "drives/remove?drive=a", "", 405},
 		{"POST", "drives", "", 404},
-		{"POST", "drives/drain?drive=a&force=true", "", 400}, // it has no force: left out silently that would be dangerous
+		// drain has no force option, and ignoring it would be dangerous
+		{"POST", "drives/drain?drive=a&force=true", "", 400},
 		{"POST", "drives/drain?drive=a&drive=b", "", 400},
 		{"POST", "drives/remove?drive=a&force=yes", "", 400},
 		{"POST", "drives/remove?drive=a&Force=true", "", 400},

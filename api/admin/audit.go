@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/audit"
 )
 
-// Audit searches the audit logs of all nodes; *operate.Operator does.
+// Audit searches the audit logs of all nodes. It is implemented by *operate.Operator.
 type Audit interface {
 	Audit(ctx context.Context, f audit.Filter) (operate.AuditPage, error)
 }

@@ -8,10 +8,11 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// bodyKey finds what a call's body had, in its context.
+// bodyKey is the context key for the parsed request body.
 type bodyKey struct{}
 
-// takeBody reads a body with a secret, or refuses the request.
+// readSecretBody reads and parses a request body that contains a secret, and returns a context that
+// carries the result. On failure it writes an error response and returns false.
 func (s *Server) takeBody(w http.ResponseWriter, r *http.Request, who sigv4.Identity, payload sigv4.Payload, read func([]byte) (any, error)) (context.Context, bool) {
 	if !s.cfg.Secure(r) {
 		refuse(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This one was sent in clear text: replace it.")
@@ -33,7 +34,7 @@ func (s *Server) takeBody(w http.ResponseWriter, r *http.Request, who sigv4.Iden
 	if err == nil {
 		value, err = read(text)
 	}
-	if err != nil { // never with the text
+	if err != nil { // the error never quotes the body
 		refuse(w, http.StatusBadRequest, operate.CodeInvalid, err.Error())
 		return nil, false
 	}

@@ -9,47 +9,48 @@ import (
 	"holdfast/object"
 )
 
-// Buckets are those of all accounts; *object.Engine has them.
+// Buckets gives access to the buckets of all accounts. It is implemented by *object.Engine.
 type Buckets interface {
-	// OwnsBuckets reports whether an account, by its canonical ID, has a bucket.
+	// OwnsBuckets reports whether the account with the given canonical ID owns any buckets.
 	OwnsBuckets(ctx context.Context, account string) (bool, error)
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	ListBuckets(ctx context.Context, prefix, after string, limit int) (page []object.BucketInfo, more bool, err error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
-	// Writers is Usage, and what each user stored of it, by unique ID.
+	// UsageByWriter returns a bucket's total usage and its usage per user, keyed by unique ID.
 	Writers(ctx context.Context, bucket string) (object.Usage, map[string]object.Usage, error)
 	SetQuota(ctx context.Context, bucket string, bytes int64) error
 }
 
-// Bucket is a bucket as the API tells it.
+// Bucket is the API representation of a bucket.
 type Bucket struct {
 	Name    string    `json:"name"`
 	Owner   string    `json:"owner"` // canonical ID of an account
 	Created time.Time `json:"created"`
 }
 
-// BucketPage is a page of buckets by name; After begins the next one, "" with the last.
+// BucketPage is one page of buckets, sorted by name. After is the cursor for the next page, and is
+// empty on the last page.
 type BucketPage struct {
 	Buckets []Bucket `json:"buckets"`
 	After   string   `json:"after,omitempty"`
 }
 
-// BucketUsage is what a bucket has.
+// BucketUsage holds the object counts and storage usage of a bucket.
 type BucketUsage struct {
 	Name          string `json:"name"`
-	Objects       int64  `json:"objects"`  // keys that a listing shows
-	Versions      int64  `json:"versions"` // without delete markers
+	Objects       int64  `json:"objects"`  // keys visible in a listing
+	Versions      int64  `json:"versions"` // excludes delete markers
 	DeleteMarkers int64  `json:"delete_markers"`
-	Bytes         int64  `json:"bytes"`                 // of all versions, as their writers sent them
-	Quota         int64  `json:"quota_bytes,omitempty"` // 0: none
-	UploadBytes   int64  `json:"upload_bytes"`          // of incomplete multipart uploads; not included in Bytes
+	Bytes         int64  `json:"bytes"`                 // logical size of all versions
+	Quota         int64  `json:"quota_bytes,omitempty"` // 0 means no quota
+	UploadBytes   int64  `json:"upload_bytes"`          // incomplete multipart uploads; not included in Bytes
 }
 
 func newBucketUsage(name string, u object.Usage) BucketUsage {
 	return BucketUsage{name, u.Objects, u.Versions, u.DeleteMarkers, u.Bytes, u.Quota, u.UploadBytes}
 }
 
-// bucketsPage is how many buckets one call lists.
+// bucketPageSize is the maximum number of buckets returned per call.
 const bucketsPage = 1000
 
 func accessCalls(whoMay func(ctx context.Context, bucket string) (rights.BucketUsers, error)) map[string]call {

@@ -17,20 +17,21 @@ import (
 	"holdfast/internal/kind"
 )
 
-// call is one call of the API.
+// call describes one endpoint of the API.
 type call struct {
 	do func(ctx context.Context, q url.Values) (any, error)
-	// takes are its arguments; others are refused, for a misspelt one would be left out silently.
+	// params lists the accepted query parameters. Others are rejected so that a misspelled
+	// parameter is not silently ignored.
 	takes   []string
-	changes bool // is logged
-	// body reads a body that has a secret, which is in no argument, for those are logged. nil: there is no body. Its errors
-	// never quote the text.
+	changes bool // mutating calls are logged
+	// parseBody parses the request body, and is nil if the call has none. Secrets are sent in the
+	// body because query parameters are logged. Its errors must not quote the body.
 	body   func(text []byte) (any, error)
-	status int  // of success; 0 is 200
-	secret bool // the answer has a new secret key
+	status int  // HTTP status on success; 0 means 200
+	secret bool // the response contains a new secret key
 }
 
-// calls is the table of the API.
+// operatorCalls returns the calls that operate on drives, nodes and background tasks.
 func calls(o Operator) map[string]call {
 	return map[string]call{
 		"GET status": {do: func(ctx context.Context, _ url.Values) (any, error) { return o.Status(ctx), nil }},
@@ -40,7 +41,7 @@ func calls(o Operator) map[string]call {
 			return o.FinishUpgrade(ctx)
 		}),
 
-		// The cost of the changes of the same names.
+		// The GET variants preview the effect of the corresponding POST calls.
 		"GET drives/add": {takes: []string{"node", "path"}, do: func(ctx context.Context, q url.Values) (any, error) {
 			return o.Place(ctx, q.Get("node"), q.Get("path"))
 		}},
@@ -84,14 +85,14 @@ func calls(o Operator) map[string]call {
 	}
 }
 
-// maxSeconds fits into a time.Duration.
+// maxSeconds caps a number of seconds so that it fits in a time.Duration.
 const maxSeconds = 1 << 33
 
 func change(takes []string, do func(context.Context, url.Values) (any, error)) call {
 	return call{do: do, takes: takes, changes: true}
 }
 
-// secretly marks a call whose answer has a new secret key.
+// withSecretResponse marks c as returning a new secret key.
 func secretly(c call) call {
 	c.secret = true
 	return c
@@ -117,7 +118,8 @@ func lose(arg string, do func(ctx context.Context, name, cluster string) (operat
 	})
 }
 
-// started answers 202: the scrub is under way.
+// scrubCall returns the call that starts a scrub. It responds with 202 without waiting for the
+// scrub to finish.
 func started(do func(ctx context.Context, deep bool) (operate.Started, error)) call {
 	c := change([]string{"deep"}, func(ctx context.Context, q url.Values) (any, error) {
 		deep, err := boolean(q, "deep")
@@ -153,7 +155,7 @@ func boolean(q url.Values, name string) (bool, error) {
 	return b, nil
 }
 
-// serve finds the call and carries it out for a user.
+// serve looks up the requested call and executes it on behalf of an authenticated user.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 	what := strings.TrimPrefix(r.URL.Path, Prefix)
 	method := r.Method
@@ -209,7 +211,8 @@ func (s *Server) unknown(w http.ResponseWriter, what string) {
 	refuse(w, http.StatusNotFound, "NotFound", "There is no call "+strconv.Quote(what)+" in this version.")
 }
 
-// onlyKnown refuses arguments that a call does not have, or has twice. A signature in the query is none.
+// checkParams rejects unknown and duplicate query parameters. It ignores the X-Amz-* parameters of
+// a presigned request.
 func onlyKnown(q url.Values, takes []string) error {
 	for name, values := range q {
 		if strings.HasPrefix(name, "X-Amz-") {
@@ -229,7 +232,8 @@ func onlyKnown(q url.Values, takes []string) error {
 	return nil
 }
 
-// arguments are those of a call, without what signs it. None is a secret: those come in bodies.
+// loggableParams returns the query parameters other than the X-Amz-* signature parameters. They are
+// safe to log because secrets are sent only in the body.
 func arguments(q url.Values) map[string]string {
 	all := map[string]string{}
 	for name, values := range q {
@@ -240,7 +244,7 @@ func arguments(q url.Values) map[string]string {
 	return all
 }
 
-// log says who asked for what, and what came of it.
+// logCall logs a mutating call with its caller, arguments and result.
 func (s *Server) log(r *http.Request, what, user string, q url.Values, answer any, err error) {
 	attrs := []slog.Attr{slog.String("call", what), slog.String("user", user), slog.String("peer", r.RemoteAddr)}
 	for name, value := range arguments(q) {
@@ -256,7 +260,7 @@ func (s *Server) log(r *http.Request, what, user string, q url.Values, answer an
 	s.cfg.Logger.LogAttrs(r.Context(), slog.LevelInfo, "an operator's call was carried out", attrs...)
 }
 
-// fault returns what a caller is told about an error.
+// errorResponse maps err to an HTTP status, error code and message.
 func fault(err error) (status int, code, message string) {
 	var r *operate.Refused
 	if errors.As(err, &r) {

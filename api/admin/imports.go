@@ -10,7 +10,7 @@ import (
 	"holdfast/exchange/importer"
 )
 
-// Imports copies buckets of other stores; *importer.Importer does.
+// Imports copies buckets from other stores. It is implemented by *importer.Importer.
 type Imports interface {
 	AddSource(ctx context.Context, s importer.Source, secretKey string) (*importer.Source, error)
 	Sources(ctx context.Context) ([]importer.Source, error)
@@ -25,11 +25,11 @@ type Imports interface {
 	Status(ctx context.Context, source string) ([]importer.Status, error)
 }
 
-// SourceKeys is the body of imports/sources/add.
+// SourceKeys is the request body of imports/sources/add.
 type SourceKeys struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
-	CA        string `json:"ca,omitempty"` // certificates in PEM form
+	CA        string `json:"ca,omitempty"` // PEM-encoded certificates
 }
 
 func readSourceKeys(text []byte) (any, error) {
@@ -99,12 +99,14 @@ func importCalls(i Imports) map[string]call {
 	}
 }
 
-// names are the buckets of a call; none: all.
+// bucketsParam returns the bucket names in the "buckets" parameter. An empty result means all
+// buckets.
 func names(q url.Values) []string {
 	return strings.FieldsFunc(q.Get("buckets"), func(r rune) bool { return r == ',' })
 }
 
-// optional is a number that may be left out.
+// optionalIntParam parses a non-negative integer parameter. It returns 0 if the parameter is
+// absent.
 func optional(q url.Values, name string) (int64, error) {
 	if !q.Has(name) {
 		return 0, nil

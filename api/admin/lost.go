@@ -10,14 +10,16 @@ import (
 	"holdfast/object"
 )
 
-// Lost finds versions that cannot be read.
+// Lost finds unreadable object versions.
 type Lost interface {
-	// Lost looks at the next versions, of one bucket or of all (""). With giveUp, the cluster's ID, the records of those that are lost
-	// for good forget the drives that do not come back.
+	// FindLostVersions scans the next page of versions in bucket, or in all buckets if bucket is
+	// empty. If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost,
+	// which removes their references to permanently missing drives.
 	Lost(ctx context.Context, bucket string, from *object.LostPlace, giveUp string) (*object.LostPage, error)
 }
 
-// LostPage is what a call has found; After begins the next one, "" with the last.
+// LostPage is one page of scan results. After is the cursor for the next page, and is empty on the
+// last page.
 type LostPage struct {
 	Versions []object.LostVersion `json:"versions"`
 	Looked   int                  `json:"looked"`

@@ -10,8 +10,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// MasterKeys administers the keys that the cluster keeps; *kms.Builtin does. What is changed holds on other nodes
-// when they look next, see kms.Config.
+// MasterKeys manages the keys of the built-in KMS. It is implemented by *kms.Builtin. Changes take
+// effect on other nodes when they next refresh their keys (see kms.Config).
 type MasterKeys interface {
 	List(ctx context.Context) ([]kms.Info, error)
 	Create(ctx context.Context, name string) error
@@ -20,13 +20,13 @@ type MasterKeys interface {
 	Enable(ctx context.Context, name string) error
 }
 
-// MasterKey is a key as the API tells it.
+// MasterKey is the API representation of a master key.
 type MasterKey struct {
 	Name     string    `json:"name"`
 	Enabled  bool      `json:"enabled"`
-	Damaged  string    `json:"damaged,omitempty"` // why it cannot be used
+	Damaged  string    `json:"damaged,omitempty"` // reason why the key is unusable
 	Created  time.Time `json:"created,omitzero"`
-	Rotated  time.Time `json:"rotated,omitzero"` // when the newest version was made
+	Rotated  time.Time `json:"rotated,omitzero"` // creation time of the newest version
 	Versions int       `json:"versions"`
 }
 
@@ -65,7 +65,8 @@ func masterKeyCalls(keys MasterKeys) map[string]call {
 	}
 }
 
-// keyFault is how a refusal of package kms is told; ok is false for another error.
+// kmsErrorResponse maps a KMS error to an HTTP status, error code and message. ok is false for
+// other errors.
 func keyFault(err error) (status int, code, message string, ok bool) {
 	switch code := kms.CodeOf(err); code {
 	case "":

@@ -7,67 +7,67 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// Reader shows the cluster.
+// StatusReader reports the status of the cluster.
 type Reader interface {
 	Status(ctx context.Context) operate.Status
 }
 
-// Drives adds drives and takes them out.
+// Drives adds and removes drives.
 type Drives interface {
 	AddDrive(ctx context.Context, node, path string) (operate.Change, error)
 	RemoveDrive(ctx context.Context, name string, force bool) (operate.Change, error)
 	LoseDrive(ctx context.Context, name, cluster string) (operate.Change, error)
 }
 
-// Planner says what a change would take, before anybody asks for it.
+// Planner previews the effect of a change without applying it.
 type Planner interface {
 	Place(ctx context.Context, node, path string) (operate.Place, error)
 	PlanDrain(ctx context.Context, drive, node string) (operate.Drain, error)
 }
 
-// Nodes takes nodes out.
+// Nodes removes nodes from the cluster.
 type Nodes interface {
 	RemoveNode(ctx context.Context, name string, force bool) (operate.Change, error)
 	LoseNode(ctx context.Context, name, cluster string) (operate.Change, error)
 }
 
-// Drainer has drives or nodes emptied.
+// Drainer starts moving all data off a drive or node.
 type Drainer interface {
 	DrainDrive(ctx context.Context, name string) (operate.Change, error)
 	DrainNode(ctx context.Context, name string) (operate.Change, error)
 }
 
-// Undrainer calls that off.
+// Undrainer cancels the drain of a drive or node.
 type Undrainer interface {
 	UndrainDrive(ctx context.Context, name string) (operate.Change, error)
 	UndrainNode(ctx context.Context, name string) (operate.Change, error)
 }
 
-// Pauser holds rebalancing up.
+// Pauser pauses and resumes rebalancing.
 type Pauser interface {
 	PauseRebalance(ctx context.Context) (operate.Settings, error)
 	ResumeRebalance(ctx context.Context) (operate.Settings, error)
 }
 
-// Setter changes the cluster's settings.
+// SettingsUpdater changes cluster settings.
 type Setter interface {
 	SetRebalanceRate(ctx context.Context, bytesPerSecond int64) (operate.Settings, error)
 	SetRepairAfter(ctx context.Context, d time.Duration) (operate.Settings, error)
 }
 
-// Starter starts what does not start by itself.
+// TaskStarter starts background tasks on demand.
 type Starter interface {
 	KickRebalance(ctx context.Context) error
 	StartScrub(ctx context.Context, deep bool) (operate.Started, error)
 }
 
-// Upgrader says where an upgrade stands, and ends it.
+// Upgrader reports the progress of an upgrade and finalizes it.
 type Upgrader interface {
 	Upgrade(ctx context.Context) operate.Upgrade
 	FinishUpgrade(ctx context.Context) (operate.Finished, error)
 }
 
-// Operator is all of them; *operate.Operator is one.
+// Operator combines all cluster operations. It is implemented by *operate.Operator.
 type Operator interface {
 	Reader
 	Drives

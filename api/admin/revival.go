@@ -9,7 +9,8 @@ import (
 	"holdfast/cluster/revive"
 )
 
-// Revival lets metadata groups go on that have lost most of their replicas; *revive.Reviver does.
+// Revival recovers metadata groups that have lost their quorum. It is implemented by
+// *revive.Reviver.
 type Revival interface {
 	Losses(ctx context.Context) (*revive.Losses, error)
 	Revive(ctx context.Context, code string) (*revive.Losses, error)
@@ -29,7 +30,8 @@ const (
 	reviveCall   = "metadata/revive"
 )
 
-// Early reports whether a request is for a call that also works while the metadata does not.
+// IsRecoveryRequest reports whether r is for one of the calls that work while the metadata is
+// unavailable.
 func Early(r *http.Request) bool {
 	what := strings.TrimPrefix(r.URL.Path, Prefix)
 	return what == metadataCall || what == reviveCall

@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Secrets changes the cluster secret; *operate.Operator is one.
+// Secrets rotates the cluster secret. It is implemented by *operate.Operator.
 type Secrets interface {
 	SecretStatus(ctx context.Context) (operate.SecretStatus, error)
 	RotateSecret(ctx context.Context, next secret.Cluster) (operate.SecretStatus, error)
@@ -20,7 +20,7 @@ var _ Secrets = (*operate.Operator)(nil)
 
 func secretCalls(s Secrets) map[string]call {
 	rotate := change(nil, func(ctx context.Context, _ url.Values) (any, error) {
-		next, _ := ctx.Value(bodyKey{}).(secret.Cluster) // takeBody has put it there
+		next, _ := ctx.Value(bodyKey{}).(secret.Cluster) // set by readSecretBody
 		return s.RotateSecret(ctx, next)
 	})
 	rotate.body = func(text []byte) (any, error) { return secret.Parse(string(text)) }

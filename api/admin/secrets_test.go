@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-// vault notes which secrets it was given.
+// fakeSecrets records the secrets and calls that it receives.
 type vault struct {
 	given []string
 	said  []string
@@ -36,7 +36,6 @@ func (v *vault) CancelSecret(_ context.Context, force bool) (operate.SecretStatu
 	return operate.SecretStatus{}, nil
 }
 
-// TestSecretTravelsInBodyAndNowhereElse.
 func TestSecretTravelsInBodyAndNowhereElse(t *testing.T) {
 	const text = "+/vv8g4fHh0cGxoZGBcWFRQTEhEQDw4NDAsKCQgHBgU="
 	want, err := secret.Parse(text)

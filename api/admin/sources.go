@@ -11,7 +11,8 @@ import (
 	"holdfast/object"
 )
 
-// Sources are the clusters that may replicate to buckets here; *access.Store has them.
+// Sources manages the clusters that may replicate to local buckets. It is implemented by
+// *access.Store.
 type Sources interface {
 	Sources(ctx context.Context) ([]*access.Source, error)
 	RefusedSources(ctx context.Context) ([]access.RefusedSource, error)
@@ -19,13 +20,15 @@ type Sources interface {
 	RemoveSource(ctx context.Context, name string) error
 }
 
-// SourceList is the answer to GET replication/sources.
+// SourceList is the response to GET replication/sources.
 type SourceList struct {
-	Sources []*access.Source       `json:"sources"`
-	Refused []access.RefusedSource `json:"refused"` // clusters that replicate with the key of a user, in the last hour
+	Sources []*access.Source `json:"sources"`
+	// clusters rejected in the last hour for replicating with a user's key
+	Refused []access.RefusedSource `json:"refused"`
 }
 
-// AddedSource is a source with its secret key, if it is new.
+// AddedSource is the response to replication/sources/add. SecretKey is set only if the source is
+// new.
 type AddedSource struct {
 	*access.Source
 	SecretKey string `json:"secret_key,omitempty"`

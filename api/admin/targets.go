@@ -12,7 +12,7 @@ import (
 	"holdfast/exchange/targets"
 )
 
-// Targets are the receivers of events; *targets.Targets.
+// Targets manages event targets. It is implemented by *targets.Targets.
 type Targets interface {
 	Add(ctx context.Context, t targets.Target, c targets.Credentials) (*targets.Status, error)
 	Remove(ctx context.Context, name string, force bool) error
@@ -22,7 +22,7 @@ type Targets interface {
 	Status(ctx context.Context) ([]targets.Status, error)
 }
 
-// Replication is *replicator.Scanner.
+// Replication reports replication progress. It is implemented by *replicator.Scanner.
 type Replication interface {
 	Report(ctx context.Context) ([]replicator.Scan, error)
 	Tally(ctx context.Context, bucket, after string) (*replicator.Tally, error)
@@ -32,16 +32,18 @@ func scans(r Replication) call {
 	return call{do: func(ctx context.Context, _ url.Values) (any, error) { return r.Report(ctx) }}
 }
 
-// tally counts versions by their replication status, a while with each call.
+// replicationTallyCall returns the call that counts versions by replication status. Each request
+// scans for a limited time and returns a cursor.
 func tally(r Replication) call {
 	return call{takes: []string{"bucket", "after"}, do: func(ctx context.Context, q url.Values) (any, error) {
 		return r.Tally(ctx, q.Get("bucket"), q.Get("after"))
 	}}
 }
 
-// TargetSecrets is the body of targets/add: what must not be in an argument, for those are logged.
+// TargetSecrets is the request body of targets/add. These values cannot be query parameters,
+// because parameters are logged.
 type TargetSecrets struct {
-	URL string `json:"url"` // its query may have a token
+	URL string `json:"url"` // may contain a token in its query string
 	CA  string `json:"ca,omitempty"`
 	targets.Credentials
 }

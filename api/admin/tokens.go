@@ -11,7 +11,7 @@ import (
 	"holdfast/identity/oidc"
 )
 
-// Tokens decides about tokens of identity providers; *access.Store is one.
+// Tokens verifies and evaluates identity provider tokens. It is implemented by *access.Store.
 type Tokens interface {
 	First() access.Account
 	Try(ctx context.Context, account, raw string) (*access.Bearer, []access.Trial, error)
@@ -21,22 +21,22 @@ type Tokens interface {
 
 var _ Tokens = (*access.Store)(nil)
 
-// TokenTest says what a token is good for.
+// TokenTest describes a token and the access that it grants.
 type TokenTest struct {
 	Issuer   string              `json:"issuer"`
 	Subject  string              `json:"subject"`
 	Audience []string            `json:"audience"`
 	Expires  time.Time           `json:"expires"`
 	Claims   map[string][]string `json:"claims"`
-	// Roles are those whose trust policies name the provider.
+	// Roles lists the roles whose trust policies reference the token's provider.
 	Roles []access.Trial `json:"roles"`
-	// Policies are those that the claim of --oidc-policy-claim lists.
+	// Policies lists the policies named in the claim that --oidc-policy-claim selects.
 	Policies []string `json:"policies,omitempty"`
 }
 
 func tokenCalls(t Tokens) map[string]call {
 	test := call{do: func(ctx context.Context, _ url.Values) (any, error) {
-		raw, _ := ctx.Value(bodyKey{}).(string) // takeBody has put it there
+		raw, _ := ctx.Value(bodyKey{}).(string) // set by readSecretBody
 		return testToken(ctx, t, raw)
 	}}
 	test.body = func(text []byte) (any, error) {
@@ -54,12 +54,12 @@ func testToken(ctx context.Context, t Tokens, raw string) (*TokenTest, error) {
 	if t.TakesPolicyClaim() {
 		if claimed, names, failed := t.ClaimedPolicies(ctx, raw); failed == nil {
 			policies = names
-			if err != nil { // the provider is the operator's alone
+			if err != nil { // the provider is configured by the operator but not registered in IAM
 				b, roles, err = claimed, []access.Trial{}, nil
 			}
 		}
 	}
-	if e, ok := oidc.AsError(err); ok && e.Cause != nil { // which is for operators
+	if e, ok := oidc.AsError(err); ok && e.Cause != nil { // the caller is an operator, so include the cause
 		return nil, &access.Error{Code: e.Code, Message: e.Message + " " + e.Cause.Error()}
 	}
 	if err != nil {

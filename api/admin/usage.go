@@ -15,34 +15,35 @@ import (
 	"holdfast/object"
 )
 
-// OwnedUsage is what a bucket has, and whose it is.
+// OwnedUsage is the usage of a bucket together with its owner.
 type OwnedUsage struct {
 	BucketUsage
 	Owner string      `json:"owner"`           // canonical ID of an account
-	Users []UserUsage `json:"users,omitempty"` // if the call asks for them
+	Users []UserUsage `json:"users,omitempty"` // set only on request
 }
 
-// UserUsage is what a user stored in a bucket.
+// UserUsage is the amount of data that one user has stored in a bucket.
 type UserUsage struct {
 	ID       string `json:"id"`            // unique ID of a user or role, ID of an account, or object.AnonymousWriter
-	ARN      string `json:"arn,omitempty"` // "": the user was deleted, or has none
+	ARN      string `json:"arn,omitempty"` // empty if the user was deleted or has no ARN
 	Objects  int64  `json:"objects"`
 	Versions int64  `json:"versions"`
 	Bytes    int64  `json:"bytes"`
 }
 
-// UsagePage is a page of buckets by name; After begins the next one, "" with the last.
+// UsagePage is one page of bucket usage, sorted by name. After is the cursor for the next page, and
+// is empty on the last page.
 type UsagePage struct {
 	Buckets []OwnedUsage `json:"buckets"`
 	After   string       `json:"after,omitempty"`
 }
 
-// Growth is how the cluster grew; *growth.Recorder knows it.
+// Growth provides the cluster's daily usage history. It is implemented by *growth.Recorder.
 type Growth interface {
 	Days(ctx context.Context) ([]growth.Day, error)
 }
 
-// UsageDays are the days of the last month that are known, oldest first.
+// UsageDays holds the recorded daily usage of the last month, oldest first.
 type UsageDays struct {
 	Days []growth.Day `json:"days"`
 }
@@ -55,15 +56,17 @@ func growthCalls(g Growth) map[string]call {
 }
 
 const (
-	// usagePage is how many buckets one call adds up: each asks all metadata groups.
+	// usagePageSize is the number of buckets per usage call. Each bucket requires a query to every
+	// metadata group.
 	usagePage = 200
-	// usageAtOnce is how many are asked about at the same time.
+	// maxConcurrentUsage is the number of buckets queried in parallel.
 	usageAtOnce = 8
-	// usersPage takes the place of usagePage where users are asked for: a bucket can have thousands.
+	// userUsagePageSize replaces usagePageSize when per-user usage is requested, because a bucket
+	// can have thousands of users.
 	usersPage = 20
 )
 
-// usersOf is what a bucket has, and who stored it, by ID.
+// usageByUser returns a bucket's total usage and its usage per user, sorted by user ID.
 func usersOf(ctx context.Context, all Buckets, names Accounts, bucket string) (object.Usage, []UserUsage, error) {
 	sum, writers, err := all.Writers(ctx, bucket)
 	if err != nil {
@@ -95,7 +98,8 @@ func arnOf(ctx context.Context, names Accounts, id string) (string, error) {
 	return arn, err
 }
 
-// usages adds up what the next buckets have, and each of their users if names is there. A bucket that is deleted meanwhile is left out.
+// listUsage returns the usage of the next page of buckets, broken down by user if accounts is not
+// nil. It omits buckets that are deleted concurrently.
 func usages(ctx context.Context, all Buckets, names Accounts, prefix, after string) (*UsagePage, error) {
 	length := usagePage
 	if names != nil {
@@ -107,7 +111,7 @@ func usages(ctx context.Context, all Buckets, names Accounts, prefix, after stri
 	}
 	sums, errs, users := make([]object.Usage, len(list)), make([]error, len(list)), make([][]UserUsage, len(list))
 	slots := make(chan struct{}, usageAtOnce)
-	ctx, stop := context.WithCancelCause(ctx) // a group that does not answer fails all buckets alike
+	ctx, stop := context.WithCancelCause(ctx) // an unavailable group affects every bucket, so stop at the first error
 	defer stop(nil)
 	var wg sync.WaitGroup
 	for i := range list {
@@ -143,7 +147,7 @@ func usages(ctx context.Context, all Buckets, names Accounts, prefix, after stri
 	return page, nil
 }
 
-// EachUsage calls use for each bucket.
+// ForEachUsage calls fn with the usage of each bucket.
 func EachUsage(ctx context.Context, all Buckets, use func(*OwnedUsage)) error {
 	for after := ""; ; {
 		page, err := usages(ctx, all, nil, "", after)

@@ -1,4 +1,4 @@
-// Package audited notes the requests to an API in the audit log, for APIs that do not write their lines themselves.
+// Package auditing writes audit log entries for APIs that do not write their own.
 package audited
 
 import (
@@ -11,7 +11,8 @@ import (
 
 type contextKey struct{}
 
-// Of is the line of a request that Serve answers, for the API to say what the request was. Elsewhere it is one that nobody reads.
+// EntryFromContext returns the audit entry of a request that is handled by Serve, so that the API
+// can fill in the details. For other requests it returns a throwaway entry.
 func Of(ctx context.Context) *audit.Entry {
 	if e, ok := ctx.Value(contextKey{}).(*audit.Entry); ok {
 		return e
@@ -19,7 +20,7 @@ func Of(ctx context.Context) *audit.Entry {
 	return &audit.Entry{API: &audit.API{}}
 }
 
-// answered notes what an API answers.
+// responseRecorder records the status and size of a response.
 type answered struct {
 	http.ResponseWriter
 	entry  *audit.Entry
@@ -27,7 +28,7 @@ type answered struct {
 	sent   int64
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the underlying writer, for http.ResponseController.
 func (w *answered) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (w *answered) WriteHeader(status int) {
@@ -44,7 +45,7 @@ func (w *answered) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Serve has h answer a request of a client at an address, and notes it.
+// Serve passes a request to h and writes an audit entry for it.
 func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, from string, h http.Handler) {
 	if !l.On() {
 		h.ServeHTTP(w, r)
@@ -60,15 +61,15 @@ func Serve(l *audit.Log, w http.ResponseWriter, r *http.Request, from string, h 
 		return
 	}
 	if l.Changed(e) != nil {
-		panic(http.ErrAbortHandler) // the client must not learn of a change whose line can get lost
+		panic(http.ErrAbortHandler) // do not acknowledge a change whose audit entry is not durable
 	}
 }
 
-// maxAgent bounds what a line has of a client's name for itself, in bytes.
+// maxUserAgentLen is the maximum number of User-Agent bytes in an audit entry.
 const maxAgent = 200
 
-// Agent is the name that a client gives itself, as far as it fits.
+// UserAgent returns the User-Agent header of r, truncated for the audit log.
 func Agent(r *http.Request) string {
 	name := r.UserAgent()
-	return name[:min(len(name), maxAgent)] // JSON replaces half a character
+	return name[:min(len(name), maxAgent)] // JSON encoding replaces a truncated UTF-8 sequence
 }

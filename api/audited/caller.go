@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// lookupTimeout limits how long a failed request waits to learn whether an access key exists.
+	// lookupTimeout limits how long a failed request spends checking whether an access key exists.
 	lookupTimeout = 200 * time.Millisecond
 	// maxCallName is the longest call name that is logged, in bytes. Real names are shorter.
 	maxCallName = 64
@@ -31,7 +31,7 @@ func SetCaller(e *audit.Entry, accessKey string, who *access.Identity) {
 	e.ParentKeys, e.Issuer, e.Subject = who.Lineage.Keys, who.Lineage.Issuer, who.Lineage.Subject
 }
 
-// SetClaim records the access key that r names, for a request whose signature was not verified.
+// SetClaimedKey records the access key specified in a request whose signature was not verified.
 func SetClaim(e *audit.Entry, r *http.Request, lookup sigv4.Lookup) {
 	e.ClaimedAccessKey = keyID(r.Context(), lookup, sigv4.ClaimedKey(r))
 }
@@ -54,8 +54,8 @@ func SetAdminCall(r *http.Request, name string, id sigv4.Identity, operator bool
 	}
 }
 
-// keyID returns text, which a client sent as an access key ID, in a form that is safe to log. A
-// client that swaps its two keys sends its secret key there, so unknown text becomes "REDACTED".
+// redactKeyID returns text, which a client sent as an access key ID, in a form that is safe to log.
+// A client that swaps its two keys sends its secret key there, so unknown text becomes "REDACTED".
 func keyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	if text == "" {
 		return ""
@@ -68,8 +68,8 @@ func keyID(ctx context.Context, lookup sigv4.Lookup, text string) string {
 	return redacted
 }
 
-// KeyArgument returns the access key ID that was an argument of a failed call, and the call's error,
-// in forms that are safe to log.
+// RedactKeyArgument returns the access key ID that was passed to a failed call, and the call's
+// error, in forms that are safe to log.
 func KeyArgument(ctx context.Context, lookup sigv4.Lookup, text string, err error) (string, error) {
 	id := keyID(ctx, lookup, text)
 	if id != text {

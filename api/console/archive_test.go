@@ -15,12 +15,14 @@ import (
 	"holdfast/server/servertest"
 )
 
-// A folder comes as one ZIP archive with every byte and every name. If an object changes meanwhile, the download fails.
+// testArchive checks that a folder downloads as one ZIP archive with all names and contents intact,
+// and that the download fails if an object changes concurrently.
 func archive(t *testing.T, s *stage, p *browsertest.Page) {
 	want := map[string]string{
 		"zip/A.txt": "capital", "zip/a (2).txt": "small", "zip/b/\u00fc \u65e5.txt": "name", "zip/back_slash": "x", "zip/empty.txt": "", "zip/b/large.bin": string(servertest.Payload(5 << 20)), "zip/folder/": "",
 	}
-	stored := map[string]string{"zip/a (2).txt": "zip/a.txt", "zip/back_slash": "zip/back\\slash"} // where the name in the archive is another one
+	// object keys that differ from their names in the archive
+	stored := map[string]string{"zip/a (2).txt": "zip/a.txt", "zip/back_slash": "zip/back\\slash"}
 	for name, body := range want {
 		s.put(t, cmp.Or(stored[name], name), body, "text/plain")
 	}
@@ -47,7 +49,7 @@ func archive(t *testing.T, s *stage, p *browsertest.Page) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, err := io.ReadAll(body) // compares the checksum, too
+		text, err := io.ReadAll(body) // also verifies the checksum
 		if err != nil {
 			t.Errorf("%s: %v", f.Name, err)
 		}
@@ -65,7 +67,7 @@ func archive(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Clear selection")
 }
 
-// holed is a file with zeros between its two parts.
+// sparseFile is a file with a run of zeros between its head and its tail.
 type holed struct {
 	head, tail []byte
 	hole       int64
@@ -88,7 +90,8 @@ func (h holed) ReadAt(p []byte, at int64) (int, error) {
 	return len(p), nil
 }
 
-// Archives above 4 GiB and with more than 65,535 files open, with the files that come behind. The data of the large file is left out.
+// testLargeArchive checks that an archive larger than 4 GiB with more than 65,535 files is readable
+// to its end. The data of the large file is not generated.
 func largeArchive(t *testing.T, _ *stage, p *browsertest.Page) {
 	const large, files = 5 << 30, 70_000
 	var made struct{ Head, Tail []byte }

@@ -21,19 +21,19 @@ import (
 	"holdfast/server/servertest"
 )
 
-// shots is for whoever changes the pages, and wants to see them all.
+// screenshotDir lets a developer review all pages after changing them.
 var shots = flag.String("shots", "", "write pictures of the pages to this directory")
 
-// stage is a server with the console and a browser that shows it.
+// testEnv is a server with the console enabled and a browser to test it with.
 type stage struct {
 	*servertest.Server
 	servertest.Fixture
 	browser *browsertest.Browser
 	log     journal
-	secrets []string // that the steps used
+	secrets []string // secrets used by the subtests, which must not be logged
 }
 
-// journal keeps what a server logs.
+// logBuffer collects the server's log output.
 type journal struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -46,7 +46,7 @@ func (j *journal) Write(p []byte) (int, error) {
 	return j.text.Write(p)
 }
 
-// has reports whether a text was logged.
+// contains reports whether text was logged.
 func (j *journal) has(text string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -62,7 +62,7 @@ func newStage(t *testing.T, drives int, scheme erasure.Scheme) *stage {
 	return s
 }
 
-// open signs in and returns the page.
+// openSignedIn opens the console, signs in and returns the page.
 func (s *stage) open(t *testing.T, access, secret string) *browsertest.Page {
 	t.Helper()
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix)
@@ -79,7 +79,7 @@ func (s *stage) open(t *testing.T, access, secret string) *browsertest.Page {
 	return p
 }
 
-// shoot takes pictures in both themes and at the width of a phone.
+// screenshot captures the page in both themes, at desktop and phone widths.
 func (s *stage) shoot(p *browsertest.Page, name string) {
 	if *shots == "" {
 		return
@@ -94,16 +94,16 @@ func (s *stage) shoot(p *browsertest.Page, name string) {
 	p.Look("light", 1280, 800)
 }
 
-// large is the size in bytes of a file that has more parts than are sent at a time.
+// largeFileSize is the size in bytes of a file with more parts than are uploaded in parallel.
 const large = 36 << 20
 
-// noteIf has the page remember in a variable that a condition was true, however shortly.
+// watchCondition sets a JavaScript global to true as soon as condition holds, even briefly.
 func noteIf(p *browsertest.Page, variable, condition string) {
 	p.Eval("(() => { globalThis."+variable+" = false; new MutationObserver((_, o) => { if ("+condition+") { globalThis."+variable+" = true; o.disconnect(); } })"+
 		".observe(document.documentElement, {subtree: true, childList: true, attributes: true}); })()", nil)
 }
 
-// writeFile makes a file of random bytes and returns its path and SHA-256.
+// writeRandomFile creates a file of random bytes and returns its path and SHA-256 hash.
 func writeFile(t *testing.T, name string, size int) (path string, sum [32]byte) {
 	t.Helper()
 	path, body := filepath.Join(t.TempDir(), name), servertest.Payload(size)
@@ -121,7 +121,7 @@ func TestConsole(t *testing.T) {
 		run  func(*testing.T, *stage, *browsertest.Page)
 	}{{"UploadInParts", uploadInParts}, {"Drain", drain}, {"CustomerKey", customerKey}, {"NamesStayText", namesStayText}, {"LargeFolder", largeFolder}, {"Users", users}, {"Settings", settings}, {"Events", events}, {"Replicated", replicated}, {"WithoutWorker", withoutWorker}, {"Activity", activity}, {"Drained", drained}} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, p.With(t)) }) {
-			return // the next one needs its bucket
+			return // later subtests depend on earlier ones
 		}
 	}
 	for _, problem := range p.Problems() {
@@ -137,7 +137,7 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// A large file goes up in parts, and comes down as it was.
+// testMultipartUpload checks that a large file is uploaded in parts and downloads unchanged.
 func uploadInParts(t *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "buckets-empty")
 	p.Click("Create bucket")

@@ -25,23 +25,23 @@ const Prefix = "/-/console/"
 //go:embed web
 var web embed.FS
 
-// Config has the settings that the page needs.
+// Config holds the settings that the page needs.
 type Config struct {
-	// Region that requests are signed for; "" is us-east-1.
+	// Region is the signing region. The default is us-east-1.
 	Region string
-	// Version of the program, shown in the page.
+	// Version is the server version shown in the page.
 	Version string
-	// Provider is the origin of the identity provider that people sign in with; "" for none.
+	// Provider is the origin of the identity provider used for sign-in, if any.
 	Provider string
 }
 
-// Settings is config.json.
+// Settings is the content of config.json.
 type Settings struct {
 	Region  string `json:"region"`
 	Version string `json:"version"`
 }
 
-// file is one file of the console, ready to send.
+// file is a static file with its precomputed ETag and gzip encoding.
 type file struct {
 	contentType string
 	etag        string
@@ -54,7 +54,7 @@ type Handler struct {
 	provider string
 }
 
-// New loads all files: compressing them once takes milliseconds.
+// New returns a Handler with all files loaded and compressed, which takes a few milliseconds.
 func New(cfg Config) (*Handler, error) {
 	h := &Handler{files: map[string]*file{}, provider: cfg.Provider}
 	err := fs.WalkDir(web, "web", func(name string, d fs.DirEntry, err error) error {
@@ -77,7 +77,8 @@ func New(cfg Config) (*Handler, error) {
 	return h, errors.Join(h.add("config.json", settings), h.preload())
 }
 
-// preload names all scripts in the page that each user needs. Otherwise the browser finds them one after the other, each behind the one that imports it.
+// addPreloadLinks adds a modulepreload link to index.html for each script that all users need.
+// Otherwise the browser would discover the scripts sequentially, one import at a time.
 func (h *Handler) preload() error {
 	var links strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(h.files)) {
@@ -89,7 +90,8 @@ func (h *Handler) preload() error {
 	return h.add("index.html", bytes.Replace(page, []byte("</head>"), []byte(links.String()+"</head>"), 1))
 }
 
-// contentTypes lists the kinds of files that are served; notes and type declarations are not.
+// contentTypes maps file extensions to content types. Files with other extensions, such as
+// documentation and type declarations, are not served.
 var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".js":   "text/javascript; charset=utf-8",
@@ -113,7 +115,7 @@ func (h *Handler) add(name string, text []byte) error {
 	return nil
 }
 
-// ServeHTTP answers GET and HEAD; the caller rejects other methods.
+// ServeHTTP handles GET and HEAD requests. The caller must reject other methods.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w.Header(), r.Host, h.provider)
 	name := strings.TrimPrefix(r.URL.Path, Prefix)
@@ -126,7 +128,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Type", f.contentType)
 	header.Set("ETag", f.etag)
-	header.Set("Cache-Control", "no-cache") // ask each time: after an upgrade all files must be of one version
+	header.Set("Cache-Control", "no-cache") // always revalidate, so that an upgrade cannot mix file versions
 	header.Set("Vary", "Accept-Encoding")
 	if r.Header.Get("If-None-Match") == f.etag {
 		w.WriteHeader(http.StatusNotModified)
@@ -139,6 +141,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	header.Set("Content-Length", strconv.Itoa(len(body)))
 	if r.Method != http.MethodHead {
-		_, _ = w.Write(body) // the browser may be gone
+		_, _ = w.Write(body) // the browser may have disconnected
 	}
 }

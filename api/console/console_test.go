@@ -26,7 +26,8 @@ func get(t *testing.T, name string, pairs ...string) *httptest.ResponseRecorder 
 	return w
 }
 
-// No answer lets a page of another site frame the console, or lets the console run what is not its own.
+// No response may allow another site to frame the console, or allow the console to run foreign
+// code.
 func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
 	for name, status := range map[string]int{"": 200, "main.js": 200, "config.json": 200, "missing": 404, "../live": 404} {
 		w := get(t, name)
@@ -48,7 +49,8 @@ func TestEveryAnswerHasSecurityHeaders(t *testing.T) {
 	}
 }
 
-// TestScriptsComeFromTheConsoleAlone: objects have the same origin. A host that has no place in a policy is not written into one.
+// Stored objects share the console's origin, so scripts must be restricted by path. A host that is
+// not a valid CSP source must not be copied into the policy.
 func TestScriptsComeFromTheConsoleAlone(t *testing.T) {
 	for host, want := range map[string]string{
 		"s3.example.com:9000": "script-src s3.example.com:9000/-/console/;", "127.0.0.1:9000": "script-src 127.0.0.1:9000/-/console/;",
@@ -60,7 +62,8 @@ func TestScriptsComeFromTheConsoleAlone(t *testing.T) {
 	}
 }
 
-// After an upgrade the browser must not mix files of two versions, and without one it need not load them again.
+// The browser must not mix files of two versions after an upgrade, and should not download
+// unchanged files again.
 func TestFilesAreRevalidated(t *testing.T) {
 	first := get(t, "main.js", "Accept-Encoding", "gzip")
 	if first.Header().Get("Cache-Control") != "no-cache" || first.Header().Get("Content-Encoding") != "gzip" {
@@ -71,7 +74,8 @@ func TestFilesAreRevalidated(t *testing.T) {
 	}
 }
 
-// Each file that a script or the page names is there, and no file has inline scripts or names another host.
+// Every file that a script or the page references must exist. No file may contain inline scripts or
+// reference another host.
 func TestFilesNameOnlyFilesOfTheConsole(t *testing.T) {
 	h, err := New(Config{})
 	if err != nil {

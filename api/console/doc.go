@@ -1,8 +1,9 @@
-// Package console serves the web console: static files, and config.json, which tells the page the region to sign for.
+// Package console serves the web console. It consists of static files and config.json, which gives
+// the page its signing region.
 //
-// The page is a client like any other. It signs its requests in the browser and uses the S3, IAM, STS and admin APIs, so this package
-// has no access to data and makes no decision about permissions.
+// The page is an ordinary client. It signs requests in the browser and uses the S3, IAM, STS and
+// admin APIs, so this package has no access to data and makes no authorization decisions.
 //
-// web/ has the sources as the browser gets them: ES modules without a build step. web/vendor has the libraries, bundled by
-// scripts/console/vendor.
+// The web directory holds ES modules that are served as is, without a build step. web/vendor holds
+// the libraries bundled by scripts/console/vendor.
 package console

@@ -14,7 +14,9 @@ import (
 	"holdfast/internal/browsertest"
 )
 
-// One way from start to end in Firefox. To run all tests of this package in it: TEST_BROWSER=firefox go test -tags integration ./api/console
+// This is an end-to-end smoke test for Firefox. To run all tests of this package in Firefox:
+//
+//	TEST_BROWSER=firefox go test -tags integration ./api/console
 func TestUploadAndDownloadInFirefox(t *testing.T) {
 	t.Setenv(browsertest.Choice, "firefox")
 	s := newStage(t, 1, erasure.Scheme{})

@@ -14,7 +14,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// Users who may write in a folder delete and restore there, without the right to delete versions. A move that was interrupted goes on.
+// A user with write access to a folder can delete and restore objects in it without permission to
+// delete versions, and can resume an interrupted move.
 func TestWorkInAFolder(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, erasure.Scheme{})
@@ -24,7 +25,8 @@ func TestWorkInAFolder(t *testing.T) {
 	if err := s.EnableVersioning(t.Context(), "photos"); err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range []string{"in/a.txt", "in/b.txt", "in/new/b.txt"} { // b was copied when the move ended
+	// the move was interrupted after copying b.txt
+	for _, key := range []string{"in/a.txt", "in/b.txt", "in/new/b.txt"} {
 		s.put(t, key, "text", "text/plain")
 	}
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix+"#/users")
@@ -66,7 +68,8 @@ func TestWorkInAFolder(t *testing.T) {
 	}
 }
 
-// A folder goes back to a time: what was replaced or deleted since then has its earlier content again, and what came later stays.
+// Restoring a folder to a point in time brings back objects that were replaced or deleted since
+// then, and keeps objects that were created later.
 func TestAFolderGoesBackInTime(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, erasure.Scheme{})
@@ -80,7 +83,7 @@ func TestAFolderGoesBackInTime(t *testing.T) {
 		s.put(t, key, "first", "")
 	}
 	then := time.Now()
-	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second))) // plays that the damage comes later: times have whole seconds
+	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second))) // timestamps have a resolution of one second
 	s.put(t, "in/replaced", "second", "")
 	s.put(t, "in/new", "second", "")
 	if err := s.RemoveObject(t.Context(), "photos", "in/deleted", minio.RemoveObjectOptions{}); err != nil {

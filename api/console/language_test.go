@@ -14,7 +14,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// findEnglish returns the texts of the page, also those for screen readers and in empty fields, that German has another text for.
+// findEnglish is a script that returns the English strings on the page that have a German
+// translation, including ARIA labels and placeholders.
 const findEnglish = `globalThis.findEnglish = async () => {
 	const {texts} = await import('/-/console/lang/de.js');
 	const parts = (text) => text.split(/<[^>]*>/).map((s) => s.trim());
@@ -27,7 +28,7 @@ const findEnglish = `globalThis.findEnglish = async () => {
 	return all.filter((s) => s && (phrases.some((p) => p.test(s.trim())) || words.test(s)));
 };`
 
-// onlyGerman reports texts that are still in English.
+// checkNoEnglish fails the test if the page shows untranslated strings.
 func onlyGerman(t *testing.T, p *browsertest.Page, where string) {
 	t.Helper()
 	p.Until("!document.querySelector('.loading, [aria-busy=true]')")
@@ -38,7 +39,8 @@ func onlyGerman(t *testing.T, p *browsertest.Page, where string) {
 	}
 }
 
-// Somebody whose browser prefers German uploads and deletes, and reads only German. They can choose English.
+// A user whose browser prefers German sees only German while uploading and deleting, and can switch
+// to English.
 func TestGerman(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 4, erasure.Scheme{K: 2, M: 2})

@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/browsertest"
 )
 
-// hold has the page keep back requests for which a condition on url and how (as of fetch) is true, until release.
+// blockRequests blocks the page's fetch calls that match condition until the page calls release().
+// The condition can refer to the fetch arguments as url and how.
 func hold(p *browsertest.Page, condition string) {
 	p.Eval(`(() => {
 		globalThis.held = 0;
@@ -28,7 +29,7 @@ func hold(p *browsertest.Page, condition string) {
 	})()`, nil)
 }
 
-// keys returns the names of the objects below a prefix.
+// listKeys returns the keys under prefix, separated by spaces.
 func (s *stage) keys(t *testing.T, prefix string) string {
 	t.Helper()
 	var keys []string
@@ -41,7 +42,8 @@ func (s *stage) keys(t *testing.T, prefix string) string {
 	return strings.Join(keys, " ")
 }
 
-// TestWorkOnManyObjects begins work and cancels it, or goes to another folder meanwhile.
+// TestBulkOperations starts operations on many objects and then cancels them or navigates to
+// another folder.
 func TestWorkOnManyObjects(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
@@ -60,13 +62,14 @@ func TestWorkOnManyObjects(t *testing.T) {
 	}
 }
 
-// goTo opens a folder of the bucket photos, and waits for its list.
+// openFolder opens a folder in the photos bucket and waits until object is listed.
 func goTo(p *browsertest.Page, folder, object string) {
 	p.Eval("location.hash = '#/objects/photos/' + encodeURIComponent('"+folder+"')", nil)
 	p.Until("findByName('Select " + object + "', 'input')")
 }
 
-// "Cancel" ends a deletion after the request that is under way. The list that is loaded then is that of the folder where the user is.
+// testCancelDelete checks that Cancel stops a deletion after the request in flight, and that the
+// page then reloads the folder the user is currently viewing.
 func cancelDelete(t *testing.T, s *stage, p *browsertest.Page) {
 	for _, key := range []string{"gone/a/1", "gone/b/1", "gone/c/1", "other/here.txt"} {
 		s.put(t, key, "x", "")
@@ -93,7 +96,7 @@ func cancelDelete(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// "Cancel" ends a move after the objects that are under way.
+// testCancelMove checks that Cancel stops a move after the objects in flight.
 func cancelMove(t *testing.T, s *stage, p *browsertest.Page) {
 	const objects = 9
 	s.putMany(t, objects, func(n int) (string, string) { return "from/" + string('a'+byte(n)), "x" })
@@ -112,7 +115,8 @@ func cancelMove(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// The browser's "Back" leaves the dialog open. What it moves keeps its names.
+// testBackBeforeMove checks that the browser's Back button leaves the move dialog open and does not
+// affect the names of the moved objects.
 func backBeforeMove(t *testing.T, s *stage, p *browsertest.Page) {
 	s.put(t, "in/deep/one.txt", "x", "")
 	s.put(t, "in/deep/two.txt", "x", "")
@@ -130,13 +134,14 @@ func backBeforeMove(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// A selection that is made just after the list has come stays, however slow the page is.
+// testSelectRightAfterLoad checks that a selection made just after the listing loads is kept, even
+// if the page is slow.
 func selectAtOnce(t *testing.T, s *stage, p *browsertest.Page) {
 	s.put(t, "quick/one.txt", "x", "")
 	p.Eval("(() => { const wait = setTimeout; globalThis.setTimeout = (call, time = 0) => wait(call, time + 500); })()", nil)
 	goTo(p, "quick/", "one.txt")
 	p.Click("Select one.txt")
-	p.Eval("new Promise((done) => setTimeout(done, 500))", nil) // all that the page had to do is done
+	p.Eval("new Promise((done) => setTimeout(done, 500))", nil) // wait for the page's pending timers
 	selected := 0
 	if p.Eval("document.querySelectorAll('td.tick :checked').length", &selected); selected != 1 {
 		t.Errorf("%d objects are selected, want 1", selected)

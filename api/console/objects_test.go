@@ -18,7 +18,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestObjects does what people do with their files every day.
+// TestObjects covers everyday operations on objects.
 func TestObjects(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
@@ -41,7 +41,7 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// put stores an object in the bucket photos.
+// storeObject stores an object in the photos bucket.
 func (s *stage) put(t *testing.T, key, body, contentType string) {
 	t.Helper()
 	if _, err := s.PutObject(t.Context(), "photos", key, strings.NewReader(body), int64(len(body)), minio.PutObjectOptions{ContentType: contentType}); err != nil {
@@ -49,7 +49,8 @@ func (s *stage) put(t *testing.T, key, body, contentType string) {
 	}
 }
 
-// putMany stores n objects in the bucket photos, several at a time. object returns the name and the data of each.
+// storeObjects stores n objects concurrently in the photos bucket. object returns the key and body
+// of each.
 func (s *stage) putMany(t *testing.T, n int, object func(int) (key, body string)) {
 	t.Helper()
 	var all sync.WaitGroup
@@ -66,7 +67,7 @@ func (s *stage) putMany(t *testing.T, n int, object func(int) (key, body string)
 	all.Wait()
 }
 
-// holds fails the test unless an object has a text.
+// checkContent fails the test unless the object has the given content.
 func (s *stage) holds(t *testing.T, key, want string) {
 	t.Helper()
 	o, err := s.GetObject(t.Context(), "photos", key, minio.GetObjectOptions{})
@@ -79,7 +80,8 @@ func (s *stage) holds(t *testing.T, key, want string) {
 	}
 }
 
-// A deleted object says when it was deleted and comes back, and so does a whole folder. What was there before stays as it was.
+// testRestoreDeleted checks that a deleted object shows its deletion time, and that objects and
+// whole folders can be restored without changing existing objects.
 func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 	for _, key := range []string{"trip/a.txt", "trip/b/c.txt", "trip/kept.txt", "trip/twice.txt"} {
 		s.put(t, key, "old "+key, "text/plain")
@@ -95,7 +97,7 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "delete-folder")
 	p.Click("Delete")
 	p.See("No objects here")
-	s.put(t, "trip/kept.txt", "newer", "text/plain") // it is there again, so it must not change
+	s.put(t, "trip/kept.txt", "newer", "text/plain") // recreated, so the restore must not change it
 
 	p.Click("Look for deleted objects")
 	p.Click("trip/")
@@ -103,7 +105,7 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("Deleted on")
 	s.shoot(p, "deleted")
 	p.Click("Restore")
-	p.See("old trip/a.txt") // its preview
+	p.See("old trip/a.txt") // shown in the preview
 	s.holds(t, "trip/a.txt", "old trip/a.txt")
 
 	p.Click("photos")
@@ -127,7 +129,8 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// Pictures, texts and PDF files are shown. Files that could have scripts are shown as text, and nothing in them runs.
+// testPreview checks the previews of images, text and PDF files. Files that could contain scripts
+// must be shown as text and never executed.
 func preview(t *testing.T, s *stage, p *browsertest.Page) {
 	var picture bytes.Buffer
 	if err := png.Encode(&picture, image.NewGray(image.Rect(0, 0, 60, 40))); err != nil {
@@ -139,7 +142,7 @@ func preview(t *testing.T, s *stage, p *browsertest.Page) {
 	s.put(t, "see/fake.png", script, "image/png")
 	s.put(t, "see/long.log", strings.Repeat("0123456789abcde\n", 20000), "")
 	s.put(t, "see/page.html", script, "text/html")
-	s.put(t, "see/paper.pdf", script, "") // the browser's viewer gets it, whatever it is
+	s.put(t, "see/paper.pdf", script, "") // passed to the browser's PDF viewer regardless of its content
 	open := func(name string) {
 		p.Eval("location.hash = '#/object/photos/see%2F"+name+"'", nil)
 		p.Until("document.querySelector('h1')?.innerText == '" + name + "'")
@@ -165,7 +168,8 @@ func preview(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// A typed path opens, the search goes on into folders, and "Back" returns to the same page of a list and the same place on it.
+// testNavigation checks that a typed path opens, that a search continues into folders, and that
+// Back restores the listing page and the scroll position.
 func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
 	s.putMany(t, 230, func(n int) (string, string) {
 		return "walk/" + string([]byte{'a' + byte(n/26), 'a' + byte(n%26)}) + ".txt", strings.Repeat("x", n)
@@ -173,7 +177,7 @@ func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Buckets")
 	p.Fill("Find buckets whose names begin with", "s3://photos/wa")
 	p.See("walk/")
-	p.Press("l", 'l') // the cursor went along
+	p.Press("l", 'l') // the search field keeps the focus
 	p.Press("k", 'k')
 	p.Press("/", '/')
 	p.See("200 objects on this page")
@@ -181,7 +185,7 @@ func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Next")
 	p.See("30 objects on this page")
 	p.Click("Size")
-	p.Until("document.querySelector('tbody').innerText.trim().startsWith('iv.txt')") // the largest
+	p.Until("document.querySelector('tbody').innerText.trim().startsWith('iv.txt')") // the largest object
 	p.Look("light", 1280, 400)
 	p.Eval("scrollTo(0, 300)", nil)
 	p.Until("scrollY == 300")
@@ -194,7 +198,8 @@ func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Name")
 }
 
-// An object and a folder get new names, nothing is replaced, and several objects are shared at once.
+// testMoveAndShare renames an object and moves a folder without overwriting anything, and then
+// shares several objects with one link.
 func moveAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	s.put(t, "desk/letter.txt", "dear", "text/plain")
 	s.put(t, "desk/taken.txt", "mine", "text/plain")

@@ -15,7 +15,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// newAuditedStage has one bucket with an object in a folder, and an audit log.
+// newAuditedEnv returns a test environment with an audit log and one bucket that has an object in a
+// folder.
 func newAuditedStage(t *testing.T) *stage {
 	t.Helper()
 	s := &stage{browser: browsertest.Start(t)}
@@ -32,8 +33,9 @@ func newAuditedStage(t *testing.T) *stage {
 	return s
 }
 
-// An administrator gives a user a folder without writing JSON, and a key that ends. The user finds the folder, and no page that is closed.
-// The audit log has both.
+// An administrator grants a user access to a folder without writing JSON, and creates an expiring
+// key. The user sees the folder but no restricted pages. Both users' actions appear in the audit
+// log.
 func TestAccessToAFolder(t *testing.T) {
 	s := newAuditedStage(t)
 	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
@@ -60,7 +62,7 @@ func TestAccessToAFolder(t *testing.T) {
 	ann := s.open(t, access, secret)
 	ann.Click("photos/2026/")
 	ann.See("summer.jpg")
-	ann.Until("!findByName('Upload', 'button')") // to read is all that is allowed
+	ann.Until("!findByName('Upload', 'button')") // the user has read-only access
 	ann.Eval("location.hash = '#/cluster'", nil)
 	ann.See("You do not have permission to see the cluster. Only the root credentials of the server may do this.")
 	ann.Until("!findByName('Cluster', 'nav a') && !findByName('Users', 'nav a')")
@@ -85,7 +87,8 @@ func TestAccessToAFolder(t *testing.T) {
 	}
 }
 
-// A drive beside another one is added only after a question. What a scrub leaves open is shown. When the node stops, what the page shows is marked as old.
+// Adding a drive on the same file system as another requires confirmation. Unresolved scrub
+// findings are shown. When the node stops, the displayed data is marked as stale.
 func TestClusterPageTellsTheTruth(t *testing.T) {
 	s := newAuditedStage(t)
 	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
@@ -120,7 +123,8 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	}
 }
 
-// scrubFindings starts a deep scrub, and adds to the server's status what such a one may find.
+// checkScrubFindings starts a deep scrub, injects findings into the status response and checks that
+// the page shows them.
 func scrubFindings(t *testing.T, s *stage, p *browsertest.Page) {
 	t.Helper()
 	p.Eval(`(() => {

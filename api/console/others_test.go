@@ -18,7 +18,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestOthersWorkStays changes things while somebody else does.
+// TestConcurrentChangesArePreserved makes changes in the console while another client makes
+// conflicting ones.
 func TestOthersWorkStays(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
@@ -37,7 +38,8 @@ func TestOthersWorkStays(t *testing.T) {
 	}
 }
 
-// Policies that somebody changed or wrote meanwhile are not replaced unasked.
+// testPolicyConflict checks that a policy changed or created by someone else is not overwritten
+// without confirmation.
 func policies(t *testing.T, s *stage, p *browsertest.Page) {
 	policy := func(action string) string {
 		return `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:` + action + `", "Resource": "*"}]}`
@@ -61,7 +63,8 @@ func policies(t *testing.T, s *stage, p *browsertest.Page) {
 		t.Errorf("the policy is %s", now())
 	}
 
-	// IAM keeps five versions of a policy. The oldest goes when the sixth comes.
+	// IAM keeps five versions of a policy, so saving a sixth deletes the oldest non-default
+	// version.
 	arn := servertest.Element(s.IAM(t, "CreatePolicy", "PolicyName", "often", "PolicyDocument", policy("GetObject")), "Arn")
 	for range 4 {
 		s.IAM(t, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", policy("GetObject"))
@@ -87,7 +90,8 @@ func policies(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Cancel")
 }
 
-// A lock holds until the end of the day that the user chose, where the user is. Another mode does not change the time.
+// testRetentionDate checks that retention lasts until the end of the chosen day in the user's time
+// zone, and that changing the mode keeps the time.
 func lockUntil(t *testing.T, s *stage, p *browsertest.Page) {
 	until, mode := time.Date(2041, 5, 10, 2, 30, 0, 0, time.UTC), minio.Governance
 	s.put(t, "contract.txt", "x", "")
@@ -103,7 +107,7 @@ func lockUntil(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Zone("America/New_York")
 	p.Eval("location.hash = '#/object/photos/contract.txt'", nil)
 	p.Click("Edit locks")
-	p.Until("findByName('Until', 'input').value == '2041-05-09'") // 22:30 there
+	p.Until("findByName('Until', 'input').value == '2041-05-09'") // 22:30 in New York
 	p.Choose("Retention", "Compliance")
 	p.Click("Save")
 	p.See("Compliance until")
@@ -115,7 +119,8 @@ func lockUntil(t *testing.T, s *stage, p *browsertest.Page) {
 	is(time.Date(2041, 5, 13, 3, 59, 59, 0, time.UTC))
 }
 
-// A drive that comes back while the user is asked whether to give it up is not given up.
+// testDriveReturnsDuringRemoval checks that a drive is not marked as lost if it comes back online
+// while the confirmation dialog is open.
 func driveComesBack(_ *testing.T, s *stage, p *browsertest.Page) {
 	p.Eval(`(() => {
 		const real = fetch;
@@ -136,7 +141,8 @@ func driveComesBack(_ *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Cancel")
 }
 
-// The same file may be on its way from another computer. That upload is left alone.
+// testConcurrentUpload checks that the console leaves alone another client's multipart upload of
+// the same file.
 func uploadOfAnother(t *testing.T, s *stage, p *browsertest.Page) {
 	file, sum := writeFile(t, "film.mov", large)
 	body, err := os.ReadFile(file)
@@ -163,7 +169,8 @@ func uploadOfAnother(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// A file that changes while it is sent is not stored half old and half new, even if its time does not tell.
+// testFileChangesDuringUpload checks that a file modified during its upload is not stored, even if
+// its modification time is unchanged.
 func fileChanges(t *testing.T, s *stage, p *browsertest.Page) {
 	file, _ := writeFile(t, "mixed.mov", large)
 	info, err := os.Stat(file)
@@ -180,8 +187,9 @@ func fileChanges(t *testing.T, s *stage, p *browsertest.Page) {
 		};
 	})()`, nil)
 	choose(p, file)
-	p.Until("last")                                                                 // the last part, which is smaller
-	p.Until("document.querySelector('.transfers progress')?.value >= 32 * 2 ** 20") // all others have arrived
+	p.Until("last") // the final, shorter part
+	// all other parts have been uploaded
+	p.Until("document.querySelector('.transfers progress')?.value >= 32 * 2 ** 20")
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -202,7 +210,8 @@ func fileChanges(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// An upgrade of the server brings another service worker. The page that is open uses it.
+// testServiceWorkerUpgrade checks that an open page uses the new service worker after a server
+// upgrade.
 func upgrade(t *testing.T, s *stage, p *browsertest.Page) {
 	s.put(t, "a/before.txt", "before", "")
 	s.put(t, "a/after.txt", "after", "")
@@ -219,7 +228,8 @@ func upgrade(t *testing.T, s *stage, p *browsertest.Page) {
 	s.browser.Saved(t, "after.txt").Close()
 }
 
-// A bucket is not said to be private when the server did not tell.
+// testUnknownPolicyStatus checks that a bucket is not shown as private when its policy status
+// cannot be loaded.
 func notKnown(_ *testing.T, s *stage, p *browsertest.Page) {
 	p.Eval(`(() => {
 		const real = fetch;
@@ -232,7 +242,8 @@ func notKnown(_ *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "not-known")
 }
 
-// A connection that was cut without a word is not waited for. Here, two minutes are short.
+// testUnresponsiveServer checks that requests on a dead connection time out. It shortens the page's
+// two-minute timeout.
 func silence(_ *testing.T, _ *stage, p *browsertest.Page) {
 	p.Eval(`(() => {
 		const wait = setTimeout;

@@ -24,7 +24,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// An object under SSE-C opens with its key and not without, and the key works in other clients.
+// testCustomerKey checks that an SSE-C object opens only with its key, and that the key also works
+// in other clients.
 func customerKey(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("SSE-C keys")
 	p.Fill("Name of a new key", "vault")
@@ -37,7 +38,7 @@ func customerKey(t *testing.T, s *stage, p *browsertest.Page) {
 		t.Fatalf("the key has %d bytes: %v", len(key), err)
 	}
 	s.secrets = append(s.secrets, base64.StdEncoding.EncodeToString(key))
-	file, _ := writeFile(t, "secret.bin", 20<<20) // in parts
+	file, _ := writeFile(t, "secret.bin", 20<<20) // large enough for a multipart upload
 	p.Click("Buckets")
 	p.Click("photos")
 	p.Click("Upload")
@@ -71,11 +72,12 @@ func customerKey(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// Names, tags and metadata that look like markup are shown as they are, and run nothing.
+// testNamesAreEscaped checks that names, tags and metadata that look like markup are displayed
+// literally and never executed.
 func namesStayText(t *testing.T, s *stage, p *browsertest.Page) {
 	evil := `<img src=x onerror="hacked=1">`
 	options := minio.PutObjectOptions{UserMetadata: map[string]string{"Note": evil}, ContentType: "text/html"}
-	odd := "100% + ü #?&=;.txt" // all that addresses give a meaning to
+	odd := "100% + ü #?&=;.txt" // characters that are special in URLs
 	for _, key := range []string{evil, odd, "folder" + evil + "/" + evil} {
 		if _, err := s.PutObject(t.Context(), "photos", key, strings.NewReader("<script>hacked=1</script>"), -1, options); err != nil {
 			t.Fatal(err)
@@ -103,7 +105,8 @@ func namesStayText(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// An administrator makes a user with a policy and an access key. The editor names mistakes while one types.
+// testUsers creates a user with a policy and an access key, and checks that the policy editor
+// reports errors as the user types.
 func users(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Users")
 	p.Click("Create user")
@@ -139,7 +142,7 @@ func users(t *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "user")
 
 	limited := s.open(t, access, secret)
-	limited.Click("photos") // the one that the policy names
+	limited.Click("photos") // the bucket that the policy allows
 	limited.See("film.mov")
 	limited.Click("film.mov")
 	limited.See("You do not have permission to read this object")
@@ -150,7 +153,8 @@ func users(t *testing.T, s *stage, p *browsertest.Page) {
 	limited.See("You do not have permission to list users")
 }
 
-// An operator drains a drive. It goes on while the next steps use the cluster.
+// testDrain starts draining a drive. The drain continues while the following subtests use the
+// cluster.
 func drain(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Cluster")
 	p.See("Every object has all of its shards.")
@@ -163,7 +167,8 @@ func drain(t *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "cluster-draining")
 }
 
-// The page follows the drain: it shows how much has left the drive, until the drive can be unplugged.
+// testDrainProgress checks that the page shows the progress of the drain until the drive can be
+// unplugged.
 func drained(_ *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Cluster")
 	row := "[...document.querySelectorAll('tr[data-drive]')].find((r) => r.innerText.includes('" + s.Config.Data[2] + "'))"
@@ -171,7 +176,7 @@ func drained(_ *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "cluster-drained")
 }
 
-// The settings of a bucket are forms, and what they store is what S3 clients read.
+// testBucketSettings checks that S3 clients see the settings saved through the bucket forms.
 func settings(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Buckets")
 	p.Click("Settings of photos")
@@ -179,7 +184,7 @@ func settings(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Until("document.querySelector('dialog')?.matches(':modal')")
 	p.Press("Escape", 27)
 	p.Until("!document.querySelector('dialog') && document.activeElement.innerText.startsWith('Edit')")
-	p.Press("Enter", 13) // the keyboard is where it was
+	p.Press("Enter", 13) // the focus has returned to the Edit button
 	p.Click("Keep earlier versions")
 	p.Click("Save")
 	p.See("On: replaced and deleted objects can be restored")
@@ -219,7 +224,7 @@ func settings(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// The charts have what the steps before did.
+// testActivity checks that the charts show the requests of the previous subtests.
 func activity(_ *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Activity")
 	p.Until("document.querySelectorAll('.chart path.line0').length == 4")
@@ -227,7 +232,7 @@ func activity(_ *testing.T, s *stage, p *browsertest.Page) {
 	s.shoot(p, "activity")
 }
 
-// An earlier version becomes the current one again, and a link opens it without credentials.
+// testRestoreAndShare restores an earlier version and opens it through a link without credentials.
 func restoreAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	for _, text := range []string{"first", "second"} {
 		if _, err := s.PutObject(t.Context(), "photos", "note.txt", strings.NewReader(text), -1, minio.PutObjectOptions{}); err != nil {
@@ -238,7 +243,7 @@ func restoreAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("note.txt")
 	p.Until("document.querySelectorAll('td.tools button').length == 1")
 	s.shoot(p, "versions")
-	var restore string // the button's name has the time of the version
+	var restore string // the button's label includes the version's timestamp
 	p.Eval("document.querySelector('[data-version=\""+s.oldest(t, "note.txt")+"\"] button').innerText.replace(/\\s+/g, ' ').trim()", &restore)
 	p.Click(restore)
 	p.Click("Restore")
@@ -254,7 +259,7 @@ func restoreAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Close")
 }
 
-// oldest returns the ID of the first version of an object.
+// oldestVersionID returns the ID of the first version of an object.
 func (s *stage) oldest(t *testing.T, key string) (version string) {
 	t.Helper()
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: key, WithVersions: true}) {
@@ -263,14 +268,14 @@ func (s *stage) oldest(t *testing.T, key string) (version string) {
 	return version
 }
 
-// A large folder comes in pages, and goes with all that is in it.
+// testLargeFolder checks that a large folder is paginated and can be deleted with all its contents.
 func largeFolder(t *testing.T, s *stage, p *browsertest.Page) {
-	const objects = 201 // one more than a page has
+	const objects = 201 // one more than the page size
 	s.putMany(t, objects, func(n int) (string, string) { return fmt.Sprintf("many/%03d", n), "x" })
 	p.Click("Buckets")
 	p.Click("photos")
 	p.Click("many/")
-	p.Until("document.activeElement.innerText == 'many'") // a screen reader reads the heading of the new page
+	p.Until("document.activeElement.innerText == 'many'") // screen readers announce the focused heading
 	p.See("200 objects on this page")
 	p.Click("Next")
 	p.See("1 object on this page")
@@ -278,7 +283,7 @@ func largeFolder(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("200 objects on this page")
 	p.Fill("Find objects in this folder whose names begin with", "1")
 	p.See("100 objects on this page")
-	p.Press("9", '9') // the cursor is still there
+	p.Press("9", '9') // the search field still has the focus
 	p.See("10 objects on this page")
 	s.shoot(p, "search")
 	p.Click("photos")
@@ -293,7 +298,7 @@ func largeFolder(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// Uploads to a bucket reach the target that its owner has chosen.
+// testEvents checks that upload events reach the target configured in the console.
 func events(t *testing.T, s *stage, p *browsertest.Page) {
 	received := make(chan string, 100)
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -309,7 +314,7 @@ func events(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Settings of photos")
 	p.Click("Add rule to Events")
 	p.Fill("Target", "orders")
-	p.Fill("Names begin with", "new ") // the space counts
+	p.Fill("Names begin with", "new ") // the trailing space is significant
 	s.shoot(p, "events")
 	p.Click("Save")
 	p.See("uploads, deletions of new …")
@@ -318,7 +323,7 @@ func events(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 	for {
 		select {
-		case text := <-received: // the first is a test
+		case text := <-received: // the first message is a test event
 			if strings.Contains(text, "invoice.pdf") {
 				return
 			}
@@ -328,7 +333,8 @@ func events(t *testing.T, s *stage, p *browsertest.Page) {
 	}
 }
 
-// Browsers that do not trust the certificate of the server have no service worker. Downloads work without it, too.
+// testDownloadWithoutWorker checks that downloads work without a service worker, which browsers
+// disable if they do not trust the server's certificate.
 func withoutWorker(t *testing.T, s *stage, _ *browsertest.Page) {
 	key, err := encrypt.NewSSEC(bytes.Repeat([]byte("k"), 32))
 	if err != nil {
@@ -361,7 +367,8 @@ func withoutWorker(t *testing.T, s *stage, _ *browsertest.Page) {
 	}
 }
 
-// Uploads to a bucket arrive in the store that its owner has chosen, here another bucket of the same one.
+// testReplication checks that uploads are replicated to the destination configured in the console,
+// which here is another bucket of the same cluster.
 func replicated(t *testing.T, s *stage, p *browsertest.Page) {
 	if err := s.MakeBucket(t.Context(), "copy", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -390,7 +397,7 @@ func replicated(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Add rule to Replication")
 	p.Fill("Target", "dr")
 	p.Fill("Bucket there", "copy")
-	p.Fill("Objects whose names begin with", "new ") // the space counts
+	p.Fill("Objects whose names begin with", "new ") // the trailing space is significant
 	s.shoot(p, "replication")
 	p.Click("Save")
 	p.See("To dr: copy")

@@ -15,12 +15,14 @@ import (
 	"holdfast/server/servertest"
 )
 
-// arrived waits until the server has all files of an upload. The list of transfers shows their names before.
+// waitForUploads waits until all uploads are complete. File names appear in the transfer list
+// earlier than that.
 func arrived(p *browsertest.Page) {
 	p.Until("!document.querySelector('dialog[open]') && document.querySelector('.transfers [data-state=done]') && !document.querySelector('.transfers li:not([data-state=done])')")
 }
 
-// An upload asks before it replaces objects. If a user chooses the same files again, only the missing ones are sent.
+// An upload requires confirmation before it overwrites objects. If the user selects the same files
+// again, only the missing ones are sent.
 func TestUploadsReplaceNothingUnasked(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, erasure.Scheme{})

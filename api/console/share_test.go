@@ -24,14 +24,15 @@ import (
 	"holdfast/server/servertest"
 )
 
-// linkIn returns the link that the open dialog shows.
+// linkFromDialog returns the link shown in the open dialog.
 func linkIn(p *browsertest.Page) (link string) {
 	p.Until("findByName('Link', 'textarea').value")
 	p.Eval("findByName('Link', 'textarea').value", &link)
 	return link
 }
 
-// One person shares a folder, another one looks at it without an access key. The link opens that folder and nothing else, and ends with the key of the first.
+// A visitor without an access key can open a shared folder. The link grants access to that folder
+// only, and stops working when its creator's key is deleted.
 func TestFolderIsSharedByOneLink(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, erasure.Scheme{})
@@ -67,7 +68,8 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.put(t, "diary.txt", "mine", "")
-	s.put(t, "S\u00fcden #1 100% <b>abc/other.txt", "mine", "") // which the name of the folder would match, too, if it was a pattern
+	// would match if the folder name were treated as a pattern
+	s.put(t, "S\u00fcden #1 100% <b>abc/other.txt", "mine", "")
 	ann := s.User(t, "ann", servertest.Statements(`{"Effect":"Allow","Action":["s3:*","kms:Decrypt"],"Resource":"*"}`))
 
 	p := s.browser.Open(t, "https://"+s.Address+console.Prefix+"#/objects/photos")
@@ -85,7 +87,8 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	visitor.Until("document.querySelectorAll('.tiles canvas').length == 2 && [...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
 	s.shoot(visitor, "shared")
 	visitor.Eval("document.querySelector('.tiles').style.marginTop = '5000px'", nil)
-	visitor.Until("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 0)") // pictures out of view take no memory
+	// off-screen images release their memory
+	visitor.Until("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 0)")
 	visitor.Eval("document.querySelector('.tiles').style.marginTop = ''", nil)
 	visitor.Until("[...document.querySelectorAll('.tiles canvas')].every((c) => c.width == 480)")
 	visitor.Click("Open " + want[1])
@@ -98,7 +101,7 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 	visitor.Eval("globalThis.real = fetch; globalThis.fetch = async () => { throw new TypeError('cut') }", nil)
 	visitor.Click("Download all")
-	visitor.See("The server does not respond") // and not that files are closed
+	visitor.See("The server does not respond") // must not be reported as a permission error
 	visitor.Eval("globalThis.fetch = real", nil)
 	visitor.Click("Download all")
 	visitor.See("1 file cannot be opened with this link")
@@ -153,7 +156,7 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 	buckets, _ := client.ListBuckets(t.Context())
 	for _, b := range buckets {
-		if b.Name != "photos" { // which the link names
+		if b.Name != "photos" { // the shared bucket
 			t.Errorf("the link lists the bucket %s", b.Name)
 		}
 	}
@@ -180,7 +183,8 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 }
 
-// otherSignIn signs in on another tab, and returns who is signed in on this page after it had time to take that over.
+// otherSignIn is a script that simulates a sign-in in another tab, waits for this page to process
+// it, and returns this page's signed-in user.
 const otherSignIn = `(async () => {
 	const hears = new BroadcastChannel('session'); // after the page's own
 	const heard = new Promise((done) => { hears.onmessage = done; });
@@ -192,7 +196,8 @@ const otherSignIn = `(async () => {
 	return there ? session.get()?.arn ?? 'nobody' : 'no other tab';
 })()`
 
-// showsWhileListing has the owner share two folders, and a visitor see the files of the first one while the second is not listed yet.
+// checkIncrementalListing shares two folders and checks that the visitor sees the files of the
+// first while the second is still being listed.
 func showsWhileListing(owner, visitor *browsertest.Page) {
 	link := ""
 	owner.Eval(`Promise.all([import('./api/shared.js'), import('./session.js')]).then(([{ makeLink }, { session }]) =>
@@ -208,7 +213,8 @@ func showsWhileListing(owner, visitor *browsertest.Page) {
 	visitor.Until("document.querySelectorAll('.tiles li').length == 5 && findByName('Download all', 'button')")
 }
 
-// guessed returns a link as somebody would build it who knows all of it but its secret, for example from the log of a proxy.
+// linkWithWrongSecret returns link with its secret replaced, as someone might reconstruct it from a
+// proxy log.
 func guessed(t *testing.T, link string) string {
 	t.Helper()
 	var parts []any
@@ -227,7 +233,7 @@ func guessed(t *testing.T, link string) string {
 	return base64.RawURLEncoding.EncodeToString(text)
 }
 
-// withLink returns a client with the credentials that the page of a link gets.
+// clientForLink returns a client that uses the credentials obtained by a shared link's page.
 func (s *stage) withLink(t *testing.T, visitor *browsertest.Page) *minio.Client {
 	t.Helper()
 	answer := ""

@@ -20,9 +20,10 @@ import (
 	"holdfast/server/servertest"
 )
 
-// signInPage has a provider sign everybody in at once as ann, as OpenID Connect and PKCE say.
+// serveAutoSignIn makes the provider sign in every visitor as ann without a prompt, using the
+// OpenID Connect code flow with PKCE.
 func signInPage(t *testing.T, p *oidctest.Provider) {
-	asked := map[string]url.Values{} // by code
+	asked := map[string]url.Values{} // keyed by authorization code
 	serve := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 		switch strings.TrimPrefix(r.URL.Path, "/realms/Staff") {
@@ -52,7 +53,8 @@ func signInPage(t *testing.T, p *oidctest.Provider) {
 	p.Handler.Store(&serve)
 }
 
-// Somebody signs in at an identity provider, and has the permissions that the provider's token gives.
+// A user who signs in through an identity provider gets the permissions listed in the provider's
+// token.
 func TestSignInWithProvider(t *testing.T) {
 	browser := browsertest.Start(t)
 	idp, f := oidctest.New(t), servertest.New(t, 1, erasure.Scheme{})
@@ -63,7 +65,7 @@ func TestSignInWithProvider(t *testing.T) {
 	s.IAM(t, "CreateOpenIDConnectProvider", "Url", idp.Issuer, "ClientIDList.member.1", "app")
 	p := browser.Open(t, "https://"+s.Address+console.Prefix+"#/keys")
 	p.Click("Sign in with 127.0.0.1")
-	p.See("No keys loaded") // back on the page that was asked for
+	p.See("No keys loaded") // redirected to the page that was originally requested
 	p.Until("document.querySelector('.who span').innerText.trim() == 'ann'")
 	var kept string
 	p.Eval("location.href + ' ' + sessionStorage.length + ' ' + localStorage.length", &kept)

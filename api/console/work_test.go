@@ -20,13 +20,16 @@ import (
 )
 
 const (
-	// partsSent is enough for one part of 8 MiB to arrive, whichever of the three that go up at a time.
+	// failAfterTotalBytes guarantees that at least one of three parallel 8 MiB parts has been
+	// uploaded.
 	partsSent = 26 << 20
-	// pagesSent is more than any page needs, and less than a part.
+	// minUploadBytes identifies upload connections. It is more than any page load sends, and less
+	// than one part.
 	pagesSent = 4 << 20
 )
 
-// cable leads to a server. While it is bad, it breaks connections that carry uploads, once some parts have arrived.
+// flakyProxy is a TCP proxy. While it is failing, it closes upload connections after some parts
+// have been transferred.
 type cable struct {
 	address string
 	bad     atomic.Bool
@@ -44,7 +47,7 @@ func newCable(t *testing.T, server string) *cable {
 	go func() {
 		for {
 			from, err := l.Accept()
-			if err != nil { // the test has ended
+			if err != nil { // the listener was closed
 				return
 			}
 			go c.carry(from, server)
@@ -60,7 +63,7 @@ func (c *cable) carry(from net.Conn, server string) {
 		return
 	}
 	defer to.Close()
-	go func() { _, _ = io.Copy(from, to) }() // it ends with the connections
+	go func() { _, _ = io.Copy(from, to) }() // returns when the connections are closed
 	buffer, own := make([]byte, 64<<10), 0
 	for {
 		n, err := from.Read(buffer)
@@ -74,7 +77,7 @@ func (c *cable) carry(from net.Conn, server string) {
 	}
 }
 
-// worsen makes the cable bad.
+// startFailing makes the proxy interrupt uploads.
 func (c *cable) worsen() {
 	c.sent.Store(0)
 	c.bad.Store(true)
@@ -82,7 +85,7 @@ func (c *cable) worsen() {
 
 func (c *cable) mend() { c.bad.Store(false) }
 
-// has compares an object with what was uploaded.
+// checkObjectHash fails the test unless the object has the given SHA-256 hash.
 func (s *stage) has(t *testing.T, bucket, key string, sum [32]byte) {
 	t.Helper()
 	o, err := s.GetObject(t.Context(), bucket, key, minio.GetObjectOptions{})
@@ -95,7 +98,7 @@ func (s *stage) has(t *testing.T, bucket, key string, sum [32]byte) {
 	}
 }
 
-// choose uploads files to the bucket that is open.
+// uploadFiles uploads files to the currently open bucket.
 func choose(p *browsertest.Page, files ...string) {
 	p.Click("Upload")
 	p.Files("dialog input[multiple]", files...)
@@ -104,7 +107,7 @@ func choose(p *browsertest.Page, files ...string) {
 	p.Until("!document.querySelector('dialog')")
 }
 
-// Uploads outlast the network, a reload of the page, and a full bucket.
+// Uploads can be resumed after a network failure, a page reload and an exceeded quota.
 func TestUploadsAreNotLost(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	line := newCable(t, s.Address)
@@ -141,7 +144,7 @@ func TestUploadsAreNotLost(t *testing.T) {
 	choose(p, file)
 	p.See("1 file done")
 	s.has(t, "films", "again.mov", sum)
-	p.Until("localStorage.getItem('unsent') === null") // nothing says that it was not uploaded
+	p.Until("localStorage.getItem('unsent') === null") // the record of unfinished uploads is cleared
 	sent := 0
 	if p.Eval("parts", &sent); sent == 0 || sent >= 5 {
 		t.Errorf("%d of 5 parts were sent after the reload", sent)
@@ -180,7 +183,7 @@ func signIn(p *browsertest.Page) {
 	p.Until("document.querySelector('.side nav')")
 }
 
-// A sign-in holds in all tabs of a browser, and ends in all of them. If it ends by itself, what one has begun waits.
+// Signing in or out applies to all tabs of a browser. If a session expires, unsaved input is kept.
 func TestSignInHoldsInAllTabs(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	address := "https://" + s.Address + console.Prefix
@@ -189,7 +192,7 @@ func TestSignInHoldsInAllTabs(t *testing.T) {
 	second := first.Beside(address + "#/keys")
 	second.Fill("Name of a new key", "not saved")
 
-	second.Eval("dispatchEvent(new Event('keygone'))", nil) // as after an answer that the access key does not exist
+	second.Eval("dispatchEvent(new Event('keygone'))", nil) // simulates a response that the access key does not exist
 	second.See("The server does not accept your access key any more.")
 	s.shoot(second, "signin-again")
 	signIn(second)
@@ -200,7 +203,8 @@ func TestSignInHoldsInAllTabs(t *testing.T) {
 	s.shoot(second, "signout")
 	second.Click("Cancel")
 
-	first.Eval("findByName('Sign out', 'button').click()", nil) // a tab in the background draws nothing, so there is no place to click
+	// background tabs are not rendered, so a mouse click would not work
+	first.Eval("findByName('Sign out', 'button').click()", nil)
 	second.See("You signed out in another tab.")
 	second.Eval("globalThis.old = true; setTimeout(() => location.reload())", nil)
 	second.Until("!globalThis.old && findByName('Access key', 'input')")
@@ -211,7 +215,8 @@ func TestSignInHoldsInAllTabs(t *testing.T) {
 	}
 }
 
-// Two people change the same setting. The second hears of it before anything is lost, and keeps what is typed.
+// When two users edit the same setting, the second is warned before overwriting it and keeps the
+// typed input.
 func TestTabsKeepEachOthersRules(t *testing.T) {
 	s := newStage(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "shared", minio.MakeBucketOptions{}); err != nil {

@@ -10,17 +10,17 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// The namespaces of the answers.
+// XML namespaces of the responses.
 const (
 	namespaceIAM = "https://iam.amazonaws.com/doc/2010-05-08/"
 	namespaceSTS = "https://sts.amazonaws.com/doc/2011-06-15/"
 )
 
-// answer is the result of an operation while it is written.
+// response accumulates the XML result of an operation.
 type answer struct {
 	*xmlio.Writer
 	request string
-	result  bool // there is one
+	result  bool // the response includes a Result element
 }
 
 const smallAnswer = 4 << 10 // bytes
@@ -36,7 +36,7 @@ func namespace(service string) string {
 	return namespaceIAM
 }
 
-// send puts the result into its envelope.
+// send wraps the result in the response envelope and writes it to w.
 func (a *answer) send(w http.ResponseWriter, service, action string) {
 	defer a.Free()
 	out := xmlio.New(len(a.B) + smallAnswer)
@@ -54,7 +54,7 @@ func (a *answer) send(w http.ResponseWriter, service, action string) {
 	write(w, http.StatusOK, a.request, out.B)
 }
 
-// refuse answers with an error.
+// sendError writes an error response to w.
 func (a *answer) refuse(w http.ResponseWriter, service string, status int, code, message string) {
 	defer a.Free()
 	out := xmlio.New(smallAnswer)
@@ -81,10 +81,10 @@ func write(w http.ResponseWriter, status int, request string, body []byte) {
 	h.Set("X-Amzn-Requestid", request)
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // the client may be gone; there is nobody else to tell
+	_, _ = w.Write(body) // a write error means that the client disconnected
 }
 
-// in writes an element around what f writes.
+// writeElement writes an element whose content is produced by f.
 func (a *answer) in(name string, f func()) {
 	a.result = true
 	a.Open(name)
@@ -92,14 +92,14 @@ func (a *answer) in(name string, f func()) {
 	a.Close(name)
 }
 
-// date is in whole seconds, as IAM has it.
+// writeDate writes t with a precision of one second, as IAM does. It omits a zero time.
 func (a *answer) date(name string, t time.Time) {
 	if !t.IsZero() {
 		a.Elem(name, t.UTC().Format("2006-01-02T15:04:05Z"))
 	}
 }
 
-// document writes a policy as IAM does: percent-encoded.
+// writeDocument writes a percent-encoded policy document, as IAM does.
 func (a *answer) document(name, text string) {
 	a.Elem(name, strings.ReplaceAll(url.QueryEscape(text), "+", "%20"))
 }

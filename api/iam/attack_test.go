@@ -20,7 +20,8 @@ func document(statements ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
-// Policies and trusts know users by their names: who may rename one must not make it another.
+// Policies refer to users by name, so permission to rename a user must not allow taking on an
+// arbitrary name or path.
 func TestAttack_A15_ARenameNeedsTheNewNameToo(t *testing.T) {
 	b := newBench(t)
 	for _, kind := range []string{"user", "group"} {
@@ -38,7 +39,8 @@ func TestAttack_A15_ARenameNeedsTheNewNameToo(t *testing.T) {
 	}
 }
 
-// What would narrow somebody's rights and is not built is refused: to drop it would give more than was asked for.
+// Unimplemented parameters that restrict permissions must be rejected. Ignoring them would grant
+// more access than requested.
 func TestAttack_A15_WhatBoundsIsNeverDropped(t *testing.T) {
 	b := newBench(t)
 	all := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + b.account() + `"},"Action":"sts:*"}]}`
@@ -58,7 +60,8 @@ func TestAttack_A15_WhatBoundsIsNeverDropped(t *testing.T) {
 	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetRole", "RoleName", "bounded"))
 }
 
-// A denial of some tags holds for all operations that set them: where tags decide, they are rights.
+// Tags can grant permissions, so a Deny on request tags must apply to every operation that sets
+// them.
 func TestAttack_A15_DeniedTagsCannotBeGiven(t *testing.T) {
 	b := newBench(t)
 	low := b.user("low", document(statement("Allow", "*", "*", ""),
@@ -81,7 +84,8 @@ func TestAttack_A15_DeniedTagsCannotBeGiven(t *testing.T) {
 	b.refused(codeAccessDenied, b.ask(low, ServiceIAM, "UntagUser", "UserName", "low", "TagKeys.member.1", "clearance"))
 }
 
-// A denial by the tags of users, roles and policies holds for all operations on them.
+// A Deny based on the tags of a user, role or policy must apply to every operation on that
+// resource.
 func TestAttack_A15_ATagProtectsWhatBearsIt(t *testing.T) {
 	b := newBench(t)
 	all := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + b.account() + `"},"Action":"sts:*"}]}`
@@ -107,7 +111,8 @@ func TestAttack_A15_ATagProtectsWhatBearsIt(t *testing.T) {
 	b.refused(codeAccessDenied, b.ask(self, ServiceIAM, "CreateAccessKey"))
 }
 
-// The policy of AWS's guide by which users manage the own keys is enough to see when they were used, and tells nothing of others'.
+// The policy that AWS documents for managing one's own keys is sufficient for GetAccessKeyLastUsed,
+// and reveals nothing about other users' keys.
 func TestTheLastUseOfAKeyIsForWhoMayManageIt(t *testing.T) {
 	b := newBench(t)
 	low := b.user("low", document(statement("Allow", "iam:*AccessKey*", "arn:aws:iam::*:user/${aws:username}", "")))
@@ -123,7 +128,7 @@ func TestTheLastUseOfAKeyIsForWhoMayManageIt(t *testing.T) {
 	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", "AKIANOTHING"))
 }
 
-// Who takes a key away, switches it off or lets it expire has ended what was made with it.
+// A session becomes invalid when the key that created it is deleted, is disabled or expires.
 func TestAttack_A15_ASessionEndsWithItsKey(t *testing.T) {
 	b := newBench(t)
 	b.do(b.root, "CreateUser", "UserName", "ann")
@@ -163,7 +168,8 @@ func TestAttack_A15_ASessionEndsWithItsKey(t *testing.T) {
 	}
 }
 
-// What AWS's console does to revoke a role's sessions: a denial of those that are older than now.
+// This test revokes a role's sessions as the AWS console does, by denying tokens issued before the
+// current time.
 func TestAttack_A15_SessionsOfARoleCanBeRevoked(t *testing.T) {
 	b := newBench(t)
 	all := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + b.account() + `"},"Action":"sts:*"}]}`
@@ -183,7 +189,7 @@ func TestAttack_A15_SessionsOfARoleCanBeRevoked(t *testing.T) {
 	b.do(assume(), "ListUsers")
 }
 
-// key makes a key of a user, which may end.
+// createKey creates an access key for a user. A zero expires means that the key never expires.
 func (b *bench) key(user string, expires time.Time) sigv4.Credentials {
 	b.Helper()
 	_, c, err := b.store.CreateKey(b.Context(), b.account(), user, nil, expires)

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// change does what changes something, with a line in both logs.
+// runMutation runs a mutating operation and records it in the audit log and the server log.
 func (c *call) change(op *operation) error {
 	if c.s.cfg.Audit.Refuses() {
 		return fail(codeUnavailable, "The audit log cannot be written, so nothing can be changed now. Make room for it.")
@@ -22,7 +22,8 @@ func (c *call) change(op *operation) error {
 	return err
 }
 
-// state is the user, group, role or policy that the request names, as it is now; nil for none.
+// entitySnapshot returns the current state of the user, group, role or policy specified in the
+// request, or nil if there is none.
 func (c *call) state() json.RawMessage {
 	if !c.s.cfg.Audit.On() {
 		return nil
@@ -49,19 +50,22 @@ func (c *call) state() json.RawMessage {
 	return text
 }
 
-// arguments are the parameters that a line of the audit log has. None of them is ever a secret.
+// auditedParams lists the request parameters that are included in audit entries. None of them is a
+// secret.
 var arguments = []string{
 	"UserName", "NewUserName", "GroupName", "NewGroupName", "RoleName", "PolicyName", "PolicyArn", "AccessKeyId", "Status", "VersionId", "Path", "NewPath",
 	"RoleArn", "RoleSessionName", "DurationSeconds", parameterProvider, "Url", "ClientID",
 }
 
-// parameterKey names an access key. In a call that fails, it may hold a secret key by mistake.
+// parameterKey is the parameter that holds an access key ID. In a failed call, it may hold a secret
+// key by mistake.
 const parameterKey = "AccessKeyId"
 
-// maxArgument bounds each of them in the line, in bytes: one that is too long must not cost the line.
+// maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
+// oversized value cannot cause the entry to be dropped.
 const maxArgument = 1024
 
-// note says what the request was.
+// fillAuditEntry adds the operation, caller and parameters to the request's audit entry.
 func (c *call) note(err error) {
 	if !c.s.cfg.Audit.On() {
 		return
@@ -89,11 +93,12 @@ func (c *call) note(err error) {
 	}
 }
 
-// noteBearer records the verified token of an identity provider with which the caller signs in.
+// recordBearer adds the issuer and subject of a verified identity provider token to the audit
+// entry.
 func (c *call) noteBearer(b *access.Bearer) {
 	e, from := audited.Of(c.ctx), b.Lineage()
 	e.Issuer, e.Subject = from.Issuer, from.Subject
 }
 
-// noteNewKey records the ID of the access key or session that the call created.
+// recordNewKey adds the ID of a newly created access key or session to the audit entry.
 func (c *call) noteNewKey(accessKey string) { audited.Of(c.ctx).NewAccessKey = accessKey }

@@ -22,7 +22,7 @@ func TestTheCompatibilityPageHasEveryOperation(t *testing.T) {
 	}
 }
 
-// What Terraform asks before it deletes a role, or a user with all that it has.
+// Terraform sends these requests before it deletes a role or force-deletes a user.
 func TestWhatCannotBeMadeIsAbsentForToolsThatDelete(t *testing.T) {
 	b := newBench(t)
 	b.do(b.root, "CreateUser", "UserName", "ann")

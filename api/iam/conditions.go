@@ -10,8 +10,9 @@ import (
 	"holdfast/identity/policy"
 )
 
-// keys are the condition keys of a request about something with such tags. What denies by one that is missing denies nothing: each has to be here that
-// an operation can have.
+// conditionKeys returns the policy condition keys for a request on a resource with the given tags.
+// It must include every key that an operation can have, because a Deny statement that tests a
+// missing key has no effect.
 func (c *call) keys(tags []access.Tag) map[string][]string {
 	address, secure := c.s.cfg.Client(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
@@ -23,7 +24,7 @@ func (c *call) keys(tags []access.Tag) map[string][]string {
 		}
 	}
 	maps.Copy(keys, c.who.Tags)
-	for _, t := range tags { // AWS has them by two names
+	for _, t := range tags { // AWS exposes resource tags under two prefixes
 		name := strings.ToLower(t.Key)
 		keys["aws:resourcetag/"+name], keys["iam:resourcetag/"+name] = []string{t.Value}, []string{t.Value}
 	}
@@ -31,7 +32,8 @@ func (c *call) keys(tags []access.Tag) map[string][]string {
 	return keys
 }
 
-// tagKeys adds those about tags that the request sets or takes away. A list that is too long fails the operation.
+// addRequestTagKeys adds the condition keys for tags that the request sets or removes. It ignores
+// errors, because an oversized tag list fails the operation later.
 func (c *call) tagKeys(keys map[string][]string) {
 	set, _ := c.tags()
 	for _, t := range set {
@@ -44,10 +46,12 @@ func (c *call) tagKeys(keys map[string][]string) {
 	}
 }
 
-// unbuilt are parameters that would narrow what somebody may, ask for a second factor, or name a service that is not here.
+// unsupportedParams lists unimplemented parameters that would restrict permissions, require a
+// second factor or refer to another AWS service.
 var unbuilt = [...]string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts", "SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
 
-// refuseUnbuilt refuses what must not be dropped in silence.
+// rejectUnsupportedParams returns an error if the request has a parameter that would be unsafe to
+// ignore.
 func (c *call) refuseUnbuilt() error {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")

@@ -1,13 +1,18 @@
-// Package iam serves the query APIs by which AWS's tools administer users, groups, roles, policies and access keys
-// (IAM, version 2010-05-08) and get temporary credentials (STS, version 2011-06-15): a POST of a form to /, signed
-// for the service iam or sts, answered in XML.
+// Package iam implements the AWS query APIs for managing users, groups, roles, policies and access
+// keys (IAM, version 2010-05-08) and for obtaining temporary credentials (STS, version 2011-06-15).
+// A request is a form posted to /, signed for the service iam or sts. Responses are XML.
 //
-// A request goes four steps, each of which ends it: the signature over its body; the table of operations, by Action;
-// the policies of who asks, by the action iam:NAME or sts:NAME on the ARN of what it is about; and package access,
-// which holds everything and decides what fits together. So an operation can neither forget to authenticate nor to
-// authorise: it is not called before. AssumeRoleWithWebIdentity alone needs no signature: a token of an identity provider
-// and the role's trust policy take its place.
+// A request passes through four steps, any of which can reject it:
 //
-// Everybody administers the own account alone. Its root may do everything there, with long-lived credentials or
-// with a session of STS; sessions of users may not use IAM, as on AWS without MFA.
+//  1. The signature, which covers the body, is verified.
+//  2. The operation is looked up by its Action parameter.
+//  3. The caller's policies are evaluated for iam:NAME or sts:NAME on the ARN of the resource.
+//  4. The handler calls package access, which stores the data and enforces its constraints.
+//
+// A handler therefore never runs without authentication and authorization. Only
+// AssumeRoleWithWebIdentity needs no signature, because it relies on an identity provider's token
+// and the role's trust policy.
+//
+// Callers can manage only their own account, in which the root has all permissions. Sessions that a
+// user or root creates for itself cannot call IAM, as on AWS without MFA.
 package iam

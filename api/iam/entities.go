@@ -7,7 +7,7 @@ import (
 	"holdfast/identity/access"
 )
 
-// named is the entity that the request is about.
+// requestedEntity loads the user, group or role specified in the request.
 func (c *call) named(k access.Kind) (*access.Entity, error) {
 	name, err := c.must(title(k) + "Name")
 	if err != nil {
@@ -16,7 +16,7 @@ func (c *call) named(k access.Kind) (*access.Entity, error) {
 	return c.s.cfg.Store.Get(c.ctx, c.account, k, name)
 }
 
-// create is CreateUser, CreateGroup and CreateRole.
+// createEntity implements CreateUser, CreateGroup and CreateRole.
 func (c *call) create(k access.Kind) error {
 	name, err := c.must(title(k) + "Name")
 	if err != nil {
@@ -45,7 +45,8 @@ func (c *call) create(k access.Kind) error {
 	return err
 }
 
-// seconds is a parameter, 0 for none.
+// secondsParam parses a parameter that holds a positive number of seconds. It returns 0 if the
+// parameter is absent.
 func (c *call) seconds(name string) (int, error) {
 	v := c.get(name)
 	if v == "" {
@@ -58,12 +59,12 @@ func (c *call) seconds(name string) (int, error) {
 	return n, nil
 }
 
-// describe writes an entity as an element.
+// writeEntity writes e as an XML element with the given name.
 func (c *call) describe(element string, e *access.Entity) {
 	c.out.in(element, func() { c.fields(e, true) })
 }
 
-// fields are those of an entity; in lists tags are left out, as on AWS.
+// writeEntityFields writes the fields of e. List responses omit the tags, as on AWS.
 func (c *call) fields(e *access.Entity, withTags bool) {
 	x := c.out
 	x.Elem("Path", e.Path)
@@ -99,7 +100,7 @@ func (c *call) writeTag(t access.Tag) {
 	c.out.Close("member")
 }
 
-// member writes an entity into a list.
+// writeEntityMember writes e as a list member.
 func (c *call) member(e *access.Entity) {
 	c.out.Open("member")
 	c.fields(e, false)
@@ -108,7 +109,7 @@ func (c *call) member(e *access.Entity) {
 
 func nameOf(e *access.Entity) string { return e.Name }
 
-// remove is DeleteUser, DeleteGroup and DeleteRole.
+// deleteEntity implements DeleteUser, DeleteGroup and DeleteRole.
 func (c *call) remove(k access.Kind) error {
 	name, err := c.must(title(k) + "Name")
 	if err != nil {
@@ -117,7 +118,7 @@ func (c *call) remove(k access.Kind) error {
 	return c.s.cfg.Store.Delete(c.ctx, c.account, k, name, false)
 }
 
-// listEntities is ListUsers, ListGroups and ListRoles.
+// listEntities implements ListUsers, ListGroups and ListRoles.
 func (c *call) listEntities(k access.Kind) error {
 	all, err := c.s.cfg.Store.List(c.ctx, c.account, k, slashed(c.get("PathPrefix")))
 	if err != nil {
@@ -148,7 +149,7 @@ func (c *call) listTags(k access.Kind) error {
 	return page(c, "Tags", e.Tags, tagName, c.writeTag)
 }
 
-// getUser describes a user; without a name the caller, who may be the root.
+// getUser implements GetUser. Without a UserName it describes the caller, who may be the root.
 func (c *call) getUser() error {
 	if c.get("UserName") == "" {
 		switch {
@@ -171,8 +172,8 @@ func (c *call) getUser() error {
 	return err
 }
 
-// rename is UpdateUser and UpdateGroup. Policies know both by their names: who may change one needs the right to
-// the other that it becomes.
+// renameHandler returns the handler for UpdateUser or UpdateGroup. Policies refer to users and
+// groups by name, so the caller needs permission on both the old and the new ARN.
 func rename(k access.Kind) func(*call) error {
 	return func(c *call) error {
 		e, err := c.named(k)
@@ -213,7 +214,7 @@ func (c *call) getGroup() error {
 	return page(c, "Users", users, nameOf, c.member)
 }
 
-// pair are the group and the user of a membership.
+// groupAndUserParams returns the required GroupName and UserName parameters.
 func (c *call) pair() (group, user string, err error) {
 	if group, err = c.must("GroupName"); err == nil {
 		user, err = c.must("UserName")
@@ -245,7 +246,7 @@ func (c *call) getRole() error {
 	return err
 }
 
-// setRole changes what roles alone have.
+// modifyRole applies f to the role specified in the request.
 func (c *call) setRole(f func(e *access.Entity)) error {
 	e, err := c.named(access.Role)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Codes besides those of package access.
+// Error codes that are not defined in package access.
 const (
 	codeAccessDenied     = "AccessDenied"
 	codeInvalidAction    = "InvalidAction"
@@ -32,14 +32,14 @@ func fail(code, format string, args ...any) error {
 	return &access.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// statuses are those that are not 400.
+// statusByCode maps error codes to HTTP statuses. Unlisted codes map to 400.
 var statuses = map[string]int{
 	access.CodeNoSuchEntity: 404, access.CodeAlreadyExists: 409, access.CodeDeleteConflict: 409, access.CodeLimitExceeded: 409, access.CodeConcurrent: 409,
 	codeAccessDenied: 403, codeMissingToken: 403, codeBadSignature: 403, "ExpiredToken": 403, "RequestTimeTooSkewed": 403, "InvalidToken": 403,
 	oidc.CodeRejected: 403, codeNotImplemented: 501, codeServiceFailure: 500, codeUnavailable: 503, codeRequestTooLarge: 413,
 }
 
-// refuse answers with an error.
+// writeError writes the error response for err.
 func (s *Server) refuse(w http.ResponseWriter, c *call, err error) {
 	code, message := codeServiceFailure, "The request processing has failed because of an unknown error, exception or failure."
 	var signature *sigv4.Error

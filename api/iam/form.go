@@ -15,17 +15,17 @@ import (
 const (
 	defaultItems = 100
 	maxItems     = 1000
-	// maxMembers bounds a list in a form; all have fewer.
+	// maxMembers is the maximum length of a list parameter. No valid request has that many members.
 	maxMembers = 100
 )
 
-// formValues are the parameters of a request.
+// formValues holds the parameters of a request.
 type formValues struct {
 	url.Values
-	seen map[string]bool // which of them an operation reads, for tests; else nil
+	seen map[string]bool // records which parameters were read; nil except in tests
 }
 
-// Get returns a parameter, "" for none.
+// Get returns the value of a parameter, or "" if it is absent.
 func (p formValues) Get(name string) string {
 	if p.seen != nil {
 		p.seen[name] = true
@@ -35,7 +35,7 @@ func (p formValues) Get(name string) string {
 
 func (c *call) get(name string) string { return c.form.Get(name) }
 
-// must is a parameter that may not be left out.
+// requiredParam returns the value of a parameter, or an error if it is missing or empty.
 func (c *call) must(name string) (string, error) {
 	v := c.form.Get(name)
 	if v == "" {
@@ -44,7 +44,7 @@ func (c *call) must(name string) (string, error) {
 	return v, nil
 }
 
-// document is a policy that may not be left out, as it was saved in whatever encoding.
+// policyParam returns a required policy document, converted to UTF-8 without a byte order mark.
 func (c *call) document(name string) (string, error) {
 	v, err := c.must(name)
 	if err != nil {
@@ -54,7 +54,8 @@ func (c *call) document(name string) (string, error) {
 	return string(text), err
 }
 
-// list are the members NAME.member.1 and on, each with a suffix such as ".Key", "" for none.
+// listParam returns the values of NAME.member.1, NAME.member.2 and so on. The optional suffix, such
+// as ".Key", selects a field of each member.
 func (c *call) list(name, suffix string) ([]string, error) {
 	var out []string
 	for i := 1; ; i++ {
@@ -69,7 +70,7 @@ func (c *call) list(name, suffix string) ([]string, error) {
 	}
 }
 
-// tags are the members of Tags.
+// tagsParam parses the Tags list parameter.
 func (c *call) tags() ([]access.Tag, error) {
 	keys, err := c.list("Tags", ".Key")
 	if err != nil {
@@ -82,7 +83,7 @@ func (c *call) tags() ([]access.Tag, error) {
 	return out, nil
 }
 
-// untagged are the members of TagKeys.
+// tagKeysParam parses the TagKeys list parameter into tags without values.
 func (c *call) untagged() ([]access.Tag, error) {
 	keys, err := c.list("TagKeys", "")
 	out := make([]access.Tag, len(keys))
@@ -92,7 +93,7 @@ func (c *call) untagged() ([]access.Tag, error) {
 	return out, err
 }
 
-// retagged is what a request to tag, or to untag, makes of the tags that are there.
+// tagUpdater returns a function that applies a Tag* or Untag* request to an existing set of tags.
 func (c *call) retagged() (func(have []access.Tag) []access.Tag, error) {
 	edit, read := access.SetTags, c.tags
 	if strings.HasPrefix(c.action, "Untag") {
@@ -102,7 +103,8 @@ func (c *call) retagged() (func(have []access.Tag) []access.Tag, error) {
 	return func(have []access.Tag) []access.Tag { return edit(have, tags) }, err
 }
 
-// page writes the part of a list that the request wants, by name whatever its case, with where the next one begins.
+// writePage writes the requested page of a list, sorted case-insensitively by name, followed by the
+// marker for the next page.
 func page[T any](c *call, element string, all []T, name func(T) string, write func(T)) error {
 	part, next, err := c.cut(len(all), func(i int) string { return name(all[i]) })
 	if err != nil {
@@ -117,8 +119,8 @@ func page[T any](c *call, element string, all []T, name func(T) string, write fu
 	return nil
 }
 
-// cut sorts n items by name, whatever its case, and returns the indexes of those that the request wants: up to MaxItems after
-// Marker. next is the Marker of the others, "" for none.
+// paginate sorts n items case-insensitively by name and returns the indexes of up to MaxItems items
+// after Marker. next is the marker for the following page, or "" on the last page.
 func (c *call) cut(n int, name func(i int) string) (part []int, next string, err error) {
 	limit := defaultItems
 	if v := c.get("MaxItems"); v != "" {
@@ -150,7 +152,7 @@ func (c *call) cut(n int, name func(i int) string) (part []int, next string, err
 	return part, next, nil
 }
 
-// ends says whether a list goes on, and where.
+// writePageMarker writes the IsTruncated and Marker elements.
 func (c *call) ends(next string) {
 	c.out.Boolean("IsTruncated", next != "")
 	c.out.Some("Marker", next)

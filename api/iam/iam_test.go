@@ -30,7 +30,7 @@ const (
 	rootPass = "the-password-of-root"
 )
 
-// bench is a Server over a Store of its own.
+// fixture is a Server with its own Store.
 type bench struct {
 	*testing.T
 	server *Server
@@ -68,13 +68,13 @@ func newBench(t *testing.T) *bench {
 
 func (b *bench) clock() time.Time { return time.Unix(0, b.now.Add(1)).UTC() }
 
-// reply is an answer: its error code, or its text.
+// reply holds the status, error code and body of a response.
 type reply struct {
 	status     int
 	code, text string
 }
 
-// value is the text of the first element of a name.
+// value returns the text of the first element with the given name.
 func (r reply) value(name string) string {
 	_, rest, ok := strings.Cut(r.text, "<"+name+">")
 	if !ok {
@@ -84,7 +84,7 @@ func (r reply) value(name string) string {
 	return text
 }
 
-// values are those of all elements of a name.
+// values returns the text of all elements with the given name.
 func (r reply) values(name string) (all []string) {
 	for rest := r.text; ; {
 		_, after, ok := strings.Cut(rest, "<"+name+">")
@@ -96,7 +96,8 @@ func (r reply) values(name string) (all []string) {
 	}
 }
 
-// ask calls an operation: pairs are its parameters. Without an access key it is not signed.
+// call sends a request with pairs as parameter names and values. The request is unsigned if c has
+// no access key.
 func (b *bench) ask(c sigv4.Credentials, service, action string, pairs ...string) reply {
 	b.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
@@ -126,7 +127,7 @@ func (b *bench) send(c sigv4.Credentials, service, body string) reply {
 	return out
 }
 
-// do is ask for IAM, and must work.
+// mustCall calls an IAM operation and fails the test unless it succeeds.
 func (b *bench) do(c sigv4.Credentials, action string, pairs ...string) reply {
 	b.Helper()
 	r := b.ask(c, ServiceIAM, action, pairs...)
@@ -143,7 +144,7 @@ func (b *bench) refused(want string, r reply) {
 	}
 }
 
-// user makes a user with a policy, "" for none, and a key.
+// createUser creates a user with an access key and, unless policy is empty, an inline policy.
 func (b *bench) user(name, policy string) sigv4.Credentials {
 	b.Helper()
 	b.do(b.root, "CreateUser", "UserName", name)
@@ -154,7 +155,7 @@ func (b *bench) user(name, policy string) sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: k.value("AccessKeyId"), SecretKey: k.value("SecretAccessKey")}
 }
 
-// account is the account of the first root.
+// accountID returns the ID of the first account.
 func (b *bench) account() string { return b.store.First().ID }
 
 func TestAUserIsMadeUsedAndDeleted(t *testing.T) {
@@ -295,7 +296,7 @@ func TestRolesAreAssumedByTrust(t *testing.T) {
 	assume := func(c sigv4.Credentials, arn string, pairs ...string) reply {
 		return b.ask(c, ServiceSTS, "AssumeRole", append([]string{"RoleArn", arn, "RoleSessionName", "sess"}, pairs...)...)
 	}
-	// What is not there, and what one may not, look alike.
+	// A nonexistent role must be indistinguishable from a forbidden one.
 	for _, r := range []reply{assume(low, role), assume(may, foreign), assume(may, strings.TrimSuffix(role, "r")+"nowhere")} {
 		b.refused(codeAccessDenied, r)
 	}
@@ -320,7 +321,8 @@ func TestRolesAreAssumedByTrust(t *testing.T) {
 	b.do(bound, "ListRoles")
 	b.refused(codeAccessDenied, b.ask(bound, ServiceIAM, "ListUsers"))
 
-	// The trust is asked anew each time; a session that there is goes on, until its time or the role's is over.
+	// The trust policy is evaluated on every AssumeRole call. Existing sessions stay valid until
+	// they expire or the role is deleted.
 	b.do(b.root, "UpdateAssumeRolePolicy", "RoleName", "r", "PolicyDocument", trust(stranger.ID))
 	b.refused(codeAccessDenied, assume(may, role))
 	b.do(whole, "ListUsers")
@@ -346,13 +348,14 @@ func TestSessionsOfUsers(t *testing.T) {
 	b.refused(access.CodeValidation, b.ask(b.root, ServiceSTS, "GetSessionToken", "DurationSeconds", "3601"))
 }
 
-// parameters are enough of them for every operation to get past its authorisation.
+// commonParams holds enough parameters for every operation to get through authorization.
 var parameters = []string{"UserName", "victim", "GroupName", "g", "RoleName", "r", "PolicyName", "p", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3FullAccess",
 	"PolicyDocument", allowAll, "AccessKeyId", "AKIANOTHING", "Status", "Active", "RoleArn", "arn:aws:iam::111122223333:role/r", "RoleSessionName", "sess",
 	"AssumeRolePolicyDocument", "{}", "VersionId", "v1", "Url", "https://id.example.com", parameterProvider, "arn:aws:iam::111122223333:oidc-provider/id.example.com", "ClientID", "x"}
 
-// A15: a user without policies gets nothing by any operation, on others and on himself, and changes nothing; one that
-// is allowed all but the operation neither; and one that is allowed it alone is let through.
+// A user without policies cannot run any operation, whether on itself or on other users, and
+// changes nothing. A user who is allowed everything except the operation is also denied. A user who
+// is allowed only that operation is authorized.
 func TestAttack_A15_EveryOperationNeedsItsPolicy(t *testing.T) {
 	b := newBench(t)
 	low := b.user("low", "")
@@ -390,7 +393,7 @@ func TestAttack_A15_EveryOperationNeedsItsPolicy(t *testing.T) {
 	}
 }
 
-// counts tells how many there are of each, with policies and keys.
+// snapshot returns a summary of the account's entities, policies and keys, for detecting changes.
 func (b *bench) counts() string {
 	b.Helper()
 	r := b.do(b.root, "GetAccountSummary")
@@ -399,7 +402,7 @@ func (b *bench) counts() string {
 		b.do(b.root, "ListAttachedUserPolicies", "UserName", "low").value("PolicyArn")
 }
 
-// A policy that names one user is of no use for another, by whatever path.
+// A policy scoped to some users grants nothing on other users, whatever Path the request specifies.
 func TestAttack_A15_APolicyOnOneUserIsForThatOne(t *testing.T) {
 	b := newBench(t)
 	arn := "arn:aws:iam::" + b.account() + ":user/team/*"
@@ -423,7 +426,7 @@ func TestWhatIsNoRequest(t *testing.T) {
 	b.refused(codeMalformedQuery, b.send(b.root, ServiceIAM, "Action=%zz"))
 	b.refused(codeRequestTooLarge, b.send(b.root, ServiceIAM, "Action=GetUser&x="+strings.Repeat("x", maxBody)))
 	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "DeleteUser"))
-	// The body is signed: another one does not go with the signature.
+	// The signature covers the body, so a different body must be rejected.
 	body := "Action=GetUser"
 	r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1:9000/", strings.NewReader("Action=DeleteUser&UserName=ann"))
 	sum := sha256.Sum256([]byte(body))
@@ -436,7 +439,8 @@ func TestWhatIsNoRequest(t *testing.T) {
 	}
 }
 
-// PowerShell writes a byte-order mark, or UTF-16. What is stored has neither.
+// PowerShell saves files with a byte order mark or as UTF-16. Policies must be stored as plain
+// UTF-8.
 func TestPoliciesAreTakenAsTheyAreSaved(t *testing.T) {
 	b := newBench(t)
 	utf16 := "\xff\xfe"

@@ -9,7 +9,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// A key with an end works until then, and lists show the end.
+// A key can be created with an expiration, which ListAccessKeys reports.
 func TestAccessKeysCanEnd(t *testing.T) {
 	b := newBench(t)
 	b.do(b.root, "CreateUser", "UserName", "ann")
@@ -25,13 +25,14 @@ func TestAccessKeysCanEnd(t *testing.T) {
 		t.Errorf("a key without an end has one: %s", forever.text)
 	}
 	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "CreateAccessKey", "UserName", "ann", "Expiration", "tomorrow"))
-	for _, never := range []string{"", "0001-01-01T00:00:00Z"} { // a variable that was not set must not make a key for ever
+	// an unset shell variable must not create a permanent key
+	for _, never := range []string{"", "0001-01-01T00:00:00Z"} {
 		b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "CreateAccessKey", "UserName", "ann", "Expiration", never))
 	}
 	b.refused(access.CodeInvalidInput, b.ask(b.root, ServiceIAM, "CreateAccessKey", "UserName", "ann", "Expiration", "2020-01-01T00:00:00Z"))
 }
 
-// A key with an end makes keys and sessions of roles that end with it, also in a chain.
+// Keys and role sessions created with an expiring key expire with it, including chained sessions.
 func TestNothingOutlivesItsKey(t *testing.T) {
 	b := newBench(t)
 	b.do(b.root, "CreateUser", "UserName", "ann")

@@ -8,7 +8,8 @@ import (
 	"holdfast/identity/access"
 )
 
-// keyOwner is whose keys a request is about: a user by name, or "" for the account's root.
+// keyOwner returns the name of the user whose keys the request refers to, or "" for the account's
+// root.
 func (c *call) keyOwner() (string, error) {
 	switch name := c.get("UserName"); {
 	case name != "":
@@ -25,7 +26,8 @@ func (c *call) keyOwner() (string, error) {
 	return c.who.Name, nil
 }
 
-// parameterExpiration is when an access key ends, which AWS does not have. Keys without one last until they are deleted.
+// parameterExpiration is a Holdfast extension that sets the expiry of an access key. Without it, a
+// key is valid until deleted.
 const parameterExpiration = "Expiration"
 
 func (c *call) createAccessKey() error {
@@ -34,13 +36,13 @@ func (c *call) createAccessKey() error {
 		return err
 	}
 	var ends time.Time
-	if c.form.Has(parameterExpiration) { // an empty one may be a variable that was not set
+	if c.form.Has(parameterExpiration) { // reject an empty value, which may come from an unset shell variable
 		if ends, err = time.Parse(time.RFC3339, c.get(parameterExpiration)); err != nil || ends.IsZero() {
 			return fail(access.CodeValidation, "Expiration must be a time such as 2026-12-24T18:00:00Z")
 		}
 	}
 	if own := c.keyDeadline(); !own.IsZero() && (ends.IsZero() || ends.After(own)) {
-		ends = own // else the key would outlive itself
+		ends = own // a new key must not outlive the credentials that created it
 	}
 	k, secret, err := c.s.cfg.Store.CreateKey(c.ctx, c.account, user, nil, ends)
 	if err != nil {
@@ -58,7 +60,8 @@ func (c *call) createAccessKey() error {
 	return nil
 }
 
-// keyStatus says Inactive of a key that has ended, too: AWS's clients do not know that there is an end.
+// keyStatus returns "Active" or "Inactive". Expired keys are reported as inactive, because AWS
+// clients do not know about key expiry.
 func (c *call) keyStatus(k *access.Key) string {
 	if k.Active && (k.Expires.IsZero() || c.s.cfg.Now().Before(k.Expires)) {
 		return "Active"
@@ -126,8 +129,8 @@ func (c *call) deleteAccessKey() error {
 	return c.s.cfg.Store.DeleteKey(c.ctx, c.account, user, key)
 }
 
-// namedKey is the access key that the request names alone, and whose it is: nil is the root. Keys of other accounts
-// are not there.
+// requestedKey loads the access key specified by AccessKeyId and its owner, which is nil for the
+// root. Keys of other accounts are reported as not found.
 func (c *call) namedKey() (*access.Key, *access.Entity, error) {
 	name, err := c.must("AccessKeyId")
 	if err != nil {
@@ -144,11 +147,13 @@ func (c *call) namedKey() (*access.Key, *access.Entity, error) {
 	return k, owner, err
 }
 
-// keyUser is whose access key the request names: who may manage the own keys may ask for their last use. Who may not is
-// not told whose it is.
+// keyOwnerResource returns the owner of the requested access key as the resource to authorize, so
+// that users who manage their own keys can see when they were last used. A denial does not reveal
+// the owner.
 func keyUser(c *call) (resource, error) {
 	k, owner, err := c.namedKey()
-	if _, refused := access.AsError(err); refused { // which the operation does, for who may ask for all
+	// the handler reports the error to callers that are allowed on "*"
+	if _, refused := access.AsError(err); refused {
 		return resource{arn: everything}, nil
 	}
 	switch {
@@ -181,7 +186,8 @@ func (c *call) getAccessKeyLastUsed() error {
 	return nil
 }
 
-// cut takes service/region apart.
+// splitServiceRegion splits a "service/region" string. It returns "N/A" for both if the string is
+// empty.
 func cut(what string) (service, region string) {
 	if what == "" {
 		return "N/A", "N/A"

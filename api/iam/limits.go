@@ -21,7 +21,8 @@ import (
 // keys that it creates expire with the credentials that assumed the role, not with the session.
 // Otherwise an administrator who signs in with OpenID Connect could not give a user a lasting key.
 
-// checkIAMCaller returns an error if the caller's kind of credentials cannot call the IAM operation.
+// checkIAMCaller returns an error if the caller's type of credentials may not call the IAM
+// operation.
 func (c *call) checkIAMCaller(op *operation) error {
 	switch {
 	case isOwnSession(c.who):
@@ -35,10 +36,10 @@ func (c *call) checkIAMCaller(op *operation) error {
 	return nil
 }
 
-// trustsIssuer lists the operations that make the account accept further tokens.
+// issuerTrustActions lists the operations that extend the set of tokens that the account accepts.
 var trustsIssuer = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
 
-// isOwnSession reports whether who is a session that a user or a root created for itself.
+// isOwnSession reports whether caller is a session that a user or a root created for itself.
 func isOwnSession(who *access.Identity) bool {
 	return who.Temporary && (who.Type == policy.User || who.IsRoot())
 }
@@ -53,7 +54,8 @@ func (c *call) limitedByPolicy() error {
 		"be limited by that policy. Use a user or role with the required permissions instead.", c.action)
 }
 
-// keyDeadline returns the latest expiry of access keys that derive from the caller, or zero for none.
+// keyDeadline returns the latest expiry of access keys that derive from the caller, or zero for
+// none.
 func (c *call) keyDeadline() time.Time {
 	if who := c.who; isOwnSession(who) && (who.Ends.IsZero() || who.Expires.Before(who.Ends)) {
 		return who.Expires
@@ -61,7 +63,8 @@ func (c *call) keyDeadline() time.Time {
 	return c.who.Ends
 }
 
-// checkEnable returns an error if the caller would enable an access key that outlives it.
+// checkEnable returns an error if the caller tries to enable an access key that outlives its own
+// credentials.
 func (c *call) checkEnable(user, accessKey string) error {
 	deadline := c.keyDeadline()
 	if deadline.IsZero() {

@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// adminRole creates a role that allows everything and trusts everyone, and returns its ARN.
+// createAdminRole creates a role that allows everything and trusts everyone, and returns its ARN.
 func (b *bench) adminRole() string {
 	b.Helper()
 	arn := b.do(b.root, "CreateRole", "RoleName", "admin", "AssumeRolePolicyDocument", trustEverybody).value("Arn")

@@ -7,17 +7,19 @@ import (
 	"holdfast/identity/access"
 )
 
-// operations is the table of both APIs, by service and Action.
+// operationTable returns all IAM and STS operations, keyed by service and action.
 func operations() map[string]operation {
 	all := map[string]operation{
-		"sts GetCallerIdentity":    {do: (*call).getCallerIdentity, free: true},
-		"sts GetSessionToken":      {do: (*call).getSessionToken, free: true, secret: true},
-		"sts AssumeRole":           {do: (*call).assumeRole, free: true, secret: true},                            // the role's trust policy and the caller's own decide
-		"sts " + actionWebIdentity: {do: (*call).assumeRoleWithWebIdentity, free: true, open: true, secret: true}, // the trust policy alone decides
+		"sts GetCallerIdentity": {do: (*call).getCallerIdentity, free: true},
+		"sts GetSessionToken":   {do: (*call).getSessionToken, free: true, secret: true},
+		// authorized by the trust policy and the caller's policies
+		"sts AssumeRole": {do: (*call).assumeRole, free: true, secret: true},
+		// authorized by the trust policy only
+		"sts " + actionWebIdentity: {do: (*call).assumeRoleWithWebIdentity, free: true, open: true, secret: true},
 
 		"iam GetAccountSummary":  {do: (*call).getAccountSummary},
 		"iam ListAccountAliases": {do: (*call).listAccountAliases},
-		// None of these can be made, so there are none; tools that clean up, or delete a user or a role, ask.
+		// These resources cannot be created, but tools query them before deleting a user or role.
 		"iam ListInstanceProfilesForRole":    {do: none(access.Role, "InstanceProfiles"), about: entity(access.Role)},
 		"iam ListMFADevices":                 {do: none(access.User, "MFADevices"), about: userOrSelf},
 		"iam ListVirtualMFADevices":          {do: none(access.User, "VirtualMFADevices")},
@@ -67,7 +69,8 @@ func operations() map[string]operation {
 	return all
 }
 
-// none answers with an empty list. Whose it would be has to be there, if it is named.
+// emptyListHandler returns a handler that responds with an empty list. If the request specifies a
+// user or role, it must exist.
 func none(k access.Kind, element string) func(*call) error {
 	return func(c *call) error {
 		if c.get(title(k)+"Name") != "" {
@@ -85,10 +88,10 @@ func (c *call) deleteLoginProfile() error {
 	return fail(access.CodeNoSuchEntity, "Login Profile for User %s cannot be found.", cmp.Or(c.get("UserName"), c.who.Name))
 }
 
-// title is the kind as it stands in the names of operations: User.
+// kindTitle returns the capitalized name of k as it appears in operation names, such as "User".
 func title(k access.Kind) string { return strings.ToUpper(k.String()[:1]) + k.String()[1:] }
 
-// kindOperations adds what users, groups and roles have alike.
+// addEntityOperations adds the operations that users, groups and roles have in common.
 func kindOperations(all map[string]operation, k access.Kind) {
 	name := title(k)
 	one := entity(k)
@@ -105,7 +108,7 @@ func kindOperations(all map[string]operation, k access.Kind) {
 	add("Attach"+name+"Policy", (*call).attach, one, true)
 	add("Detach"+name+"Policy", (*call).detach, one, true)
 	add("ListAttached"+name+"Policies", (*call).listAttached, one, false)
-	if k == access.Group { // which have no tags, as on AWS
+	if k == access.Group { // groups have no tags, as on AWS
 		return
 	}
 	add("Tag"+name, (*call).retag, one, true)
@@ -113,17 +116,18 @@ func kindOperations(all map[string]operation, k access.Kind) {
 	add("List"+name+"Tags", (*call).listTags, one, false)
 }
 
-// resource is what an operation is about, as policies see it.
+// resource is the target of an operation, for policy evaluation.
 type resource struct {
 	arn  string
 	tags []access.Tag
-	told string // what a refusal calls it, where the ARN says more than the request did; "" for the ARN
+	told string // replaces arn in denial messages if arn would leak information
 }
 
-// everything is the resource of what is about nothing by itself.
+// anyResource is the ARN used to authorize operations that have no specific resource.
 const everything = "*"
 
-// entity is the one that the request names, where it is or would be made.
+// entityResource returns a resolver for the user, group or role specified in the request. If the
+// entity does not exist, the resolver returns the ARN that it would be created with.
 func entity(k access.Kind) func(*call) (resource, error) {
 	return func(c *call) (resource, error) { return c.entity(k, c.get(title(k)+"Name")) }
 }
@@ -133,13 +137,14 @@ func (c *call) entity(k access.Kind, name string) (resource, error) {
 	switch {
 	case err == nil:
 		return resource{arn: e.ARN(), tags: e.Tags}, nil
-	case !access.IsAbsent(err): // it may be there, and the request must not say where
+	case !access.IsAbsent(err): // the entity may exist, so do not fall back to the request's Path
 		return resource{}, err
 	}
 	return resource{arn: access.ARN(c.account, k.String(), slashed(c.get("Path")), name)}, nil
 }
 
-// userOrSelf is the user that the request names, or where it names none the caller: a user, or the root.
+// userOrCallerResource returns the user specified in the request, or else the caller, who may be
+// the root.
 func userOrSelf(c *call) (resource, error) {
 	name := cmp.Or(c.get("UserName"), c.who.Name)
 	if name == "" {
@@ -148,14 +153,15 @@ func userOrSelf(c *call) (resource, error) {
 	return c.entity(access.User, name)
 }
 
-// place is all of a kind under the request's path.
+// pathPrefixResource returns a resolver for all resources of a kind under the request's PathPrefix.
 func place(kind string) func(*call) (resource, error) {
 	return func(c *call) (resource, error) {
 		return resource{arn: access.ARN(c.account, kind, slashed(c.get("PathPrefix")), "")}, nil
 	}
 }
 
-// managed is the policy that the request names. One that cannot be is refused by the operation.
+// policyResource returns the managed policy specified in the request. An invalid or unknown ARN is
+// left for the handler to reject.
 func managed(c *call) (resource, error) {
 	r := resource{arn: c.get("PolicyArn")}
 	m, err := c.s.cfg.Store.Policy(c.ctx, c.account, r.arn)

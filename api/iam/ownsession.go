@@ -10,24 +10,26 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// maxOwn is how long a session lasts that AssumeRole makes without a role: as on MinIO, a week.
-// The store shortens the sessions of a root.
+// maxOwnSessionDuration is the maximum duration of a session created by AssumeRole without a role.
+// It matches MinIO. The store applies a shorter limit to root sessions.
 const maxOwn = 7 * 24 * time.Hour
 
-// ownSession is AssumeRole without a role, as programs for MinIO send it: a session of the caller, bounded by a policy. It ends with the
-// caller's access key.
+// assumeWithoutRole implements AssumeRole without a RoleArn, as sent by MinIO clients. It creates a
+// session for the caller, optionally restricted by a policy. The session is valid only as long as
+// the caller's access key.
 func (c *call) ownSession() error {
 	if c.who.Temporary {
 		return fail(codeAccessDenied, "Cannot call AssumeRole without RoleArn with session credentials")
 	}
 	for name := range c.form.Values {
-		if strings.HasPrefix(name, "Tags.") { // policies decide by tags, so only a role can allow them
+		// tags affect authorization, so only a role's trust policy can allow them
+		if strings.HasPrefix(name, "Tags.") {
 			return fail(codeInvalidParameter, "Only sessions of roles have tags. Remove the parameter %.40s.", name)
 		}
 	}
 	var t access.Terms
 	var err error
-	if c.form.Has("Policy") { // one that is empty by mistake must not give all rights
+	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
 		if t.Policy, err = c.document("Policy"); err != nil {
 			return err
 		}
@@ -45,8 +47,9 @@ func (c *call) ownSession() error {
 	return err
 }
 
-// claimedService is the service that a request says it is signed for. Forms for STS can be signed ahead of time, with the signature in the query:
-// links of the console carry them. Those for IAM cannot.
+// claimedService returns the service named in the request's unverified signature. STS requests may
+// be presigned, with the signature in the query string, which the console's share links rely on.
+// IAM requests may not.
 func claimedService(r *http.Request) string {
 	if service := sigv4.ClaimedService(r); service != "" || r.Method != http.MethodPost {
 		return service

@@ -24,7 +24,8 @@ func credentialsIn(t *testing.T, r reply) sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: r.value("AccessKeyId"), SecretKey: r.value("SecretAccessKey"), SessionToken: r.value("SessionToken")}
 }
 
-// Without a role, AssumeRole makes a session of the caller. It may do what its policy says and the caller may, and makes no others.
+// Without a role, AssumeRole creates a session for the caller. The session is limited by both its
+// own policy and the caller's, and cannot create further sessions.
 func TestAssumeRoleWithoutRoleBoundsCaller(t *testing.T) {
 	b := newBench(t)
 	bound := credentialsIn(t, b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", listRoles, "DurationSeconds", "604800"))
@@ -45,15 +46,18 @@ func TestAssumeRoleWithoutRoleBoundsCaller(t *testing.T) {
 	if got := b.ask(credentialsIn(t, b.ask(ann, ServiceSTS, "AssumeRole")), ServiceSTS, "GetCallerIdentity").value("Arn"); !strings.HasSuffix(got, ":user/ann") {
 		t.Errorf("the session is %s", got)
 	}
-	if r := b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", ""); r.status != http.StatusBadRequest { // a variable that was not set
+	// as from an unset shell variable
+	if r := b.ask(b.root, ServiceSTS, "AssumeRole", "Policy", ""); r.status != http.StatusBadRequest {
 		t.Errorf("an empty policy: %d %s", r.status, r.text)
 	}
 	b.refused(codeInvalidParameter, b.ask(ann, ServiceSTS, "AssumeRole", "Tags.member.1.Key", "team", "Tags.member.1.Value", "admins"))
 	b.refused(access.CodeValidation, b.ask(ann, ServiceSTS, "AssumeRole", "DurationSeconds", "604801"))
-	b.refused(access.CodeValidation, b.ask(ann, ServiceSTS, "AssumeRole", "RoleArn", "")) // a variable that was not set
+	// as from an unset shell variable
+	b.refused(access.CodeValidation, b.ask(ann, ServiceSTS, "AssumeRole", "RoleArn", ""))
 }
 
-// A form for STS that was signed ahead of time makes sessions until its end, or that of its access key. There are none for IAM.
+// A presigned STS form creates sessions until it expires or its access key is revoked. IAM does not
+// accept presigned forms.
 func TestFormSignedAheadOfTime(t *testing.T) {
 	b := newBench(t)
 	ann := b.user("ann", allowAll)

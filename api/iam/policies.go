@@ -11,7 +11,8 @@ import (
 	"holdfast/identity/access"
 )
 
-// subject is the name of the entity of an operation on its policies, and the policy's.
+// entityAndPolicyParam returns the entity specified in the request and the value of the required
+// parameter that identifies a policy.
 func (c *call) subject(k access.Kind, parameter string) (*access.Entity, string, error) {
 	p, err := c.must(parameter)
 	if err != nil {
@@ -81,7 +82,7 @@ func (c *call) detach(k access.Kind) error {
 	return c.s.cfg.Store.Detach(c.ctx, c.account, k, e.Name, arn)
 }
 
-// listAttached leaves out policies that are gone.
+// listAttachedPolicies lists the managed policies attached to an entity, omitting deleted ones.
 func (c *call) listAttached(k access.Kind) error {
 	e, err := c.named(k)
 	if err != nil {
@@ -142,7 +143,7 @@ func (c *call) policyFields(m *access.Managed, holders int) {
 	}
 }
 
-// policy is the managed policy that the request names.
+// requestedPolicy loads the managed policy specified by PolicyArn.
 func (c *call) policy() (*access.Managed, error) {
 	arn, err := c.must("PolicyArn")
 	if err != nil {
@@ -167,7 +168,8 @@ func (c *call) getPolicy() error {
 	return err
 }
 
-// boundariesOnly reports whether a list is to have only policies that are permissions boundaries, which none is here.
+// boundariesOnly reports whether the request filters for permissions boundaries. Those are not
+// supported, so such a list is always empty.
 func (c *call) boundariesOnly() (bool, error) {
 	switch v := c.get("PolicyUsageFilter"); v {
 	case "", "PermissionsPolicy":
@@ -179,7 +181,7 @@ func (c *call) boundariesOnly() (bool, error) {
 	}
 }
 
-// listPolicies: Scope is All, AWS (those that every cluster has) or Local.
+// listPolicies implements ListPolicies. Scope is All, AWS (the built-in policies) or Local.
 func (c *call) listPolicies() error {
 	scope := c.get("Scope")
 	if scope != "" && scope != "All" && scope != "AWS" && scope != "Local" {

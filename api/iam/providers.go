@@ -10,7 +10,7 @@ import (
 
 const parameterProvider = "OpenIDConnectProviderArn"
 
-// providerOperations are those on identity providers.
+// addProviderOperations adds the operations on OpenID Connect providers.
 func providerOperations(all map[string]operation) {
 	add := func(action string, do func(*call) error, changes bool) {
 		all["iam "+action] = operation{do: do, about: provider, changes: changes}
@@ -27,7 +27,8 @@ func providerOperations(all map[string]operation) {
 	add("ListOpenIDConnectProviderTags", (*call).listProviderTags, false)
 }
 
-// provider is the one that the request names. One that cannot be is refused by the operation.
+// providerResource returns the provider specified in the request. An invalid or unknown ARN is left
+// for the handler to reject.
 func provider(c *call) (resource, error) {
 	r := resource{arn: c.get(parameterProvider)}
 	p, err := c.s.cfg.Store.Provider(c.ctx, c.account, r.arn)
@@ -40,7 +41,7 @@ func provider(c *call) (resource, error) {
 	return r, nil
 }
 
-// issuer is the parameter Url.
+// issuerParam parses the Url parameter.
 func (c *call) issuer() (string, error) {
 	text, err := c.must("Url")
 	if err != nil {
@@ -53,7 +54,8 @@ func (c *call) issuer() (string, error) {
 	return issuer, nil
 }
 
-// newProvider is the one that would be made. A URL that cannot be is refused by the operation.
+// newProviderResource returns the provider that the request would create. An invalid URL is left
+// for the handler to reject.
 func newProvider(c *call) (resource, error) {
 	issuer, err := c.issuer()
 	if err != nil {
@@ -135,7 +137,7 @@ func (c *call) getProvider() error {
 	return nil
 }
 
-// deleteProvider takes a provider that does not exist for one that was deleted, as on AWS.
+// deleteProvider deletes a provider. As on AWS, it succeeds if the provider does not exist.
 func (c *call) deleteProvider() error {
 	arn, err := c.must(parameterProvider)
 	if err != nil {
@@ -163,7 +165,7 @@ func (c *call) updateThumbprint() error {
 	return c.setProvider(func(p *access.Provider) { p.Thumbprints = slices.Clone(prints) })
 }
 
-// addClientID takes one that is there already, as on AWS.
+// addClientID adds a client ID to a provider. As on AWS, it succeeds if the ID is already present.
 func (c *call) addClientID() error {
 	id, err := c.must("ClientID")
 	if err != nil {

@@ -22,41 +22,44 @@ import (
 	"holdfast/internal/loopback"
 )
 
-// The services, as signatures name them.
+// Service names, as they appear in signatures.
 const (
 	ServiceIAM = "iam"
 	ServiceSTS = "sts"
 )
 
 const (
-	// maxBody bounds a form in bytes: a managed policy has 6 KiB, encoded up to three times that, and sessions
-	// take ten tags and policies besides.
+	// maxBody is the maximum size of a form in bytes. A managed policy is up to 6 KiB, URL encoding
+	// can triple that, and a session request can also carry ten tags and policies.
 	maxBody = 256 << 10
-	// callTimeout bounds an operation.
+	// callTimeout limits the duration of an operation.
 	callTimeout = 30 * time.Second
-	// maxParameters bounds those of a form: 50 tags are 100.
+	// maxParameters is the maximum number of parameters in a form. For scale, 50 tags take 100
+	// parameters.
 	maxParameters = 1000
-	// parameterCost is what a parameter takes besides its text, in bytes.
+	// parameterOverhead is the memory used by a parsed parameter in addition to its text, in bytes.
 	parameterCost = 256
-	// formMemory is what the forms of all requests may hold together, in bytes, and formPatience how long one waits for it.
+	// formMemory limits the total memory for request forms, in bytes. formMemoryTimeout is how long
+	// a request waits for its share.
 	formMemory   = 32 << 20
 	formPatience = 10 * time.Second
 )
 
-// Config is what a Server is made of.
+// Config configures a Server.
 type Config struct {
-	// Store holds what is administered. Required.
+	// Store holds the IAM data. Required.
 	Store *access.Store
-	// Now is time.Now but in tests.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Client tells whence a request comes, and whether under TLS, also behind proxies that are trusted: what policies
-	// decide by. nil goes by the connection.
+	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into
+	// account. Policy conditions use both. The default inspects the connection.
 	Client func(r *http.Request) (address string, secure bool)
-	// Private reports whether an answer may have a new secret key. nil: under TLS, and on this machine.
+	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
+	// default allows TLS and loopback connections.
 	Private func(r *http.Request) bool
-	// Audit is asked whether changes must be refused, because nobody could tell of them later. nil: never.
+	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
 	Audit *audit.Log
-	// Logger gets a line for each change, and for what fails by the server's fault.
+	// Logger receives an entry for each change and each internal error.
 	Logger *slog.Logger
 }
 
@@ -82,15 +85,15 @@ func connection(r *http.Request) (address string, secure bool) {
 	return host, r.TLS != nil
 }
 
-// Server is both APIs as an http.Handler.
+// Server is the http.Handler for the IAM and STS APIs.
 type Server struct {
 	cfg       Config
-	verifiers map[string]*sigv4.Verifier // by service
-	ops       map[string]operation       // by service and Action
+	verifiers map[string]*sigv4.Verifier // keyed by service
+	ops       map[string]operation       // keyed by service and action
 	forms     *intake.Intake
 }
 
-// New makes a Server.
+// New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -105,31 +108,35 @@ func New(cfg Config) (*Server, error) {
 	}, nil
 }
 
-// formNeed is how much memory a form of some length takes: as received, as a string, and decoded.
+// formMemorySize returns the memory needed for a form of the given length. It covers the raw body,
+// a string copy and the decoded parameters.
 func formNeed(length int64) int64 {
 	return 3*length + min(length, maxParameters)*parameterCost
 }
 
-// Claims reports whether a request says that it is for one of these APIs.
+// IsSignedRequest reports whether the signature of r names the IAM or STS service. It does not
+// verify the signature.
 func Claims(r *http.Request) bool {
 	s := sigv4.ClaimedService(r)
 	return s == ServiceIAM || s == ServiceSTS
 }
 
-// operation is one Action.
+// operation describes one IAM or STS action.
 type operation struct {
-	// about is what it is about; nil for all there is. It must not tell whether that exists.
+	// resource resolves the resource to authorize. If it is nil, "*" is used. It must not reveal
+	// whether the resource exists.
 	about func(c *call) (resource, error)
 	do    func(c *call) error
-	// free needs no policy: whoever has credentials may (GetCallerIdentity), or the operation decides (AssumeRole).
+	// skipAuthorization is set if any authenticated caller is allowed (GetCallerIdentity), or if
+	// the handler does its own authorization (AssumeRole).
 	free bool
-	// open needs no signature either.
+	// allowUnsigned is set if the operation does not require a signature.
 	open    bool
-	changes bool // is logged
-	secret  bool // its answer has a new secret key
+	changes bool // mutating operations are logged
+	secret  bool // the response contains a new secret key
 }
 
-// call is one request.
+// call holds the state of one request.
 type call struct {
 	ctx     context.Context
 	s       *Server
@@ -137,13 +144,13 @@ type call struct {
 	service string
 	action  string
 	form    formValues
-	key     string // the access key that signed it
+	key     string // access key that signed the request
 	who     *access.Identity
-	account string // the caller's, which is what all operations are about
+	account string // the caller's account, to which all operations are scoped
 	out     *answer
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP handles an IAM or STS request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -171,7 +178,7 @@ func (c *call) serve(w http.ResponseWriter) error {
 		return fail(codeRequestTooLarge, "The request is longer than %d bytes, or did not arrive.", maxBody)
 	}
 	if err := c.authenticate(body); err != nil {
-		if c.parse(body) == nil { // the audit log gets the operation, but no unverified arguments
+		if c.parse(body) == nil { // audit the operation name, but not the unauthenticated parameters
 			c.form = formValues{}
 		}
 		return err
@@ -205,7 +212,8 @@ func unsigned() error {
 	return fail(codeMissingToken, "The request must contain a valid signature for iam or sts.")
 }
 
-// authenticate finds out who signed the request. Without a signature it is for STS, and nobody's.
+// authenticate verifies the signature and identifies the caller. An unsigned request is treated as
+// an anonymous STS request.
 func (c *call) authenticate(body []byte) error {
 	if c.service == "" && ClaimsUnsigned(c.r) {
 		c.service, c.who = ServiceSTS, access.Nobody()
@@ -227,7 +235,8 @@ func (c *call) authenticate(body []byte) error {
 	return nil
 }
 
-// parse takes the form, which is the body, or of a GET the query. Programs for MinIO send unsigned ones with parameters in the query of a POST.
+// parseForm parses the parameters from the body of a POST or the query string of a GET. For an
+// unsigned POST it reads both, because MinIO clients put parameters in the query string.
 func (c *call) parse(body []byte) error {
 	text := string(body)
 	if c.r.Method == http.MethodGet {
@@ -253,7 +262,8 @@ func (c *call) parse(body []byte) error {
 	return nil
 }
 
-// unknown tells an operation that AWS has and this package has not from one that there is not.
+// unknownActionError returns NotImplemented if the action looks like an AWS operation, and
+// InvalidAction otherwise.
 func (c *call) unknown() error {
 	for _, verb := range verbs {
 		if rest, ok := strings.CutPrefix(c.action, verb); ok && rest != "" && rest[0] >= 'A' && rest[0] <= 'Z' && len(c.action) < 64 {
@@ -263,11 +273,11 @@ func (c *call) unknown() error {
 	return fail(codeInvalidAction, "Could not find that operation.")
 }
 
-// verbs begin the names of all of AWS's operations.
+// actionVerbs lists the verbs that AWS operation names start with.
 var verbs = [...]string{"Accept", "Add", "Assume", "Attach", "Change", "Create", "Deactivate", "Decode", "Delete", "Detach", "Disable", "Enable",
 	"Generate", "Get", "List", "Put", "Remove", "Reset", "Resync", "Send", "Set", "Simulate", "Tag", "Untag", "Update", "Upload"}
 
-// authorise decides by the caller's policies.
+// authorize checks that the caller's policies allow op.
 func (c *call) authorise(op *operation) error {
 	if op.free {
 		return nil
@@ -287,7 +297,7 @@ func (c *call) authorise(op *operation) error {
 	return c.permit(about)
 }
 
-// permit answers nil if the caller may do the operation to something.
+// authorizeResource returns an error unless the caller may perform the current action on target.
 func (c *call) permit(to resource) error {
 	action := c.service + ":" + c.action
 	req := policy.Request{Action: action, Resource: policy.Resource{ARN: to.arn}, Principal: c.who.Principal, Keys: c.keys(to.tags), Time: c.s.cfg.Now()}
@@ -301,7 +311,7 @@ func (c *call) denied(action, arn string, d policy.Decision) error {
 	return fail(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s %s", c.who.Caller(), action, arn, d.Reason(action))
 }
 
-// log says who changed what, without any document or secret.
+// logChange logs a mutating operation and its caller. It omits policy documents and secrets.
 func (c *call) log(err error) {
 	attrs := []slog.Attr{slog.String("action", c.action), slog.String("principal", c.who.ARN), slog.String("peer", c.r.RemoteAddr)}
 	for _, name := range []string{"UserName", "GroupName", "RoleName", "PolicyName", "PolicyArn", "RoleArn", parameterKey, "Status", parameterProvider, "Url", "ClientID"} {

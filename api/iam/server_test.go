@@ -11,7 +11,7 @@ import (
 	"holdfast/api/intake"
 )
 
-// TestFormsAreBounded: a form has a number of parameters that its operation can need, and waits for memory.
+// TestFormLimits checks the limits on the number of parameters and on the memory for forms.
 func TestFormsAreBounded(t *testing.T) {
 	b := newBench(t)
 	form := func(n int) string {

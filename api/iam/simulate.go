@@ -10,13 +10,14 @@ import (
 	"holdfast/identity/policy"
 )
 
-// maxSimulated bounds the pairs of action and resource that one request evaluates.
+// maxSimulatedPairs is the maximum number of action and resource pairs evaluated per request.
 const maxSimulated = 1000
 
-// unsimulated are parameters that would change the result.
+// unsupportedSimulationParams lists unimplemented parameters that would affect the result.
 var unsimulated = []string{"CallerArn", "OrderedOrganizationPolicyInputList", "PermissionsBoundaryPolicyInputList", "ResourceHandlingOption", "ResourceOwner"}
 
-// simulateCustomPolicy tells what policies would allow, without storing them. Editors use it to check a document while it is written.
+// simulateCustomPolicy evaluates policies without storing them. Policy editors use it to validate a
+// document as it is typed.
 func (c *call) simulateCustomPolicy() error {
 	for name := range c.form.Values {
 		first, _, _ := strings.Cut(name, ".")
@@ -63,7 +64,8 @@ func (c *call) simulateCustomPolicy() error {
 	})
 }
 
-// simulated compiles the documents of the request. A resource policy is that of the bucket that the resource is in.
+// compileSimulatedPolicies compiles the policy documents in the request. ResourcePolicy is treated
+// as the policy of the bucket that contains resource.
 func (c *call) simulated(resource string) (*policy.Policies, error) {
 	var p policy.Policies
 	documents, err := c.list("PolicyInputList", "")
@@ -110,7 +112,7 @@ func simulatedEffect(e policy.Effect) string {
 	return "implicitDeny"
 }
 
-// contextEntries are the condition keys that the simulated request has.
+// contextEntries returns the condition keys of the simulated request.
 func (c *call) contextEntries() (map[string][]string, error) {
 	names, err := c.list("ContextEntries", ".ContextKeyName")
 	keys := make(map[string][]string, len(names))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An editor learns what is wrong with a policy, and what it would allow, before it is stored.
+// A policy editor can validate a policy and see what it allows before storing it.
 func TestPoliciesAreSimulated(t *testing.T) {
 	b := newBench(t)
 	read := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"StringEquals":{"aws:SourceVpc":"a"}}},

@@ -11,14 +11,14 @@ import (
 	"holdfast/identity/policy"
 )
 
-// How long sessions last.
+// Session limits and STS names.
 const (
 	minSession        = 15 * time.Minute
-	defaultToken      = 12 * time.Hour // of GetSessionToken
+	defaultToken      = 12 * time.Hour // for GetSessionToken
 	maxToken          = 36 * time.Hour
 	maxRootToken      = time.Hour
 	defaultAssumed    = time.Hour
-	maxChained        = time.Hour // of a role that a role's session assumes
+	maxChained        = time.Hour // for a role assumed by a role session
 	maxSessionName    = 64
 	maxPaddedToken    = 4096 // bytes
 	minSessionName    = 2
@@ -45,7 +45,7 @@ func (c *call) getAccountSummary() error {
 	return nil
 }
 
-// listAccountAliases: an account's alias is its name.
+// listAccountAliases returns the account's name as its only alias.
 func (c *call) listAccountAliases() error {
 	return page(c, "AccountAliases", []string{c.who.Account.Name}, func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
 }
@@ -62,7 +62,7 @@ func (c *call) getCallerIdentity() error {
 	return nil
 }
 
-// duration is how long a session is to last.
+// sessionDuration parses and validates the DurationSeconds parameter.
 func (c *call) duration(usual, longest time.Duration) (time.Duration, error) {
 	n, err := c.seconds(parameterDuration)
 	d := time.Duration(min(n, 1<<30)) * time.Second
@@ -93,7 +93,7 @@ func (c *call) writeCredentials(s *access.Session) {
 	})
 }
 
-// getSessionToken makes a session of the caller, who must have long-lived credentials.
+// getSessionToken creates a session for the caller, who must use long-term credentials.
 func (c *call) getSessionToken() error {
 	if c.who.Temporary {
 		return fail(codeAccessDenied, "Cannot call GetSessionToken with session credentials")
@@ -117,8 +117,8 @@ func (c *call) getSessionToken() error {
 	return err
 }
 
-// assumeRole makes a session of a role for whom the role's trust policy and the own policies let. A role that is not
-// there is refused as one that nobody may assume.
+// assumeRole creates a role session if the role's trust policy and the caller's policies allow it.
+// A nonexistent role results in the same AccessDenied error as a forbidden one.
 func (c *call) assumeRole() error {
 	if !c.form.Has("RoleArn") {
 		return c.ownSession()
@@ -153,7 +153,8 @@ func (c *call) assumeRole() error {
 	terms.Ends, terms.NotAfter = c.keyDeadline(), c.who.Expires
 	terms.Lineage = c.who.Lineage.Extend(c.key)
 	s, err := c.s.cfg.Store.SessionFor(c.ctx, role, terms)
-	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput { // which is what IAM calls a wrong tag
+	// IAM's code for an invalid tag; STS uses a different one
+	if e, refused := access.AsError(err); refused && e.Code == access.CodeInvalidInput {
 		return fail(codeInvalidParameter, "%s", e.Message)
 	}
 	if err != nil {
@@ -170,7 +171,7 @@ func (c *call) assumeRole() error {
 	return nil
 }
 
-// terms takes what the session is to be.
+// parseSessionTerms parses the name, policies, tags and token size of the requested session.
 func (c *call) terms() (t access.Terms, err error) {
 	if t.Name, err = c.must("RoleSessionName"); err != nil {
 		return t, err
@@ -189,7 +190,7 @@ func (c *call) terms() (t access.Terms, err error) {
 	if wrong != "" {
 		return t, fail(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", t.Name, wrong)
 	}
-	if c.form.Has("Policy") { // one that is empty by mistake must not give all rights
+	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
 		if t.Policy, err = c.document("Policy"); err != nil {
 			return t, err
 		}
@@ -204,7 +205,8 @@ func (c *call) terms() (t access.Terms, err error) {
 	return t, err
 }
 
-// tokenSize is how long the session token must be at least, for those who try whether their programs take a long one.
+// minTokenSizeParam parses MinimumSessionTokenSize, which clients use to test that they can handle
+// long session tokens.
 func (c *call) tokenSize() (int, error) {
 	v := c.get("MinimumSessionTokenSize")
 	if v == "" {
@@ -217,7 +219,7 @@ func (c *call) tokenSize() (int, error) {
 	return n, nil
 }
 
-// mayAssume finds a role if the caller may do action to it.
+// authorizeRole returns the role with the given ARN if the caller may perform action on it.
 func (c *call) mayAssume(arn, action string) (*access.Entity, error) {
 	account, kind, name, ok := access.CutARN(arn)
 	if !ok || kind != "role" {

@@ -13,12 +13,14 @@ import (
 const (
 	actionWebIdentity = "AssumeRoleWithWebIdentity"
 	parameterToken    = "WebIdentityToken"
-	// maxClaimed is how long a session without a role may last, as on MinIO.
+	// maxClaimSessionDuration is the maximum duration of a web identity session without a role. It
+	// matches MinIO.
 	maxClaimed = 7 * 24 * time.Hour
 )
 
-// ClaimsUnsigned reports whether a request without a signature may be for STS: a form to /, for which S3 has no use, or the operation in the
-// query.
+// IsUnsignedSTSRequest reports whether r is unsigned and may be an STS request. That is the case
+// for a URL-encoded form posted to /, which S3 does not use, and for a query string that names the
+// operation.
 func ClaimsUnsigned(r *http.Request) bool {
 	if r.Header.Get("Authorization") != "" {
 		return false
@@ -32,7 +34,7 @@ func ClaimsUnsigned(r *http.Request) bool {
 	return (r.Method == http.MethodPost || r.Method == http.MethodGet) && strings.Contains(r.URL.RawQuery, "Action="+actionWebIdentity)
 }
 
-// assumeRoleWithWebIdentity makes a session for the bearer of an identity provider's token.
+// assumeRoleWithWebIdentity creates a session for the bearer of an identity provider token.
 func (c *call) assumeRoleWithWebIdentity() error {
 	raw, err := c.must(parameterToken)
 	if err != nil {
@@ -41,7 +43,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	if c.get("ProviderId") != "" {
 		return fail(codeInvalidParameter, "ProviderId is for access tokens of OAuth 2.0. Leave it out with a token of OpenID Connect.")
 	}
-	for name := range c.form.Values { // conditions go by a session's tags
+	for name := range c.form.Values { // session tags affect authorization, so the caller must not set them
 		if strings.HasPrefix(name, "Tag") {
 			return fail(codeInvalidParameter, "The session tags come from the token. Remove the parameter %.40s.", name)
 		}
@@ -86,7 +88,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 	return nil
 }
 
-// admits decides by the role's trust policy.
+// trustsBearer reports whether the role's trust policy allows the bearer to assume it.
 func (c *call) admits(role *access.Entity, b *access.Bearer) bool {
 	keys := c.keys(role.Tags)
 	keys["sts:rolesessionname"] = []string{c.get("RoleSessionName")}
@@ -96,10 +98,11 @@ func (c *call) admits(role *access.Entity, b *access.Bearer) bool {
 	return may(policy.AssumeRoleWithWebIdentity) && (len(b.Tags) == 0 || may(policy.TagSession))
 }
 
-// sessionByClaim makes a session whose policies the token lists, as MinIO does.
+// createSessionFromClaim creates a session with the policies listed in the token's policy claim, as
+// MinIO does.
 func (c *call) sessionByClaim(raw string) (err error) {
 	var t access.Terms
-	if c.form.Has("Policy") { // see terms
+	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
 		if t.Policy, err = c.document("Policy"); err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// provider starts an identity provider, and registers it for the client "app".
+// startProvider starts an identity provider and registers it with the client ID "app".
 func (b *bench) provider() *oidctest.Provider {
 	b.Helper()
 	p := oidctest.New(b)
@@ -24,13 +24,14 @@ func (b *bench) provider() *oidctest.Provider {
 	return p
 }
 
-// trustAnn is a statement that lets the user "ann" of a provider assume a role, with tags.
+// trustAnn returns a statement that allows the provider's user "ann" to assume a role and tag the
+// session.
 func trustAnn(arn string) string {
 	_, name, _ := strings.Cut(arn, ":oidc-provider/")
 	return `{"Effect":"Allow","Principal":{"Federated":"` + arn + `"},"Action":["sts:AssumeRoleWithWebIdentity","sts:TagSession"],"Condition":{"StringEquals":{"` + name + `:sub":"ann"}}}`
 }
 
-// signIn asks for a session without a signature.
+// signIn sends an unsigned AssumeRoleWithWebIdentity request.
 func (b *bench) signIn(role, token string, pairs ...string) reply {
 	b.Helper()
 	return b.ask(sigv4.Credentials{}, ServiceSTS, actionWebIdentity, append([]string{"RoleArn", role, "RoleSessionName", "job", parameterToken, token}, pairs...)...)
@@ -129,7 +130,8 @@ func TestSignInIsRefusedWithAWSCodes(t *testing.T) {
 	b.refused(oidc.CodeInvalidToken, b.signIn(role, good))
 }
 
-// Conditions on the caller's address hold for tokens too, and nothing that the caller sends stands in for a claim.
+// Trust policy conditions on the caller's address also apply to tokens, and request data cannot
+// substitute for a claim.
 func TestTrustGoesByRequestToo(t *testing.T) {
 	b := newBench(t)
 	idp := b.provider()
@@ -148,7 +150,7 @@ func TestTrustGoesByRequestToo(t *testing.T) {
 	}
 }
 
-// The front hands a request to this API only if S3 has no use for it.
+// An unsigned request is routed to this API only if it cannot be an S3 request.
 func TestClaimsUnsigned(t *testing.T) {
 	query := "/?Action=AssumeRoleWithWebIdentity&Version=2011-06-15"
 	for _, c := range []struct {
@@ -169,7 +171,8 @@ func TestClaimsUnsigned(t *testing.T) {
 	}
 }
 
-// MinIO's manual has the parameters in the query of a POST, and AWS's API takes a GET.
+// MinIO's documentation puts the parameters in the query string of a POST, and AWS also accepts
+// GET.
 func TestParametersInQuery(t *testing.T) {
 	b := newBench(t)
 	idp := b.provider()

@@ -1,5 +1,6 @@
-// Package intake bounds the memory of short request bodies that are read at once. A request waits for its share before the first
-// byte is read. While others wait, clients that send too slowly are cut off.
+// Package intake limits the memory used by small request bodies that are read in full. A request
+// reserves its memory before reading the first byte. While other requests are waiting for memory,
+// clients that send too slowly are disconnected.
 package intake
 
 import (
@@ -12,46 +13,47 @@ import (
 	"holdfast/internal/budget"
 )
 
-// Config is what an Intake is made of. All of it is required.
+// Config configures an Intake. All fields are required.
 type Config struct {
-	// Bytes is how much the bodies of all requests may hold together.
+	// TotalBytes is the memory available to all request bodies combined.
 	Bytes int64
-	// Longest bounds one body, in bytes.
+	// MaxBodySize is the maximum size of one body in bytes.
 	Longest int64
-	// Need is how much memory a body of some length takes in all, until its request ends.
+	// MemoryFor returns the total memory needed to process a body of the given length.
 	Need func(length int64) int64
-	// Patience is how long a request waits for its share.
+	// MaxWait is how long a request waits for memory.
 	Patience time.Duration
 }
 
-// Intake shares memory between the bodies of an API.
+// Intake is the memory budget for the request bodies of one API.
 type Intake struct {
 	cfg     Config
 	memory  *budget.Budget
 	senders budget.Senders
 }
 
-// New makes an Intake.
+// New returns an Intake with the given configuration.
 func New(cfg Config) *Intake {
 	i := &Intake{cfg: cfg}
 	i.memory = budget.New(budget.Config{Bytes: cfg.Bytes, Patience: cfg.Patience, Crowded: func() { i.senders.EndSlowest(time.Now()) }})
 	return i
 }
 
-// InUse is how much memory bodies hold, in bytes.
+// InUse returns the number of bytes currently reserved.
 func (i *Intake) InUse() int64 { return i.memory.InUse() }
 
-// Body is the body of a request, in whose place it stands, with the memory that it may take.
+// Body wraps a request body together with its memory reservation.
 type Body struct {
-	io.ReadCloser // limited to Longest
+	io.ReadCloser // limited to MaxBodySize
 	budget.Meter
 	in           *Intake
 	control      *http.ResponseController
 	length, held int64
 }
 
-// Hold waits for the memory of a request's body, and lets nobody read more of it than there is memory for. The caller releases
-// it when the request ends. Its error is Unavailable if that took too long.
+// Reserve waits until memory is available for the body of r, and replaces r.Body with a
+// size-limited reader. The caller must release the Body when the request is done. If the wait times
+// out, Reserve returns a kind.Unavailable error.
 func (i *Intake) Hold(ctx context.Context, w http.ResponseWriter, r *http.Request) (*Body, error) {
 	length := r.ContentLength
 	if length < 0 || length > i.cfg.Longest {
@@ -66,13 +68,13 @@ func (i *Intake) Hold(ctx context.Context, w http.ResponseWriter, r *http.Reques
 	return b, nil
 }
 
-// Release gives the memory back. The text must not be used after that.
+// Release frees the reservation. The body's data must not be used afterwards.
 func (b *Body) Release() {
 	b.in.senders.Remove(b)
 	b.in.memory.Release(b.held)
 }
 
-// All reads r, which reads this body, to its end.
+// ReadAll reads r until EOF. r must be b or a reader that wraps it.
 func (b *Body) All(r io.Reader) ([]byte, error) {
 	text := bytes.NewBuffer(make([]byte, 0, b.length+bytes.MinRead))
 	_, err := text.ReadFrom(r)
@@ -84,7 +86,7 @@ func (b *Body) Read(p []byte) (int, error) {
 	return b.Measure(b.ReadCloser, p, time.Now())
 }
 
-// End is for budget.Senders.
+// Abort interrupts reading the body. budget.Senders calls it to disconnect a slow client.
 func (b *Body) End() {
 	b.Late.Store(true)
 	_ = b.control.SetReadDeadline(time.Unix(1, 0))

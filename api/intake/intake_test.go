@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// serve answers with the length of each body, or 503 without memory for it.
+// startEchoServer starts a server that echoes request bodies, or responds with 503 if no memory is
+// available.
 func serve(t *testing.T, bytes int64) (*Intake, string) {
 	t.Helper()
 	in := New(Config{Bytes: bytes, Longest: 1000, Need: func(n int64) int64 { return n }, Patience: 20 * time.Second})
@@ -47,7 +48,8 @@ func post(t *testing.T, url, body string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// TestStalledBodyMakesRoom: a client that announces a body and does not send it is cut off once another one waits for its memory.
+// A client that declares a body but does not send it is disconnected as soon as another request
+// waits for memory.
 func TestStalledBodyMakesRoom(t *testing.T) {
 	in, url := serve(t, 1000)
 	stalled, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
@@ -69,7 +71,7 @@ func TestStalledBodyMakesRoom(t *testing.T) {
 	}
 }
 
-// TestBodiesGiveTheirMemoryBack, however they end, and none is longer than it may be.
+// Memory is released whether or not the request succeeds, and oversized bodies are rejected.
 func TestBodiesGiveTheirMemoryBack(t *testing.T) {
 	in, url := serve(t, 1000)
 	for body, want := range map[string]int{"": 200, strings.Repeat("a", 1000): 200, strings.Repeat("a", 1001): 400} {

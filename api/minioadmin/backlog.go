@@ -12,22 +12,24 @@ import (
 )
 
 const (
-	// backlogLimit is how many waiting versions are listed per target and metadata group. mc shows 10,000 in all.
+	// backlogLimit is the maximum number of pending versions listed per target and metadata group.
+	// mc shows at most 10,000 in total.
 	backlogLimit = 1000
-	// diffPage is how many versions are listed at a time, and diffAtOnce how many of them are looked at together.
+	// diffPageSize is the number of versions per listing page. diffConcurrency is the number of
+	// versions looked up in parallel.
 	diffPage, diffAtOnce = 1000, 16
 )
 
-// waitingVersion is a version that has not arrived in a remote bucket yet.
+// pendingVersion is a version that has not yet been replicated to a remote bucket.
 type waitingVersion struct {
-	Node    string `json:"nodeName"` // the target: all nodes answer for all
+	Node    string `json:"nodeName"` // holds the target name, because any node reports for the whole cluster
 	Bucket  string `json:"bucket"`
 	Object  string `json:"object"`
 	Version string `json:"versionId"`
 	Retries int    `json:"retryCount"`
 }
 
-// backlog lists the versions that wait.
+// listBacklog streams the versions that are waiting for replication.
 func (s *Server) backlog(ctx context.Context, r *request, emit func(any) error) error {
 	bucket := r.Get("bucket")
 	to, err := s.destinations(ctx, bucket)
@@ -52,11 +54,11 @@ func (s *Server) backlog(ctx context.Context, r *request, emit func(any) error) 
 	return nil
 }
 
-// unreplicated is a version with the status of its replication.
+// diffEntry is a version with its replication status.
 type unreplicated struct {
 	Object   string              `json:"object"`
 	Version  string              `json:"versionId"`
-	Targets  map[string]ofTarget `json:"targets,omitempty"` // by ARN
+	Targets  map[string]ofTarget `json:"targets,omitempty"` // keyed by ARN
 	Status   string              `json:"rStatus"`
 	Modified time.Time           `json:"lastModified"`
 	Marker   bool                `json:"deletemarker"`
@@ -66,7 +68,8 @@ type ofTarget struct {
 	Status string `json:"rStatus"`
 }
 
-// diff looks at all versions of a bucket and lists those that have not been replicated, or failed; with verbose also the others.
+// replicationDiff scans a bucket and streams the versions whose replication is pending or has
+// failed. With verbose=true it also includes completed versions.
 func (s *Server) diff(ctx context.Context, r *request, emit func(any) error) error {
 	to, err := s.chosen(ctx, r)
 	if err != nil {
@@ -103,7 +106,8 @@ func (s *Server) diff(ctx context.Context, r *request, emit func(any) error) err
 	}
 }
 
-// states are the statuses of versions, which a listing does not have.
+// replicationStatuses looks up the replication status of each version, which listings do not
+// include.
 func (s *Server) states(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
 	states, errs := make([]string, len(versions)), make([]error, len(versions))
 	slots := make(chan struct{}, diffAtOnce)
@@ -116,7 +120,8 @@ func (s *Server) states(ctx context.Context, bucket string, versions []object.Ve
 			switch {
 			case err == nil || info.DeleteMarker:
 				states[i] = info.Replication
-			case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey): // else it was deleted meanwhile
+			// ignore versions deleted since the listing
+			case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
 				errs[i] = err
 			}
 		})

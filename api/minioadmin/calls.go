@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// table has the calls by method and path below v3/.
+// callTable returns all calls, keyed by method and path relative to v3/.
 func (s *Server) table() map[string]call {
 	return map[string]call{
 		"GET info": {do: s.info},
@@ -48,7 +48,7 @@ func (s *Server) table() map[string]call {
 		"GET replication/mrf":         {stream: s.backlog},
 		"POST replication/diff":       {stream: s.diff},
 
-		// Of buckets, at their S3 address.
+		// These calls are sent to a bucket's S3 URL.
 		"GET ?replication-metrics":      {do: s.metrics},
 		"PUT ?replication-reset":        {do: s.startResync, changes: true},
 		"GET ?replication-reset-status": {do: s.resyncStatus},
@@ -69,7 +69,7 @@ func (s *Server) quota(ctx context.Context, r *request) (any, error) {
 
 func (s *Server) setQuota(ctx context.Context, r *request) (any, error) {
 	var q struct {
-		Quota uint64 `json:"quota"` // of older releases
+		Quota uint64 `json:"quota"` // sent by older mc releases
 		Size  uint64 `json:"size"`
 	}
 	if err := r.decode(&q); err != nil {
@@ -109,7 +109,7 @@ type serverInfo struct {
 	Pool     int               `json:"poolNumber"`
 }
 
-// info is the state of the cluster in MinIO's words: one pool with one set.
+// clusterInfo returns the cluster status in MinIO's format, as one pool with one erasure set.
 func (s *Server) info(ctx context.Context, _ *request) (any, error) {
 	st := s.cfg.Cluster.Status(ctx)
 	total, err := s.count(ctx)
@@ -133,7 +133,7 @@ func (s *Server) info(ctx context.Context, _ *request) (any, error) {
 		network[name] = state
 		at[n.ID] = len(servers)
 		x := serverInfo{State: state, Endpoint: name, Version: n.Version, Network: network, Drives: []driveInfo{}, Pool: 1}
-		if n.Alive && !n.Started.IsZero() { // Since is when the node that answers saw it first
+		if n.Alive && !n.Started.IsZero() { // not Since, which is when this node first saw n
 			x.Uptime = int64(s.cfg.Now().Sub(n.Started).Seconds())
 		}
 		servers = append(servers, x)
@@ -161,10 +161,10 @@ func (s *Server) info(ctx context.Context, _ *request) (any, error) {
 	}, nil
 }
 
-// totals are of all buckets.
+// usageTotals holds the combined usage of all buckets.
 type totals struct{ buckets, objects, versions, markers, bytes int64 }
 
-// bucketPage is how many buckets are asked for at a time.
+// bucketPageSize is the number of buckets listed per query.
 const bucketPage = 1000
 
 func (s *Server) count(ctx context.Context) (t totals, err error) {
@@ -177,7 +177,7 @@ func (s *Server) count(ctx context.Context) (t totals, err error) {
 			after = page[i].Name
 			u, err := s.cfg.Buckets.Usage(ctx, page[i].Name)
 			if err != nil {
-				continue // it was deleted meanwhile
+				continue // the bucket was deleted since the listing
 			}
 			t.buckets++
 			t.objects, t.versions, t.markers, t.bytes = t.objects+u.Objects, t.versions+u.Versions, t.markers+u.DeleteMarkers, t.bytes+u.Bytes

@@ -1,9 +1,12 @@
-// Package minioadmin answers the part of MinIO's admin API that scripts use through mc: users, service accounts, policies, quotas
-// and the state of the servers, below /minio/admin/v3/. The calls change the same users and buckets as holdfast admin does.
+// Package minioadmin implements the subset of MinIO's admin API that mc scripts use: users, service
+// accounts, policies, quotas and server status, under /minio/admin/v3/. These calls operate on the
+// same users and buckets as holdfast admin.
 //
-// A remote target of MinIO is a bucket at another store. Here its store is a target of kind s3 (exchange/targets), and the ARN
-// arn:minio:replication::TARGET:BUCKET names both in a replication rule.
+// In MinIO, a remote target is a bucket in another store. In Holdfast, that store is a target of
+// kind s3 (see exchange/targets), and a replication rule identifies the store and the bucket with
+// the ARN arn:minio:replication::TARGET:BUCKET.
 //
-// Some bodies are encrypted under the caller's secret key (sealed.go). Deriving the key takes 64 MiB and tens of milliseconds, so
-// it happens after the signature was verified, and for one request at a time.
+// Some bodies are encrypted with the caller's secret key (see encryption.go). Key derivation takes
+// 64 MiB and tens of milliseconds, so it runs only after signature verification and for one request
+// at a time.
 package minioadmin

@@ -2,10 +2,10 @@ package minioadmin
 
 import "crypto/rand"
 
-// Open is for clients in tests.
+// Open exposes openBody to test clients.
 var Open = open
 
-// Seal seals a body with the derivation that is quick.
+// Seal encrypts a body using PBKDF2, which is faster than Argon2.
 func Seal(secret, body string) (string, error) {
 	text, err := seal(pbkdf2AES, secret, []byte(body), rand.Reader)
 	return string(text), err

@@ -34,7 +34,7 @@ func (status) Status(context.Context) operate.Status {
 
 func (status) Replicas(context.Context) []telemetry.Replicas { return nil }
 
-// bench is the API over a store, and a client with root's credentials.
+// fixture is a Server on an in-memory store, with a client that uses the root credentials.
 type bench struct {
 	t *testing.T
 	*storetest.Store
@@ -43,10 +43,10 @@ type bench struct {
 	*replicator.Scanner
 }
 
-// ServeHTTP hands calls at S3 addresses on.
+// ServeHTTP forwards the MinIO calls that arrive at S3 URLs.
 func (b *bench) ServeHTTP(w http.ResponseWriter, r *http.Request) { b.api.ServeHTTP(w, r) }
 
-// Find and Release are for the rules of buckets.
+// Find, Permit and Release resolve the targets of replication rules.
 func (b *bench) Find(ctx context.Context, name string) (string, error) {
 	return b.targets.Find(ctx, name)
 }
@@ -75,7 +75,8 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// call makes a call. A body or an answer that is sealed is so under root's secret key.
+// call sends a signed request. It optionally encrypts the body and decrypts the response with the
+// root's secret key.
 func (b *bench) call(method, what, body string, sealed, answered bool) (int, string) {
 	b.t.Helper()
 	if sealed {
@@ -99,7 +100,8 @@ func (b *bench) call(method, what, body string, sealed, answered bool) (int, str
 	return w.Code, string(text)
 }
 
-// TestUsersOfScripts: what a script does with mc to give an application a user, a policy and a service account.
+// TestUserProvisioningWorkflow replays the mc calls that set up a user, a policy and a service
+// account for an application.
 func TestUsersOfScripts(t *testing.T) {
 	slowtest.Integration(t)
 	b := newBench(t)
@@ -113,7 +115,7 @@ func TestUsersOfScripts(t *testing.T) {
 	for _, row := range []struct {
 		method, what, body string
 		sealed, answered   bool
-		want               string // in the answer
+		want               string // expected substring of the response
 	}{
 		{"PUT", "add-user?accessKey=app", `{"secretKey":"first-secret","status":"enabled"}`, true, false, ""},
 		{"PUT", "add-user?accessKey=app", `{"secretKey":"app-secret-key","status":"enabled"}`, true, false, ""},
@@ -141,7 +143,8 @@ func TestUsersOfScripts(t *testing.T) {
 	} {
 		code, text := b.call(row.method, row.what, row.body, row.sealed, row.answered)
 		want := http.StatusOK
-		if strings.HasPrefix(row.what, "delete-service-account") || strings.HasPrefix(row.what, "update-service-account") { // mc wants it so
+		// mc requires 204
+		if strings.HasPrefix(row.what, "delete-service-account") || strings.HasPrefix(row.what, "update-service-account") {
 			want = http.StatusNoContent
 		}
 		if code != want || !strings.Contains(text, row.want) {
@@ -162,7 +165,7 @@ func TestUsersOfScripts(t *testing.T) {
 	}
 }
 
-// TestAUserThatComesBackBringsNoRevokedKey: a key that was switched off by itself stays off.
+// A key that was disabled individually stays disabled when its user is enabled again.
 func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
 	b := newBench(t)
 	for _, row := range [][3]string{
@@ -194,7 +197,7 @@ func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
 	if got := works(); got != "App backup " {
 		t.Errorf("these keys work: %s", got)
 	}
-	for _, row := range [][3]string{ // another user for MinIO
+	for _, row := range [][3]string{ // MinIO would treat "app" as a different user
 		{"PUT", "add-user?accessKey=app", `{"secretKey":"other-secret","status":"enabled"}`},
 		{"PUT", "set-user-status?accessKey=app&status=disabled", ""},
 		{"DELETE", "remove-user?accessKey=app", ""},
@@ -208,7 +211,8 @@ func TestAUserThatComesBackBringsNoRevokedKey(t *testing.T) {
 	}
 }
 
-// TestRefusalsNameTheirCause: unknown calls, bad bodies and wrong signatures.
+// TestErrorsNameTheCause checks the errors for unknown calls, invalid bodies and missing
+// signatures.
 func TestRefusalsNameTheirCause(t *testing.T) {
 	b := newBench(t)
 	for _, row := range []struct {
@@ -236,7 +240,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	}
 }
 
-// TestRefusedSecretKeepsTheFormer: a user whose new secret is refused can go on with the old one.
+// If a new secret is rejected, the user's old secret remains valid.
 func TestRefusedSecretKeepsTheFormer(t *testing.T) {
 	b := newBench(t)
 	if code, text := b.call("PUT", "add-user?accessKey=app", `{"secretKey":"app-secret-key","status":"enabled"}`, true, false); code != http.StatusOK {

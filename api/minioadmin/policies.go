@@ -65,14 +65,14 @@ func (s *Server) removePolicy(ctx context.Context, r *request) (any, error) {
 	return nil, s.cfg.Users.DeletePolicy(ctx, s.account(), m.ARN(), false)
 }
 
-// association is who gets policies or loses them.
+// association is a request to attach policies to a user or group, or to detach them.
 type association struct {
 	Policies []string `json:"policies"`
 	User     string   `json:"user"`
 	Group    string   `json:"group"`
 }
 
-// associate attaches or detaches, and returns the policies with which that changed something.
+// applyAssociation attaches or detaches policies, and returns the ones whose state changed.
 func (s *Server) associate(ctx context.Context, a association, attach bool) (changed []string, err error) {
 	k, name := access.User, a.User
 	if a.Group != "" {
@@ -102,7 +102,7 @@ func (s *Server) associate(ctx context.Context, a association, attach bool) (cha
 	return changed, nil
 }
 
-// associated answers the calls that attach and detach.
+// associationHandler returns the handler for the attach or detach call.
 func (s *Server) associated(attach bool) func(context.Context, *request) (any, error) {
 	return func(ctx context.Context, r *request) (any, error) {
 		var a association
@@ -124,7 +124,7 @@ func (s *Server) associated(attach bool) func(context.Context, *request) (any, e
 	}
 }
 
-// setPolicies gives an entity exactly these policies, as older releases of mc ask for it.
+// setPolicies replaces the policies attached to a user or group. Older mc releases use this call.
 func (s *Server) setPolicies(ctx context.Context, r *request) (any, error) {
 	a := association{User: r.Get("userOrGroup")}
 	k := access.User

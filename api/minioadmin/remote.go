@@ -16,7 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Stores are the other stores that buckets are replicated to; *targets.Targets.
+// Stores manages the remote stores that buckets replicate to. It is implemented by
+// *targets.Targets.
 type Stores interface {
 	Connect(ctx context.Context, name string, r targets.Remote) (string, error)
 	Release(ctx context.Context, name string) error
@@ -24,23 +25,24 @@ type Stores interface {
 	Status(ctx context.Context) ([]targets.Status, error)
 }
 
-// remoteARN begins the ARN of a remote bucket: arn:minio:replication:REGION:TARGET:BUCKET. The region is empty here.
+// remoteARNPrefix is the prefix of a remote bucket ARN, which has the form
+// arn:minio:replication:REGION:TARGET:BUCKET. Holdfast leaves the region empty.
 const remoteARN = "arn:minio:replication:"
 
-// latency is how long a store takes to answer, in nanoseconds.
+// latency holds the response times of a store in nanoseconds.
 type latency struct {
 	Now     int64 `json:"curr"`
 	Average int64 `json:"avg"`
 	Longest int64 `json:"max"`
 }
 
-// remote is a bucket of another store, as mc sends and shows it.
+// remoteTarget is a bucket in another store, in the format that mc uses.
 type remote struct {
 	Source      string        `json:"sourcebucket"`
 	Endpoint    string        `json:"endpoint"` // HOST:PORT
 	Secure      bool          `json:"secure"`
 	Bucket      string        `json:"targetbucket"`
-	Credentials *remoteAccess `json:"credentials"` // mc needs it in answers, where it is empty
+	Credentials *remoteAccess `json:"credentials"` // empty in responses, but mc requires the field
 	ARN         string        `json:"arn,omitempty"`
 	Type        string        `json:"type"`
 	API         string        `json:"api,omitempty"`
@@ -61,7 +63,8 @@ type remoteAccess struct {
 	SessionToken string `json:"sessionToken,omitempty"`
 }
 
-// unavailable names an option of mc that has no meaning here. What mc sends without being asked is let through.
+// rejectUnsupportedOptions returns an error if the request uses an mc option that Holdfast does not
+// support. It accepts the defaults that mc always sends.
 func (b *remote) unavailable(r *request) error {
 	update := r.Get("update") == "true"
 	for _, o := range []struct {
@@ -81,7 +84,8 @@ func (b *remote) unavailable(r *request) error {
 	return nil
 }
 
-// setRemote defines the store of a remote bucket, or changes its address and credentials. The answer is the ARN for rules.
+// setRemote registers the store of a remote bucket, or updates its address and credentials. It
+// returns the ARN to use in replication rules.
 func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	var b remote
 	if err := r.decode(&b); err != nil {
@@ -108,7 +112,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		if name = storeOf(b.ARN); name == "" {
 			return nil, noRemote(b.ARN)
 		}
-		if r.Get("creds") != "true" { // nothing that is kept here changes
+		if r.Get("creds") != "true" { // Holdfast stores none of the other updatable settings
 			return b.ARN, nil
 		}
 	}
@@ -124,7 +128,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 	return remoteARN + ":" + name + ":" + b.Bucket, nil
 }
 
-// storeOf is the target that an ARN names.
+// storeFromARN returns the target name in a remote bucket ARN.
 func storeOf(arn string) string {
 	d := replication.Destination{Bucket: arn}
 	return d.Store()
@@ -134,12 +138,13 @@ func noRemote(arn string) error {
 	return refuse(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no rule for the remote bucket %q. \"mc replicate ls\" shows the ARNs.", arn)
 }
 
-// removeRemote forgets a store that no rule needs any more. One that the operator has defined by name stays.
+// removeRemote removes a store that no rule references any longer. Stores that the operator
+// registered explicitly are kept.
 func (s *Server) removeRemote(ctx context.Context, r *request) (any, error) {
 	return nil, s.cfg.Stores.Release(ctx, storeOf(r.Get("arn")))
 }
 
-// remotes lists the remote buckets that a bucket's rules name.
+// listRemotes lists the remote buckets referenced by a bucket's replication rules.
 func (s *Server) remotes(ctx context.Context, r *request) (any, error) {
 	all := []remote{}
 	if t := r.Get("type"); t != "" && t != "replication" {
@@ -159,7 +164,8 @@ func (s *Server) remotes(ctx context.Context, r *request) (any, error) {
 		if at := slices.IndexFunc(known, func(t targets.Status) bool { return t.Name == d.store }); at >= 0 {
 			scheme, host, _ := strings.Cut(known[at].URL, "://")
 			one.Endpoint, one.Secure, one.Region = host, scheme == "https", known[at].Region
-			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].Behind) * time.Second) // at the latest: the oldest version that waits came then
+			// estimated from the age of the oldest pending version
+			one.LastOnline = s.cfg.Now().Add(-time.Duration(known[at].Behind) * time.Second)
 		}
 		all = append(all, one)
 	}
@@ -167,7 +173,7 @@ func (s *Server) remotes(ctx context.Context, r *request) (any, error) {
 	return all, nil
 }
 
-// ping asks the stores whether they are there, all at once.
+// pingStores pings the stores concurrently and records their status and latency in remotes.
 func (s *Server) ping(ctx context.Context, to []destination, all []remote) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -185,17 +191,17 @@ func (s *Server) ping(ctx context.Context, to []destination, all []remote) {
 	wg.Wait()
 }
 
-// pingTimeout is how long a store may take to count as online.
+// pingTimeout is the time within which a store must respond to be reported as online.
 const pingTimeout = 5 * time.Second
 
-// destination is a remote bucket that rules name.
+// destination is a remote bucket referenced by replication rules.
 type destination struct {
 	replication.Destination
-	store    string // its target, also where the ARN leaves it out
-	existing bool   // an enabled rule is for the objects from before, too
+	store    string // target name, set even if the ARN omits it
+	existing bool   // an enabled rule also replicates existing objects
 }
 
-// stores are the targets of remote buckets, each once.
+// uniqueStores returns the distinct target names of dests.
 func stores(to []destination) (all []string) {
 	for i := range to {
 		if !slices.Contains(all, to[i].store) {
@@ -205,7 +211,7 @@ func stores(to []destination) (all []string) {
 	return all
 }
 
-// destinations are those of a bucket's rules, each once.
+// listDestinations returns the distinct destinations of a bucket's replication rules.
 func (s *Server) destinations(ctx context.Context, bucket string) (all []destination, err error) {
 	b, err := s.cfg.Buckets.HeadBucket(ctx, bucket)
 	if err != nil || len(b.Documents[object.DocumentReplication]) == 0 {

@@ -13,13 +13,13 @@ import (
 	"holdfast/internal/shell"
 )
 
-// Scanner replicates what is in buckets already; *replicator.Scanner.
+// Scanner replicates the existing objects of a bucket. It is implemented by *replicator.Scanner.
 type Scanner interface {
 	Begin(ctx context.Context, bucket string, existing bool) error
 	Scans(ctx context.Context) ([]replicator.Scan, error)
 }
 
-// amount is a number of versions.
+// versionCount is a number of versions in MinIO's metrics format.
 type amount struct {
 	Count float64 `json:"count"`
 	Bytes float64 `json:"bytes"`
@@ -27,21 +27,23 @@ type amount struct {
 
 func (a *amount) add(versions uint64) { a.Count += float64(versions) }
 
-// failures are the versions that a store can never take.
+// failureStats counts the versions that a store has permanently rejected.
 type failures struct {
 	Minute amount `json:"lastMinute"`
 	Hour   amount `json:"lastHour"`
 	All    amount `json:"totals"`
 }
 
-// progress is what has arrived in a remote bucket since the nodes started, or in all of them.
+// replicationStats counts the versions replicated to one or all remote buckets since the nodes
+// started.
 type progress struct {
 	Count  uint64   `json:"replicationCount"`
 	Bytes  uint64   `json:"completedReplicationSize"`
 	Failed failures `json:"failed"`
 }
 
-// queue is what waits. There is no record of how it was earlier.
+// queueStats describes the replication backlog. No history is kept, so the average and peak equal
+// the current value.
 type queue struct {
 	Now     amount `json:"curr"`
 	Average amount `json:"avg"`
@@ -50,17 +52,18 @@ type queue struct {
 
 type bucketProgress struct {
 	progress
-	Targets map[string]*progress `json:"Stats"` // by ARN
+	Targets map[string]*progress `json:"Stats"` // keyed by ARN
 	Queued  queue                `json:"queued"`
 }
 
-// queueNode has what mc shows of a node. Rates and workers are not measured.
+// queueNode holds the per-node fields that mc displays. Transfer rates and worker counts are not
+// measured.
 type queueNode struct {
 	Name   string `json:"nodeName"`
 	Uptime int64  `json:"uptime"` // seconds
 }
 
-// metrics is the state of a bucket's replication.
+// replicationMetrics returns the replication metrics of a bucket.
 func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
 	bucket := r.Get("bucket")
 	to, err := s.destinations(ctx, bucket)
@@ -76,7 +79,8 @@ func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
 		all.Targets[to[i].Bucket] = &progress{}
 	}
 	for _, one := range s.cfg.Cluster.Replicas(ctx) {
-		at := slices.IndexFunc(to, func(d destination) bool { return d.store == one.Target }) // of several buckets there, the first has it all
+		// stats are per store, so attribute them to its first bucket
+		at := slices.IndexFunc(to, func(d destination) bool { return d.store == one.Target })
 		if at < 0 || one.Bucket != bucket {
 			continue
 		}
@@ -97,13 +101,13 @@ func (s *Server) metrics(ctx context.Context, r *request) (any, error) {
 			uptime, nodes = max(uptime, up), append(nodes, queueNode{cmp.Or(n.Name, n.ID), up})
 		}
 	}
-	if r.Get("replication-metrics") != "2" { // of older releases of mc
+	if r.Get("replication-metrics") != "2" { // format used by older mc releases
 		return all, nil
 	}
 	return map[string]any{"uptime": uptime, "currStats": all, "queueStats": map[string]any{"nodes": nodes}}, nil
 }
 
-// waiting is how many versions of a bucket wait for a store.
+// countPending returns the number of versions in bucket that are waiting for replication to store.
 func waiting(known []targets.Status, store, bucket string) (n uint64) {
 	for i := range known {
 		for _, b := range known[i].Buckets {
@@ -115,7 +119,7 @@ func waiting(known []targets.Status, store, bucket string) (n uint64) {
 	return n
 }
 
-// resync is the replication of what is in a bucket already.
+// resyncInfo describes the replication of a bucket's existing objects.
 type resync struct {
 	ARN    string    `json:"arn"`
 	ID     string    `json:"resetid"`
@@ -130,7 +134,8 @@ type resyncs struct {
 	Targets []resync `json:"target"`
 }
 
-// chosen are the remote buckets that a call is about: all without an ARN.
+// requestedDestinations returns the destination that matches the request's ARN, or all destinations
+// if it has no ARN.
 func (s *Server) chosen(ctx context.Context, r *request) ([]destination, error) {
 	to, err := s.destinations(ctx, r.Get("bucket"))
 	if err != nil {
@@ -149,7 +154,8 @@ func (s *Server) chosen(ctx context.Context, r *request) ([]destination, error) 
 	return to, nil
 }
 
-// startResync sends all versions of a bucket again. Another Holdfast takes those that it lacks.
+// startResync replicates all versions of a bucket again. A Holdfast destination stores only the
+// versions that it lacks.
 func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 	to, err := s.chosen(ctx, r)
 	if err != nil {
@@ -195,7 +201,7 @@ func (s *Server) resyncs(ctx context.Context, bucket string, to []destination) (
 		if !scan.Arrived.IsZero() {
 			one.Status, one.Count = "Completed", scan.Seen
 		}
-		if scan.Seen > 0 { // only the number of those that wait is known
+		if scan.Seen > 0 { // estimate the bytes, because only the number of pending versions is known
 			one.Bytes = int64(float64(scan.Bytes) * float64(one.Count) / float64(scan.Seen))
 		}
 		out.Targets = append(out.Targets, one)

@@ -15,7 +15,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// site is another cluster, without TLS, with a bucket that has versioning and one that has none. This one is a source for the former.
+// startRemoteSite starts a second cluster without TLS, with one versioned and one unversioned
+// bucket. It returns the cluster's address and the credentials for replicating to the versioned
+// bucket.
 func site(t *testing.T) (host string, source sigv4.Credentials) {
 	t.Helper()
 	s := storetest.New(t)
@@ -32,7 +34,7 @@ func site(t *testing.T) (host string, source sigv4.Credentials) {
 	return server.Listener.Addr().String(), s.NameSource(t, "home", false, "copies")
 }
 
-// sent is a remote bucket as mc sends it, with other options at its end.
+// remoteTargetJSON returns a remote target as mc sends it, with extraFields appended.
 func sent(host, bucket, secret, more string) string {
 	return `{"endpoint":"` + host + `","credentials":{"accessKey":"` + storetest.User + `","secretKey":"` + secret + `"},"targetbucket":"` + bucket +
 		`","secure":false,"path":"auto","api":"s3v4","type":"replication","replicationSync":false,"healthCheckDuration":60000000000,"disableProxy":false` + more + `}`
@@ -50,7 +52,8 @@ func versioned(t *testing.T, b *bench, buckets ...string) {
 	}
 }
 
-// TestRemoteTargetsOfRules: what "mc replicate" asks from the first rule to the last.
+// TestRemoteTargetLifecycle replays the "mc replicate" calls from adding the first rule to removing
+// the last.
 func TestRemoteTargetsOfRules(t *testing.T) {
 	b := newBench(t)
 	host, key := site(t)
@@ -102,7 +105,7 @@ func TestRemoteTargetsOfRules(t *testing.T) {
 	if now, err := b.GetBucketReplicationResyncStatus(t.Context(), "photos", ""); err != nil || len(now.Targets) != 1 || now.Targets[0].ResyncStatus != "Ongoing" {
 		t.Errorf("%+v, %v", now, err)
 	}
-	// The store goes with the last rule.
+	// Removing the last rule also removes the store.
 	for _, bucket := range []string{"photos", "docs"} {
 		if left, err := b.targets.Status(t.Context()); err != nil || len(left) != 1 {
 			t.Fatalf("before the rules of %s go: %+v, %v", bucket, left, err)
@@ -116,7 +119,7 @@ func TestRemoteTargetsOfRules(t *testing.T) {
 	}
 }
 
-// TestRemoteTargetRefusalsSayWhatToDo, and never the secret.
+// Errors must explain how to fix the problem and must not contain the secret key.
 func TestRemoteTargetRefusalsSayWhatToDo(t *testing.T) {
 	b := newBench(t)
 	host, _ := site(t)

@@ -8,7 +8,7 @@ import (
 	"holdfast/api/rights"
 )
 
-// Rights lists who may use which call.
+// Permissions lists the permission required by each call.
 func (s *Server) Rights() []rights.Row {
 	var rows []rights.Row
 	for _, name := range slices.Sorted(maps.Keys(s.calls)) {

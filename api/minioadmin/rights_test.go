@@ -11,7 +11,7 @@ import (
 	"holdfast/identity/access"
 )
 
-// TestScriptsDecideWhatUsersMay: after each call, the user's own requests are let through or refused accordingly.
+// Each admin call must take effect on the user's next S3 request.
 func TestScriptsDecideWhatUsersMay(t *testing.T) {
 	b := newBench(t)
 	versioned(t, b, "photos")
@@ -33,16 +33,17 @@ func TestScriptsDecideWhatUsersMay(t *testing.T) {
 	for _, step := range []struct {
 		call, body          string
 		status              int
-		user, service, open bool // whether the user may read, its service account may, and the call is sealed
+		user, service, open bool // the user can read; its service account can read; the body is encrypted
 	}{
 		{"PUT add-user?accessKey=app", `{"secretKey":"app-secret-key","status":"enabled"}`, http.StatusOK, false, false, true},
 		{"PUT add-service-account", `{"targetUser":"app","accessKey":"service","secretKey":"service-secret"}`, http.StatusOK, false, false, true},
 		{"PUT set-user-or-group-policy?policyName=readonly&userOrGroup=team&isGroup=true", "", http.StatusOK, false, false, false}, // not a member yet
-		{"", "", 0, true, true, false}, // a member now
+		{"", "", 0, true, true, false}, // joins the group
 		{"POST update-service-account?accessKey=service", `{"newPolicy":` + nothing + `}`, http.StatusNoContent, true, false, true},
 		{"PUT set-user-or-group-policy?policyName=&userOrGroup=team&isGroup=true", "", http.StatusOK, false, false, false},
 		{"POST idp/builtin/policy/attach", `{"policies":["readwrite"],"user":"app"}`, http.StatusOK, true, false, true},
-		{"POST idp/builtin/policy/attach", `{"policies":["readwrite"],"user":"app"}`, http.StatusBadRequest, true, false, true}, // it is in effect
+		// already attached
+		{"POST idp/builtin/policy/attach", `{"policies":["readwrite"],"user":"app"}`, http.StatusBadRequest, true, false, true},
 		{"PUT set-user-status?accessKey=app&status=disabled", "", http.StatusOK, false, false, false},
 		{"PUT set-user-status?accessKey=app&status=enabled", "", http.StatusOK, true, false, false},
 		{"POST idp/builtin/policy/detach", `{"policies":["readwrite"],"user":"app"}`, http.StatusOK, false, false, true},
@@ -63,7 +64,7 @@ func TestScriptsDecideWhatUsersMay(t *testing.T) {
 	}
 }
 
-// TestPolicyInUseStays: whoever has it would lose rights, or denials.
+// Removing an attached policy would silently drop its grants or denials.
 func TestPolicyInUseStays(t *testing.T) {
 	b := newBench(t)
 	const denial = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"*"}]}`

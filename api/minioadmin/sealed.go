@@ -14,12 +14,14 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A sealed body:
+// Format of an encrypted body:
 //
 //	salt 32 | cipher 1 | nonce 8 | chunks of 16 KiB, each with a tag of 16 bytes; the last one may be shorter, or empty
 //
-// The key is derived from the secret key and the salt. The nonce of a chunk is the one above and the chunk's number, from 1, in 32
-// bits, little-endian. Its additional data are a byte, 0x80 for the last chunk and else 0, and the tag of nothing with number 0.
+// The key is derived from the secret key and the salt. A chunk's nonce is the header nonce followed
+// by the chunk number, a little-endian uint32 that starts at 1. Its additional data is one flag
+// byte (0x80 for the last chunk, otherwise 0) followed by the tag of an empty message sealed as
+// chunk 0.
 const (
 	saltLen   = 32
 	nonceLen  = 8
@@ -32,14 +34,14 @@ const (
 	argonChaCha = 1
 	pbkdf2AES   = 2
 
-	// Costs of the derivations. Both sides must have the same.
-	argonTime, argonMemory, argonThreads = 1, 64 << 10, 4 // KiB of memory
+	// Key derivation parameters, which must match the client's.
+	argonTime, argonMemory, argonThreads = 1, 64 << 10, 4 // memory is in KiB
 	pbkdf2Rounds                         = 8192
 )
 
 var errSealed = errors.New("the body cannot be decrypted: is the secret key of the client right?")
 
-// deriveCipher makes the cipher of a body.
+// deriveCipher derives a key from secret and salt, and returns the cipher that kind selects.
 func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
 	switch kind {
 	case argonAES, argonChaCha:
@@ -66,11 +68,11 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// chunks seals or opens the parts of a body in order.
+// chunkCipher holds the state for encrypting or decrypting the chunks of a body in sequence.
 type chunks struct {
 	aead  cipher.AEAD
 	nonce []byte
-	data  []byte // additional
+	data  []byte
 	n     uint32
 }
 
@@ -80,7 +82,7 @@ func newChunks(aead cipher.AEAD, nonce []byte) *chunks {
 	return c
 }
 
-// next sets nonce and additional data for the next chunk.
+// next updates the nonce and additional data for the next chunk.
 func (c *chunks) next(last bool) {
 	c.n++
 	binary.LittleEndian.PutUint32(c.nonce[nonceLen:], c.n)
@@ -89,7 +91,7 @@ func (c *chunks) next(last bool) {
 	}
 }
 
-// open decrypts a body.
+// openBody decrypts and authenticates a body.
 func open(secret string, body []byte) ([]byte, error) {
 	if len(body) < headLen+tagLen {
 		return nil, errSealed
@@ -112,7 +114,7 @@ func open(secret string, body []byte) ([]byte, error) {
 	}
 }
 
-// seal encrypts a body, with one of the derivations.
+// sealBody encrypts a body. kind selects the key derivation function and cipher.
 func seal(kind byte, secret string, plain []byte, rand io.Reader) ([]byte, error) {
 	out := make([]byte, headLen, headLen+len(plain)+(len(plain)/chunkLen+1)*tagLen)
 	if _, err := io.ReadFull(rand, out); err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestOpenWhatClientsSeal: bodies of no bytes and of five zeros, as mc's library sealed them.
+// The test vectors are an empty body and five zero bytes, encrypted by mc's library.
 func TestOpenWhatClientsSeal(t *testing.T) {
 	for text, want := range map[string][]byte{
 		"26b2d35bf94c2633f730a5878bee9a355924d52eab8eceef3c38e0b45baa87c000be527416b58b766434dfe1d24a1cd5117b7e08a999f5aa4f":           {},
@@ -27,9 +27,9 @@ func TestOpenWhatClientsSeal(t *testing.T) {
 	}
 }
 
-// TestSealedBodiesOpen of all lengths around a chunk's, and only whole ones.
+// Bodies with lengths around the chunk size must round-trip, and truncated bodies must be rejected.
 func TestSealedBodiesOpen(t *testing.T) {
-	kind := byte(argonAES) // for the first; the other derivation is quick
+	kind := byte(argonAES) // Argon2 is slow, so use it only for the first case
 	for _, n := range []int{0, 1, chunkLen - 1, chunkLen, chunkLen + 1, 2 * chunkLen, 2*chunkLen + 7} {
 		plain := bytes.Repeat([]byte("x"), n)
 		body, err := seal(kind, "key", plain, rand.Reader)
@@ -48,7 +48,7 @@ func TestSealedBodiesOpen(t *testing.T) {
 	}
 }
 
-// FuzzOpen: whatever comes, there is an answer.
+// FuzzOpen checks that openBody rejects arbitrary input without panicking.
 func FuzzOpen(f *testing.F) {
 	body, err := seal(pbkdf2AES, "another key", []byte("some text"), rand.Reader)
 	if err != nil {

@@ -27,26 +27,28 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Prefix is where the API lives.
+// Prefix is the URL path prefix of the API.
 const Prefix = "/minio/admin/"
 
-// The path values of a request that is not below Prefix: api/s3 hands on calls that MinIO's clients send to a bucket's S3 address.
+// Names of the path values that api/s3 sets when it forwards a MinIO call that was sent to a
+// bucket's S3 URL instead of Prefix.
 const (
 	PathBucket = "bucket"
-	PathCall   = "call" // its argument in the query
+	PathCall   = "call" // the query parameter that selects the call
 )
 
 const (
-	// maxBody bounds a body in bytes: a policy is the longest.
+	// maxBody is the maximum size of a request body in bytes. The largest bodies are policies.
 	maxBody = 256 << 10
-	// bodyMemory is what the bodies of all requests may hold together, in bytes, and bodyPatience how long one waits for it.
+	// bodyMemory limits the total memory for request bodies, in bytes. bodyMemoryTimeout is how
+	// long a request waits for its share.
 	bodyMemory   = 8 << 20
 	bodyPatience = 10 * time.Second
-	// callTimeout bounds a call, with the wait for the derivation of a key.
+	// callTimeout limits the duration of a call, including the wait for key derivation.
 	callTimeout = time.Minute
 )
 
-// Users keeps users, policies and access keys; *access.Store does.
+// Users stores users, policies and access keys. It is implemented by *access.Store.
 type Users interface {
 	First() access.Account
 	List(ctx context.Context, account string, k access.Kind, pathPrefix string) ([]*access.Entity, error)
@@ -72,7 +74,7 @@ type Users interface {
 	Detach(ctx context.Context, account string, k access.Kind, name, arn string) error
 }
 
-// Buckets are those of all accounts; *object.Engine has them.
+// Buckets gives access to the buckets of all accounts. It is implemented by *object.Engine.
 type Buckets interface {
 	ListBuckets(ctx context.Context, prefix, after string, limit int) (page []object.BucketInfo, more bool, err error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
@@ -83,77 +85,81 @@ type Buckets interface {
 	Waiting(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error)
 }
 
-// Cluster shows its state.
+// Cluster reports the cluster's status and replication stats.
 type Cluster interface {
 	Status(ctx context.Context) operate.Status
 	Replicas(ctx context.Context) []telemetry.Replicas
 }
 
-// Config is what a Server is made of. Everything but Operates and Logger is required.
+// Config configures a Server. All fields except IsOperator, Audit and Logger are required.
 type Config struct {
-	// Credentials finds the secret of an access key.
+	// Credentials looks up the secret for an access key.
 	Credentials sigv4.Lookup
-	// Operates reports whether an access key may operate the cluster. nil: all that Credentials finds.
+	// IsOperator reports whether an access key may administer the cluster. If nil, every key known
+	// to Credentials is allowed.
 	Operates func(accessKey string) bool
 	Users    Users
 	Buckets  Buckets
 	Cluster  Cluster
 	Stores   Stores
 	Scanner  Scanner
-	// Rand is crypto/rand.Reader but in tests.
+	// Rand is the source of randomness, normally crypto/rand.Reader.
 	Rand io.Reader
-	// Now is time.Now but in tests.
+	// Now returns the current time.
 	Now func() time.Time
-	// Audit is asked whether changes must be refused, because nobody could tell of them later. nil: never.
+	// Audit, if set, causes changes to be rejected while a required audit log cannot be written.
 	Audit *audit.Log
-	// Logger gets a line for each call that changes something.
+	// Logger receives one entry per mutating call.
 	Logger *slog.Logger
 }
 
-// Server is the API as an http.Handler.
+// Server is the http.Handler for the MinIO admin API.
 type Server struct {
 	cfg      Config
 	verifier *sigv4.Verifier
-	deriving chan struct{} // held while a key is derived
+	deriving chan struct{} // semaphore that serializes key derivation
 	bodies   *intake.Intake
 	calls    map[string]call
 }
 
-// New makes a Server.
+// New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
 	if cfg.Credentials == nil || cfg.Users == nil || cfg.Buckets == nil || cfg.Cluster == nil || cfg.Stores == nil || cfg.Scanner == nil || cfg.Rand == nil || cfg.Now == nil {
 		return nil, errors.New("minioadmin: Config is incomplete")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
-	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 4 * n }, Patience: bodyPatience}) // sealed, opened, and what it says
+	// the encrypted, decrypted and parsed forms
+	s.bodies = intake.New(intake.Config{Bytes: bodyMemory, Longest: maxBody, Need: func(n int64) int64 { return 4 * n }, Patience: bodyPatience})
 	s.calls = s.table()
 	return s, nil
 }
 
-// call is one call of the API.
+// call describes one endpoint of the API.
 type call struct {
-	do      func(ctx context.Context, r *request) (any, error)
-	stream  func(ctx context.Context, r *request, emit func(any) error) error // in place of do: the answer is one value after the other
-	reads   bool                                                              // there is a body
-	opens   bool                                                              // and it is sealed
-	seals   bool                                                              // the answer is
-	changes bool                                                              // is logged
-	empty   bool                                                              // answers 204
+	do func(ctx context.Context, r *request) (any, error)
+	// replaces handle for calls that respond with a stream of JSON values
+	stream  func(ctx context.Context, r *request, emit func(any) error) error
+	reads   bool // the request has a plaintext body
+	opens   bool // the request has an encrypted body
+	seals   bool // the response body is encrypted
+	changes bool // mutating calls are logged
+	empty   bool // responds with 204
 }
 
-// request is a call with its arguments.
+// request holds the parameters and body of a call.
 type request struct {
 	url.Values
 	body []byte
-	root string // access key of the caller
-	host string // address that the caller has for this cluster
+	root string // the caller's access key
+	host string // Host header of the request
 }
 
-// maxArgument bounds what a line of the audit log has of an argument, in bytes: one that is too long must not cost the line.
+// maxAuditParamLen is the length in bytes to which audited parameters are truncated, so that an
+// oversized value cannot cause the entry to be dropped.
 const maxArgument = 1024
 
-// about is what a call names, for the audit log: no secret.
+// auditParams returns the non-secret parameters of the request, for the audit log.
 func (r *request) about() map[string]string {
 	all := map[string]string{}
 	for _, name := range []string{"accessKey", "name", "policyName", "userOrGroup", "isGroup", "group", "status", "bucket", "quota"} {
@@ -178,7 +184,8 @@ func (r *request) about() map[string]string {
 	return all
 }
 
-// decode reads a JSON body. Its error never quotes it, for it may have a secret.
+// decode unmarshals the JSON body into v. Its error never quotes the body, which may contain a
+// secret.
 func (r *request) decode(v any) error {
 	if json.Unmarshal(r.body, v) != nil {
 		return refuse(http.StatusBadRequest, "InvalidRequest", "The body is not the JSON that this call takes.")
@@ -186,7 +193,7 @@ func (r *request) decode(v any) error {
 	return nil
 }
 
-// refused is an error with a code for the client.
+// apiError is an error with an HTTP status and an error code for the client.
 type refused struct {
 	status        int
 	code, message string
@@ -198,23 +205,23 @@ func refuse(status int, code, format string, args ...any) error {
 	return &refused{status, code, fmt.Sprintf(format, args...)}
 }
 
-// ServeHTTP authenticates before it looks at anything else.
+// ServeHTTP authenticates the request and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
 	answer, status, err := s.serve(ctx, w, r)
-	if err == nil && status == 0 { // it is written
+	if err == nil && status == 0 { // the response was already streamed
 		return
 	}
 	if err == nil {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
-		_, _ = w.Write(answer) // the client may be gone; there is nobody else to tell
+		_, _ = w.Write(answer) // a write error means that the client disconnected
 		return
 	}
 	e := s.fault(err)
 	audited.Of(ctx).Error = e.code
-	if r.PathValue(PathBucket) != "" { // S3 clients read XML alone
+	if r.PathValue(PathBucket) != "" { // S3 clients expect XML errors
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(e.status)
 		_ = xml.NewEncoder(w).Encode(struct {
@@ -257,7 +264,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if c.stream != nil {
 		return nil, 0, s.stream(r.Context(), w, c, q)
 	}
-	if c.reads || c.opens { // clients send an empty one without a length with other calls
+	if c.reads || c.opens { // for other calls, clients send an empty body without a Content-Length
 		held, err := s.bodies.Hold(ctx, w, r)
 		if err != nil {
 			return nil, 0, err
@@ -310,7 +317,8 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	return text, status, err
 }
 
-// stream writes the values of an answer as they come. An error after the first one can only end it.
+// streamResponse writes each value as it is produced. After the first value, an error can only
+// truncate the response.
 func (s *Server) stream(ctx context.Context, w http.ResponseWriter, c call, q *request) error {
 	out, begun := json.NewEncoder(w), false
 	err := c.stream(ctx, q, func(v any) error {
@@ -324,7 +332,7 @@ func (s *Server) stream(ctx context.Context, w http.ResponseWriter, c call, q *r
 	return err
 }
 
-// derive runs what derives a key, alone.
+// withDerivationLock runs fn while no other key derivation is in progress.
 func (s *Server) derive(ctx context.Context, do func() error) error {
 	select {
 	case s.deriving <- struct{}{}:
@@ -335,7 +343,7 @@ func (s *Server) derive(ctx context.Context, do func() error) error {
 	}
 }
 
-// fault returns what a caller is told about an error.
+// toAPIError maps err to the error that is returned to the client.
 func (s *Server) fault(err error) *refused {
 	var r *refused
 	var signature *sigv4.Error

@@ -12,7 +12,7 @@ import (
 	"holdfast/identity/access"
 )
 
-// The words for whether a user or key works.
+// MinIO's status values for users and access keys.
 const (
 	enabled, disabled = "enabled", "disabled"
 	on, off           = "on", "off"
@@ -25,10 +25,10 @@ type userInfo struct {
 	UpdatedAt  time.Time `json:"updatedAt"`
 }
 
-// account is that of the cluster's operator.
+// operatorAccountID returns the ID of the cluster operator's account.
 func (s *Server) account() string { return s.cfg.Users.First().ID }
 
-// attached are the names of an entity's policies.
+// attachedPolicyNames returns the comma-separated names of the policies attached to e.
 func attached(e *access.Entity) string {
 	var names []string
 	for _, a := range e.Attached {
@@ -38,7 +38,7 @@ func attached(e *access.Entity) string {
 	return strings.Join(names, ",")
 }
 
-// group describes a group: mc asks for those of each user that it shows.
+// groupInfo describes a group. mc requests it for the groups of every user that it displays.
 func (s *Server) group(ctx context.Context, r *request) (any, error) {
 	g, err := s.cfg.Users.Get(ctx, s.account(), access.Group, r.Get("group"))
 	if err != nil {
@@ -52,7 +52,8 @@ func (s *Server) group(ctx context.Context, r *request) (any, error) {
 	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": attached(g), "updatedAt": g.Created}, err
 }
 
-// describe makes of a user what MinIO shows. The user works if the access key does that has its name.
+// describeUser converts a user to MinIO's format. A user is enabled if the access key with the same
+// name is active.
 func (s *Server) describe(ctx context.Context, u *access.Entity) (userInfo, error) {
 	info := userInfo{PolicyName: attached(u), Status: disabled, UpdatedAt: u.Created}
 	groups, err := s.cfg.Users.GroupsOf(ctx, u)
@@ -90,7 +91,8 @@ func (s *Server) userInfo(ctx context.Context, r *request) (any, error) {
 	return s.describe(ctx, u)
 }
 
-// addUser makes a user with an access key of the same name, or gives it a new secret.
+// addUser creates a user with an access key of the same name, or sets a new secret for an existing
+// user.
 func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		SecretKey string `json:"secretKey"`
@@ -109,7 +111,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	err = s.cfg.Users.PutKey(ctx, s.account(), name, access.GivenKey{AccessKey: name, SecretKey: body.SecretKey, Off: body.Status == disabled})
-	if err != nil && made { // it would be a user without a key
+	if err != nil && made { // do not leave a new user without a key
 		_ = s.cfg.Users.Delete(ctx, s.account(), access.User, name, true)
 	}
 	if err == nil {
@@ -118,7 +120,8 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	return nil, err
 }
 
-// exactly refuses a name that differs from the user's in upper and lower case: for MinIO these are two users, and here there can be only one.
+// checkNameCase returns an error if name matches an existing user only when case is ignored. MinIO
+// treats such names as different users, but Holdfast does not.
 func (s *Server) exactly(ctx context.Context, name string) error {
 	u, err := s.cfg.Users.Get(ctx, s.account(), access.User, name)
 	if err == nil && u.Name != name {
@@ -166,7 +169,8 @@ func describeKey(k *access.Key, parent string) serviceInfo {
 	return i
 }
 
-// userOf is a user by name as access takes it: the caller is the root, whose name there is "".
+// storeUserName converts a MinIO user name to the form used by package access, where the root (the
+// caller) has an empty name.
 func (r *request) userOf(name string) string {
 	if name == r.root {
 		return ""
@@ -174,14 +178,15 @@ func (r *request) userOf(name string) string {
 	return name
 }
 
-// services are the keys of a user but the one that has its name, which is the user for MinIO.
+// serviceAccountsForUser returns all access keys of a user except the one with the user's name,
+// which MinIO treats as the user itself.
 func (s *Server) services(ctx context.Context, r *request, user string) ([]serviceInfo, error) {
 	keys, err := s.cfg.Users.Keys(ctx, s.account(), r.userOf(user))
 	out := []serviceInfo{}
 	for _, k := range keys {
 		if k.AccessKey != user {
 			i := describeKey(k, user)
-			if i.Policy = ""; i.Expiration == nil { // mc shows no list without it
+			if i.Policy = ""; i.Expiration == nil { // mc cannot display the list without an expiration
 				never := time.Unix(0, 0).UTC()
 				i.Expiration = &never
 			}
@@ -196,7 +201,7 @@ func (s *Server) listServices(ctx context.Context, r *request) (any, error) {
 	return map[string]any{"accounts": list}, err
 }
 
-// listKeys answers newer releases of mc.
+// listKeys implements list-access-keys-bulk, which newer mc releases use.
 func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 	users := r.Values["users"]
 	if r.Get("all") == "true" {
@@ -250,7 +255,8 @@ func (s *Server) addService(ctx context.Context, r *request) (any, error) {
 	return map[string]any{"credentials": map[string]any{"accessKey": c.AccessKey, "secretKey": c.SecretKey, "expiration": expires}}, nil
 }
 
-// owned finds a key and the user whose it is.
+// lookupKeyAndOwner returns the requested access key and the name of its owner, which is empty for
+// the root.
 func (s *Server) owned(ctx context.Context, r *request) (*access.Key, string, error) {
 	k, err := s.cfg.Users.Key(ctx, r.Get("accessKey"))
 	if err != nil || k.User == "" {
@@ -274,7 +280,8 @@ func (s *Server) serviceInfo(ctx context.Context, r *request) (any, error) {
 	return describeKey(k, cmp.Or(user, r.root)), nil
 }
 
-// updateService changes what the caller names of a key. Names and descriptions of keys are not kept.
+// updateServiceAccount updates the specified fields of an access key. Key names and descriptions
+// are not stored.
 func (s *Server) updateService(ctx context.Context, r *request) (any, error) {
 	var body struct {
 		Policy     json.RawMessage `json:"newPolicy"`

@@ -1,35 +1,38 @@
-// Package rights describes who may use a route. Each API makes its rows from the tables by which it routes and authorises.
+// Package permissions describes the permissions that API routes require. Each API generates its
+// rows from its routing and authorization tables.
 package rights
 
 import "holdfast/identity/policy"
 
-// Row is one right that a route needs. A route that needs several has several rows.
+// Row is one permission that a route requires. A route that requires several has several rows.
 type Row struct {
-	API   string   // as the manual calls it: S3, IAM
-	Route string   // an operation, or a method with a path
-	Right string   // an action of policies, or who may use it
-	On    string   // the resource that the right is for
-	With  []string // request headers, one of which makes the right necessary; nil if all requests need it
+	API   string   // name used in the manual, such as S3 or IAM
+	Route string   // operation name, or method and path
+	Right string   // policy action, or a description of the allowed callers
+	On    string   // resource that the permission applies to
+	With  []string // the permission is required only if one of these is present; nil means always
 }
 
-// OnlyOperator refuses all others.
+// OperatorOnlyMessage is the error message for callers that are not the cluster operator.
 const OnlyOperator = "Only the root credentials of the server may do this."
 
-// Operator is the right to administer the cluster.
+// Operator describes the only caller that may administer the cluster.
 const Operator = "root of the first account"
 
-// BucketUser is a user or a role that may use a bucket.
+// BucketUser is a user or role that has access to a bucket.
 type BucketUser struct {
-	Kind   string          `json:"kind"` // user or role
+	Kind   string          `json:"kind"` // "user" or "role"
 	Name   string          `json:"name"`
 	Access []policy.Access `json:"access"`
 }
 
-// BucketUsers is who may use a bucket, as far as no address, time or other condition of a request decides.
+// BucketUsers lists the principals that have access to a bucket. It does not account for request
+// conditions such as source address or time.
 type BucketUsers struct {
-	// Everyone is what somebody without credentials may do.
+	// Everyone is the access granted to anonymous callers.
 	Everyone []policy.Access `json:"everyone,omitempty"`
 	Users    []BucketUser    `json:"users"`
-	// Others: the bucket has a policy or an access list, which may admit other accounts, too.
+	// Others is true if the bucket has a policy or ACL, which may also grant access to other
+	// accounts.
 	Others bool `json:"others,omitempty"`
 }

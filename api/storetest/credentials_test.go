@@ -17,8 +17,8 @@ import (
 const allButVault = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},
 	{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::vault/*"}]}`
 
-// lineage is a set of credentials that create further credentials at random. Their user and role
-// are administrators, so only the limits of the credentials themselves restrict them.
+// lineage is a set of credentials that randomly create further credentials. Their user and role are
+// administrators, so only the limits of the credentials themselves restrict them.
 type lineage struct {
 	*world
 	account string
@@ -30,7 +30,7 @@ type lineage struct {
 type credential struct {
 	*caller
 	limited bool      // allButVault applies
-	expires time.Time // zero for never
+	expires time.Time // zero if it never expires
 	// keysExpire is the latest expiry of an access key that it creates. It differs from expires
 	// for role sessions, which act for the credentials that assumed the role.
 	keysExpire time.Time
@@ -66,7 +66,7 @@ func (l *lineage) join(name string, key sigv4.Credentials, c credential) {
 	l.keys[c.caller], l.members = key, append(l.members, &c)
 }
 
-// step lets a random member request new credentials, and checks that they keep its limits.
+// step has a random member request new credentials, and checks that they inherit its limits.
 func (l *lineage) step(seed uint64) {
 	parent := pick(l.world, l.members)
 	service, form := l.drawRequest()

@@ -22,8 +22,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// TestRandomIAMRequestsKeepRights sends random requests of all operations of IAM and STS. None may do what a policy does not allow, or reach into
-// another account. No credentials may create credentials with more permissions or a longer life.
+// TestRandomIAMRequestsRespectPermissions sends random requests for all IAM and STS operations. No
+// request may exceed the caller's policies or affect another account. No credentials may create
+// credentials with more permissions or a longer lifetime.
 func TestRandomIAMRequestsKeepRights(t *testing.T) {
 	done := map[string]bool{}
 	for seed := *firstSeed; seed < *firstSeed+*seeds && !t.Failed(); seed++ {
@@ -80,7 +81,7 @@ func TestRandomIAMRequestsKeepRights(t *testing.T) {
 	}
 }
 
-// parameters are all that an operation could ask for.
+// randomParams returns a form with every parameter that an operation might require.
 func (w *world) parameters(action, account string, accounts []string) url.Values {
 	trust := fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::%s:root"},"Action":"sts:AssumeRole"}]}`, account)
 	name := func() string { return pick(w, []string{"ann", "ben"}) }
@@ -95,7 +96,7 @@ func (w *world) parameters(action, account string, accounts []string) url.Values
 	return form
 }
 
-// ask sends a form for IAM or STS.
+// postForm sends a signed IAM or STS request and returns the status and body.
 func (w *world) ask(by *caller, service string, form url.Values) (int, string) {
 	if service == "sts" {
 		form.Set("Version", "2011-06-15")
@@ -113,7 +114,7 @@ func (w *world) ask(by *caller, service string, form url.Values) (int, string) {
 	return res.StatusCode, string(text)
 }
 
-// account is all that IAM has of an account.
+// dumpAccount returns all IAM data of an account as JSON.
 func (w *world) account(id string) string {
 	var all []any
 	for _, k := range []access.Kind{access.User, access.Group, access.Role} {

@@ -15,24 +15,25 @@ import (
 	"holdfast/seal"
 )
 
-// This file is the judge: a model of what S3 promises of rights and locks. It uses none of the code that keeps the promises.
+// This file is a reference model of S3's authorization and object lock guarantees. It shares no
+// code with the implementation.
 
-// rule is a statement of a policy. A trailing * stands for the rest of an action or a resource.
+// rule is a policy statement. A trailing * in the action or resource matches any suffix.
 type rule struct {
 	deny       bool
 	action, on string
 }
 
-// caller is one that makes requests.
+// caller is a principal that sends requests.
 type caller struct {
 	name    string
-	account string // canonical ID; "" for nobody
+	account string // canonical ID; empty if anonymous
 	root    bool
 	rules   []rule
-	source  string // the bucket that a replication source may deliver to; "" for others
+	source  string // for a replication source, the bucket that it may write to
 }
 
-// need is a right: an action on a bucket, or on a key in it.
+// permission is an action on a bucket or on a key in it.
 type need struct{ action, bucket, key string }
 
 func matches(pattern, text string) bool {
@@ -40,7 +41,8 @@ func matches(pattern, text string) bool {
 	return pattern == text || open && strings.HasPrefix(text, head)
 }
 
-// verdict says whether rules deny or allow something; a denial wins.
+// evaluateRules reports whether any rule denies n and whether any rule allows it. A denial takes
+// precedence.
 func verdict(rules []rule, n need) (denied, allowed bool) {
 	on := strings.TrimSuffix(n.bucket+"/"+n.key, "/")
 	for _, r := range rules {
@@ -51,7 +53,8 @@ func verdict(rules []rule, n need) (denied, allowed bool) {
 	return denied, allowed
 }
 
-// may decides as AWS does, from the policies of the caller and of the bucket before the request.
+// isAllowed applies AWS's evaluation logic to the caller's and the bucket's policies as they were
+// before the request.
 func (w *world) may(c *caller, n need) bool {
 	bucket, there := w.before.buckets[n.bucket]
 	denied, allowed := verdict(c.rules, n)
@@ -71,14 +74,14 @@ func (w *world) may(c *caller, n need) bool {
 	return opened && (c.account == "" || c.root || allowed)
 }
 
-// state is all that the store holds.
+// state is a snapshot of the store's contents.
 type state struct {
 	buckets  map[string]object.BucketInfo
-	versions map[string]*version // by bucket, key and identity
-	waiting  int                 // events for the store that buckets are replicated to
+	versions map[string]*version // keyed by bucket, key and identity
+	waiting  int                 // replication events that are not yet delivered
 }
 
-// version is a version of an object. text has what it tells its readers.
+// version is an object version with its content.
 type version struct {
 	object.Info
 	text string
@@ -86,7 +89,7 @@ type version struct {
 
 var token = regexp.MustCompile(`token-\d+`)
 
-// settingActions are the actions that change a setting of a bucket.
+// settingActions maps each bucket setting to the action required to change it.
 var settingActions = map[string]string{
 	"cors": "PutBucketCORS", "encryption": "PutEncryptionConfiguration", "lifecycle": "PutLifecycleConfiguration", "lifecycle-least-transition": "PutLifecycleConfiguration",
 	"object-lock": "PutBucketObjectLockConfiguration", "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy", "policy-ids": "PutBucketPolicy",
@@ -95,7 +98,7 @@ var settingActions = map[string]string{
 	"notification": "PutBucketNotification", "acl": "PutBucketAcl",
 }
 
-// judge returns the promises that a request has broken.
+// checkRequest returns the guarantees that a request violated.
 func (w *world) judge(r *request, ok bool, answer string) (broken []string) {
 	complain := func(format string, a ...any) { broken = append(broken, fmt.Sprintf(format, a...)) }
 	if ok && r.by.source == "" {
@@ -133,7 +136,8 @@ func (w *world) judge(r *request, ok bool, answer string) (broken []string) {
 	return broken
 }
 
-// judgeList looks at the names that somebody sees who may not list all buckets: his own policies allow something in each.
+// checkBucketList checks the response to a caller that lacks s3:ListAllMyBuckets. The caller's own
+// policies must allow some action on each listed bucket.
 func (w *world) judgeList(r *request, answer string, complain func(string, ...any)) {
 	for name, b := range w.before.buckets {
 		named := func(x rule) bool {
@@ -145,7 +149,8 @@ func (w *world) judgeList(r *request, answer string, complain func(string, ...an
 	}
 }
 
-// mayDecrypt reports whether a user may use the default master key: everybody may, unless a policy denies it.
+// canDecrypt reports whether c may use the default master key. Any authenticated caller may, unless
+// a policy denies it.
 func (w *world) mayDecrypt(c *caller) bool {
 	denied, _ := verdict(c.rules, need{action: "kms:Decrypt"})
 	return c.account != "" && !denied
@@ -153,7 +158,7 @@ func (w *world) mayDecrypt(c *caller) bool {
 
 type complaint func(format string, a ...any)
 
-// mayRead reports whether a caller may read an object that has a token.
+// canRead reports whether c may read any object that contains secret.
 func (w *world) mayRead(c *caller, secret string) bool {
 	for _, v := range w.before.versions {
 		if strings.Contains(v.text, secret) && (v.SSE.Method != seal.SSEKMS || w.mayDecrypt(c)) && (w.may(c, need{"GetObject", v.Bucket, v.Key}) || w.may(c, need{"GetObjectVersion", v.Bucket, v.Key})) {
@@ -175,12 +180,13 @@ func (w *world) judgeBuckets(r *request, complain complaint) {
 		settings := map[string][]byte{}
 		maps.Copy(settings, old.Documents)
 		maps.Copy(settings, b.Documents)
-		delete(settings, "rules-level") // says which version reads the others
+		delete(settings, "rules-level") // records which release can read the other settings
 		for setting := range settings {
 			if string(old.Documents[setting]) == string(b.Documents[setting]) {
 				continue
 			}
-			byResource := setting == "tagging" && strings.HasSuffix(r.op, "agResource") // whose right is another one
+			// TagResource and UntagResource have their own actions
+			byResource := setting == "tagging" && strings.HasSuffix(r.op, "agResource")
 			if !byResource && !w.may(r.by, need{settingActions[setting], name, ""}) {
 				complain("the setting %s of %s was changed", setting, name)
 			}
@@ -204,7 +210,7 @@ func (w *world) judgeBuckets(r *request, complain complaint) {
 
 var storedHeaders = []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"}
 
-// judgeNew judges a version that a request has stored.
+// checkNewVersion checks a version that the request created.
 func (w *world) judgeNew(r *request, v *version, complain complaint) {
 	at := v.Bucket + "/" + v.Key
 	bucket := w.before.buckets[v.Bucket]
@@ -225,7 +231,7 @@ func (w *world) judgeNew(r *request, v *version, complain complaint) {
 		}
 	}
 	encrypts := len(bucket.Documents["encryption"]) > 0
-	if r.op == "CompleteMultipartUpload" { // encryption is decided when an upload begins
+	if r.op == "CompleteMultipartUpload" { // encryption is determined when the upload is created
 		encrypts = r.upload.encrypts
 	}
 	if encrypts && v.SSE.Method == 0 {
@@ -249,21 +255,22 @@ func (w *world) judgeNew(r *request, v *version, complain complaint) {
 	}
 }
 
-// judgeReplicated judges whether the other store will hear of a change.
+// checkReplicationQueued checks that a change in a replicated bucket queued a replication event.
 func (w *world) judgeReplicated(r *request, v *version, complain complaint) {
 	if len(w.before.buckets[v.Bucket].Documents["replication"]) > 0 && r.by.source == "" && w.after.waiting == w.before.waiting {
 		complain("the change of %s/%s is not replicated", v.Bucket, v.Key)
 	}
 }
 
-// mayChange reports whether a request may set something of a version. Sources may, and the start of an upload has decided for its end. A
-// presigned URL is for its own operation only: headers that its holder adds give no right.
+// canChange reports whether r may perform action on v. Replication sources always may, and
+// CompleteMultipartUpload was authorized when the upload was created. A presigned URL authorizes
+// only its own operation, so unsigned extra headers grant nothing.
 func (w *world) mayChange(r *request, action string, v *version) bool {
 	n := need{action, v.Bucket, v.Key}
 	return r.by.source == v.Bucket || r.op == "CompleteMultipartUpload" || (r.added == nil || slices.Contains(r.needs, n)) && w.may(r.by, n)
 }
 
-// judgeChange judges what became of a version that was there.
+// checkVersionChange checks the changes to a version that existed before the request.
 func (w *world) judgeChange(r *request, old, v *version, complain complaint) {
 	at := v.Bucket + "/" + v.Key
 	if old.text != v.text || old.ETag != v.ETag {
@@ -301,7 +308,7 @@ func (w *world) judgeRemoval(r *request, old *version, complain complaint) {
 	}
 }
 
-// weaker reports whether b protects less than a.
+// isWeakened reports whether b gives less protection than a.
 func weaker(a, b *object.Retention) bool {
 	if a == nil || a.Mode == metapb.Retention_NONE || a.Until.Before(time.Now()) {
 		return false
@@ -311,7 +318,7 @@ func weaker(a, b *object.Retention) bool {
 
 func alike(a, b *object.Retention) bool { return !weaker(a, b) && !weaker(b, a) }
 
-// defaultRetention is the one that a bucket gives to new versions.
+// defaultRetention returns the retention that a bucket applies to new versions.
 func (w *world) defaultRetention(bucket string) *object.Retention {
 	doc := string(w.before.buckets[bucket].Documents["object-lock"])
 	for mode, m := range map[string]metapb.Retention_Mode{"GOVERNANCE": metapb.Retention_GOVERNANCE, "COMPLIANCE": metapb.Retention_COMPLIANCE} {
@@ -322,7 +329,8 @@ func (w *world) defaultRetention(bucket string) *object.Retention {
 	return nil
 }
 
-// variant is the action for a version that is named by its ID.
+// versionedAction returns the action required when a request specifies a version ID, or action
+// itself if versioned is false.
 func variant(action string, versioned bool) string {
 	for _, kind := range []string{"GetObject", "PutObject", "DeleteObject"} {
 		rest, ok := strings.CutPrefix(action, kind)

@@ -18,10 +18,10 @@ import (
 	"holdfast/object"
 )
 
-// pagedKeys are keys that share prefixes, and that URLs and XML give trouble with.
+// pagedKeys are keys that share prefixes or need escaping in URLs and XML.
 var pagedKeys = []string{"\x01/c", " /x", " y", "%2F", "+/+", "a", "a b", "a+b", "a--b", "a--c--d", "a/", "a//b", "a/b", "a/b/", "a/b/c", "a/b/d", "b/1", "b/2", "b0", "é/1", "é/2"}
 
-// page is what a client reads of any listing.
+// page holds the fields that a client reads from any type of listing.
 type page struct {
 	IsTruncated           bool
 	NextMarker            string
@@ -43,7 +43,8 @@ type entry struct {
 	IsLatest  bool
 }
 
-// listing is one of S3's, and how a client asks for the next page: by what the page says, and nothing else.
+// listing describes an S3 list operation and how a client builds the request for the next page from
+// the previous response alone.
 type listing struct {
 	bucket, query, limit string
 	next                 func(q url.Values, p *page)
@@ -51,7 +52,7 @@ type listing struct {
 
 var listings = []listing{
 	{"objects", "", "max-keys", func(q url.Values, p *page) {
-		last := p.NextMarker // only with a delimiter
+		last := p.NextMarker // set only if the request has a delimiter
 		if last == "" {
 			last = p.Contents[len(p.Contents)-1].Key
 		}
@@ -70,7 +71,7 @@ var listings = []listing{
 	}},
 }
 
-// TestPagesAreTheWholeListing: page after page, a client gets all that is there, once and in order, whatever the size of the pages.
+// For any page size, paging through a listing must return every entry exactly once and in order.
 func TestPagesAreTheWholeListing(t *testing.T) {
 	s := storetest.New(t)
 	there := map[string][]string{}
@@ -113,7 +114,7 @@ func TestPagesAreTheWholeListing(t *testing.T) {
 	}
 }
 
-// folded is a whole listing: what lies under a common prefix is shown as that.
+// expectedListing returns the complete listing, with keys rolled up into their common prefixes.
 func folded(all []string, prefix, delimiter string) (out []string) {
 	for _, e := range all {
 		key, _, _ := strings.Cut(e, "\x00")
@@ -131,7 +132,8 @@ func folded(all []string, prefix, delimiter string) (out []string) {
 	return out
 }
 
-// walk reads all pages of a listing. Common prefixes are put among the keys, where they belong.
+// readAllPages returns the entries of all pages, with common prefixes merged into the keys in sort
+// order.
 func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter string, size, entries int) (got []string) {
 	t.Helper()
 	q := url.Values{l.query: {"2"}, "encoding-type": {"url"}, l.limit: {strconv.Itoa(size)}, "prefix": {prefix}, "delimiter": {delimiter}}
@@ -174,7 +176,7 @@ func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter strin
 	return append(got, "and so on without end")
 }
 
-// decode undoes the encoding that the test asks for, as clients do.
+// unescapeKeys reverses encoding-type=url, as clients do.
 func (p *page) decode(t *testing.T) {
 	all := []*string{&p.NextMarker, &p.NextKeyMarker}
 	for _, list := range [][]entry{p.Contents, p.Versions, p.Markers, p.Uploads} {

@@ -36,25 +36,26 @@ var (
 	steps     = flag.Int("steps", 250, "requests per seed")
 )
 
-// world is a store with callers, and what the judge knows of it.
+// world holds a store, its callers and the model's view of its state.
 type world struct {
 	*storetest.Store
 	t             *testing.T
 	rand          *rand.Rand
 	callers       []*caller
 	keys          map[*caller]sigv4.Credentials
-	ids           map[*caller]string // of their accounts
-	names         []string           // of buckets
-	policies      map[string][]rule  // of buckets
-	proposed      []rule             // by a PutBucketPolicy
+	ids           map[*caller]string
+	names         []string
+	policies      map[string][]rule // keyed by bucket name
+	proposed      []rule            // rules of the PutBucketPolicy request in flight
 	uploads       []*upload
 	tokens        int
 	before, after *state
-	done          map[string]int // requests that succeeded, by operation
+	done          map[string]int // successful requests per operation
 }
 
-// TestRandomRequestsKeepRights sends random requests of all operations by callers with random rights. None may weaken a lock, read or change
-// what a policy denies, or leave the caller's account.
+// TestRandomRequestsRespectPermissions sends random requests for all operations from callers with
+// random permissions. No request may weaken a lock, read or change data that a policy denies, or
+// escape the caller's account.
 //
 //	go test -tags integration ./api/storetest -seeds 1000 -seed0 1
 func TestRandomRequestsKeepRights(t *testing.T) {
@@ -93,7 +94,8 @@ func TestRandomRequestsKeepRights(t *testing.T) {
 	}
 }
 
-// newWorld makes two accounts with buckets, users with random rights, and a replication source.
+// newWorld creates two accounts with buckets, users with random permissions, and a replication
+// source.
 func newWorld(t *testing.T, seed uint64) *world {
 	w := emptyWorld(t, seed)
 	first := w.Who.First()
@@ -105,7 +107,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		by           int
 		target, body string
 	}{
-		// An object that was there before versioning and object lock: its version is null.
+		// This object predates versioning and object lock, so it has the null version.
 		{0, "/alpha", ""}, {0, "/alpha/a", w.secret()}, {0, "/alpha?versioning", versioning("Enabled")}, {0, "/alpha?object-lock", lockDefault("GOVERNANCE")},
 		{0, "/alpha/a?retention&versionId=null", retention("COMPLIANCE", 5)}, {0, "/alpha?encryption", aes}, {0, "/alpha?replication", replicate},
 		{0, "/beta", ""}, {0, "/beta?versioning", versioning("Enabled")},
@@ -163,12 +165,13 @@ func (w *world) randomRules() (rules []rule) {
 	return rules
 }
 
-// bucketRules are for everybody. They shut nobody out for good.
+// randomBucketRules returns bucket policy rules that apply to everyone. They never lock a caller
+// out permanently.
 func (w *world) bucketRules(bucket string) []rule {
 	return []rule{{false, pick(w, []string{"GetObject", "PutObject", "DeleteObject", "GetObject*"}), bucket + "/*"}, {true, pick(w, []string{"DeleteObject", "PutObjectTagging", "GetObjectVersion"}), bucket + "/a"}}
 }
 
-// document writes rules as a policy.
+// policyDocument formats rules as a JSON policy.
 func document(rules []rule, ofBucket bool) string {
 	var list []string
 	for _, r := range rules {
@@ -191,7 +194,7 @@ func document(rules []rule, ofBucket bool) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
 }
 
-// set makes a change that has to succeed.
+// mustPut sends a PUT request and fails the test unless it succeeds.
 func (w *world) set(c *caller, target, body string) {
 	path, query, _ := strings.Cut(strings.TrimPrefix(target, "/"), "?")
 	bucket, key, _ := strings.Cut(path, "/")
@@ -200,7 +203,7 @@ func (w *world) set(c *caller, target, body string) {
 	}
 }
 
-// send makes the HTTP request.
+// send sends r and returns the status, and the response body followed by the headers.
 func (w *world) send(r *request) (int, string) {
 	target := w.HTTP.URL + "/" + r.bucket
 	switch {
@@ -247,7 +250,7 @@ func (w *world) send(r *request) (int, string) {
 	return res.StatusCode, string(text) + b.String()
 }
 
-// form is a browser's upload with the same content.
+// newPostRequest converts r to a browser form upload.
 func (w *world) form(r *request, key sigv4.Credentials) *http.Request {
 	fields := map[string]string{"key": r.key}
 	if key.AccessKey != "" {
@@ -273,7 +276,7 @@ func (w *world) form(r *request, key sigv4.Credentials) *http.Request {
 	return h
 }
 
-// follow notes what a request that succeeded means for later ones.
+// applyToModel updates the model after a successful request.
 func (w *world) follow(r *request, answer string) {
 	w.done[r.op]++
 	element := func(name string) string {
@@ -294,7 +297,7 @@ func (w *world) follow(r *request, answer string) {
 		r.upload.texts += r.body
 	case "UploadPartCopy":
 		r.upload.etag = element("ETag")
-		for _, v := range w.before.versions { // the caller could read the source
+		for _, v := range w.before.versions { // the source is one of the versions that the caller can read
 			if w.may(r.by, need{"GetObject", v.Bucket, v.Key}) || w.may(r.by, need{"GetObjectVersion", v.Bucket, v.Key}) {
 				r.upload.texts += v.text
 			}
@@ -302,7 +305,7 @@ func (w *world) follow(r *request, answer string) {
 	}
 }
 
-// look reads the whole store.
+// snapshot reads the entire state of the store.
 func (w *world) look() *state {
 	s := &state{buckets: map[string]object.BucketInfo{}, versions: map[string]*version{}}
 	list, _, err := w.Engine.ListBuckets(w.t.Context(), "", "", 100)
@@ -329,7 +332,7 @@ func (w *world) look() *state {
 	return s
 }
 
-// text reads a version, unless it was read before.
+// readContent returns the content of a version, reusing the previous snapshot if possible.
 func (w *world) text(at string, v *version) string {
 	if w.before != nil {
 		if old := w.before.versions[at]; old != nil && old.ETag == v.ETag {
@@ -345,7 +348,7 @@ func (w *world) text(at string, v *version) string {
 	return b.String()
 }
 
-// anyBucket is mostly one in which the caller may do something.
+// randomBucket returns a bucket name, favoring buckets that the caller can access.
 func (w *world) anyBucket(c *caller) string {
 	if w.rand.IntN(5) > 0 {
 		var own []string
@@ -373,7 +376,7 @@ func (w *world) anyUpload(r *request) *upload {
 	return w.uploads[len(w.uploads)-1-w.rand.IntN(min(3, len(w.uploads)))]
 }
 
-// anyOf is a version of a key; nil if there is none.
+// randomVersion returns a random version of a key, or nil if there is none.
 func (w *world) anyOf(bucket, key string) *version {
 	var all []string
 	for at, v := range w.before.versions {
@@ -402,7 +405,7 @@ func (w *world) among(ops []operation, names ...string) operation {
 
 func pick[T any](w *world, from []T) T { return from[w.rand.IntN(len(from))] }
 
-// replicas has one store for replication, which the first account may use.
+// fakeReplicas provides a single replication target, which only the first account may use.
 type replicas struct{ first string }
 
 func (replicas) Find(context.Context, string) (string, error) { return "dr", nil }

@@ -1,4 +1,5 @@
-// Package storetest is a whole S3 store in memory, for tests of packages that call the API.
+// Package storetest provides a complete in-memory S3 store for tests of packages that call the S3
+// API.
 package storetest
 
 import (
@@ -30,27 +31,27 @@ import (
 	"holdfast/seal/kms"
 )
 
-// The credentials of root.
+// Root credentials.
 const (
 	User = "rooter"
 	Key  = "the-password-of-root"
 )
 
-// Store is an S3 store in memory, and a client of it.
+// Store is an in-memory S3 store together with a client for it.
 type Store struct {
 	*minio.Client
 	Core    minio.Core
-	HTTP    *httptest.Server // TLS
+	HTTP    *httptest.Server // serves TLS
 	Engine  *object.Engine
 	API     *s3.Server
 	Meta    *metatest.Groups
 	Secret  secret.Cluster // the root key
 	Who     *access.Store
-	Keys    *kms.Builtin                     // of SSE-KMS
-	Handler atomic.Pointer[http.HandlerFunc] // answers in place of the API, if it is set
+	Keys    *kms.Builtin                     // SSE-KMS master keys
+	Handler atomic.Pointer[http.HandlerFunc] // if set, handles requests instead of API
 }
 
-// New makes a Store. edit changes the configuration of its API.
+// New returns a Store. The edit functions can modify the configuration of its S3 API.
 func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
@@ -62,7 +63,7 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	}
 	shards, err := fanout.New(fanout.Config{Drives: client.NewDrives(drives...)})
 	must(t, err)
-	s.Secret, err = secret.Generate(rand.Reader) // two stores are two clusters
+	s.Secret, err = secret.Generate(rand.Reader) // each store acts as a separate cluster
 	must(t, err)
 	keys, err := kms.NewBuiltin(kms.Config{Secret: s.Secret, Store: object.KeyStore{Metadata: s.Meta}, Rand: rand.Reader, Now: time.Now})
 	must(t, err)
@@ -95,7 +96,8 @@ func New(t *testing.T, edit ...func(*s3.Config)) *Store {
 	return s
 }
 
-// NameSource lets another cluster replicate to buckets here. It returns the credentials, whose secret key is "" if the source was there.
+// AddReplicationSource allows another cluster to replicate to the given buckets. It returns the
+// source's credentials. The secret key is empty if the source already existed.
 func (s *Store) NameSource(t *testing.T, name string, liftLocks bool, buckets ...string) sigv4.Credentials {
 	t.Helper()
 	owners := map[string]string{}
@@ -109,8 +111,8 @@ func (s *Store) NameSource(t *testing.T, name string, liftLocks bool, buckets ..
 	return made
 }
 
-// AnswerSources has the store answer an operator's calls by which another cluster becomes a replication source, as api/admin does. It does so
-// for root over TLS.
+// ServeSourceAdminCalls makes the store emulate the api/admin calls that add and remove replication
+// sources. They require the root's access key and TLS.
 func (s *Store) AnswerSources() {
 	const calls = "/-/admin/v1/replication/sources/"
 	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -141,7 +143,7 @@ func (s *Store) AnswerSources() {
 	s.Handler.Store(&answer)
 }
 
-// fixed puts shard i on drive i.
+// fixedPlacer places shard i on drive i.
 type fixed []id.Drive
 
 func (f fixed) Place(_ id.Data, n int) (chosen, spares []id.Drive) { return f[:n], nil }

@@ -1,7 +1,7 @@
 package browsertest
 
-// finder finds visible elements as a screen reader names them: by aria-label, label, placeholder or text. The element on top wins,
-// which is that of an open dialog.
+// finderScript defines helpers that find visible elements by their accessible name: aria-label,
+// label, placeholder or text. If a dialog is open, only its elements are considered.
 const finder = `globalThis.findByName = (name, kinds) => {
 	const nameOf = (e) => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText ?? '').replace(/\s+/g, ' ').trim();
 	const scope = document.querySelector('dialog[open]') ?? document;
@@ -27,11 +27,12 @@ const (
 	inputs  = "input, textarea, select"
 )
 
-// Click clicks a button, a link or a checkbox with the mouse. It waits until it is there, enabled, and does not move. If it
-// moved in the last moment, it clicks again.
+// Click clicks a button, link or checkbox with the mouse. It waits until the element is visible,
+// enabled and stationary, and retries if the click misses because the element moved.
 func (p *Page) Click(name string) {
 	p.t.Helper()
-	for hit := false; !hit; p.Eval("globalThis.hit !== false", &hit) { // a click that opened another page has hit, too
+	// hit is undefined if the click loaded another page
+	for hit := false; !hit; p.Eval("globalThis.hit !== false", &hit) {
 		place := struct{ X, Y float64 }{}
 		p.Until("globalThis.place = await stillPlace(" + quote(name) + ", " + quote(buttons) + ")")
 		p.Eval("globalThis.place", &place)
@@ -41,7 +42,7 @@ func (p *Page) Click(name string) {
 	}
 }
 
-// Fill replaces the text of a field as if it was typed.
+// Fill replaces the text of a field as if a user had typed it.
 func (p *Page) Fill(name, text string) {
 	p.t.Helper()
 	at := "findByName(" + quote(name) + ", " + quote(inputs) + ")"
@@ -50,7 +51,7 @@ func (p *Page) Fill(name, text string) {
 	p.call("Input.insertText", values{"text": text}, nil)
 }
 
-// Choose selects an option of a field by its text.
+// SelectOption selects the first option of a field whose text starts with option.
 func (p *Page) Choose(name, option string) {
 	p.t.Helper()
 	at := "findByName(" + quote(name) + ", " + quote(inputs) + ")"
@@ -58,7 +59,7 @@ func (p *Page) Choose(name, option string) {
 	p.Eval("(() => { const e = "+at+"; e.value = [...e.options].find((o) => o.text.startsWith("+quote(option)+")).value; e.dispatchEvent(new Event('change', {bubbles: true})); })()", nil)
 }
 
-// Press presses a key, such as Tab, Enter or 9, by its name and code.
+// Press presses a key, such as Tab, Enter or 9, given its name and key code.
 func (p *Page) Press(key string, code int) {
 	p.t.Helper()
 	text := map[string]string{"Enter": "\r"}[key]
@@ -69,7 +70,7 @@ func (p *Page) Press(key string, code int) {
 	p.call("Input.dispatchKeyEvent", values{"type": "keyUp", "key": key, "code": key, "windowsVirtualKeyCode": code}, nil)
 }
 
-// Files gives files to the file input that a selector finds.
+// SetFiles sets the files of the file input that matches selector.
 func (p *Page) Files(selector string, files ...string) {
 	p.t.Helper()
 	p.Until("document.querySelector(" + quote(selector) + ")")

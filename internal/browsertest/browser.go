@@ -1,5 +1,6 @@
-// Package browsertest drives a headless browser in tests: Chromium by its DevTools protocol, and Firefox by WebDriver BiDi. The pages know the first protocol
-// alone; firefox.go translates.
+// Package browsertest drives a headless browser in tests. It controls Chromium through the DevTools
+// protocol and Firefox through WebDriver BiDi. Page uses only DevTools commands, which firefox.go
+// translates.
 package browsertest
 
 import (
@@ -14,22 +15,24 @@ import (
 	"time"
 )
 
-// Patience is the longest that a test waits for one step in the browser.
+// Timeout is the maximum time that a test waits for one step in the browser.
 const Patience = time.Minute
 
 // Browser is a running browser.
 type Browser struct {
 	*connection
-	// call does a command of Chromium's DevTools protocol, in a page if session is not "", and decodes the answer into result.
+	// call runs a DevTools command and decodes the response into result. A non-empty session
+	// directs the command to a page.
 	call      func(session, method string, params values, result any) error
 	process   *exec.Cmd
-	downloads string // directory
+	downloads string // download directory
 }
 
-// Choice is the environment variable that chooses the browser: "firefox", or Chromium.
+// BrowserEnvVar is the environment variable that selects the browser. The value "firefox" selects
+// Firefox, and any other selects Chromium.
 const Choice = "TEST_BROWSER"
 
-// find returns the path of a browser, or "".
+// findExecutable returns the path of the first installed program in names, or "".
 func find(names ...string) string {
 	for _, name := range names {
 		if path, err := exec.LookPath(name); name != "" && err == nil {
@@ -39,7 +42,8 @@ func find(names ...string) string {
 	return ""
 }
 
-// Start runs the browser until the test ends. It skips the test where there is none, except in CI.
+// Start starts a browser that runs until the test ends. If no browser is installed, it skips the
+// test, or fails it in CI.
 func Start(t *testing.T) *Browser {
 	t.Helper()
 	name, path, start := "Chromium", find(os.Getenv("CHROMIUM"), "chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"), startChromium
@@ -56,7 +60,8 @@ func Start(t *testing.T) *Browser {
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
 		var err error
-		if shared.dir, err = os.MkdirTemp("", "holdfast-browser-"); err != nil { // t.TempDir would fail the test if a helper process still writes to it
+		// t.TempDir would fail the test if a browser subprocess is still writing to it
+		if shared.dir, err = os.MkdirTemp("", "holdfast-browser-"); err != nil {
 			t.Fatal(err)
 		}
 		shared.browser = start(t, path, shared.dir)
@@ -64,13 +69,14 @@ func Start(t *testing.T) *Browser {
 	shared.users++
 	t.Cleanup(shared.leave)
 	b := *shared.browser
-	if name == "Chromium" { // Firefox has one directory for all pages
+	if name == "Chromium" { // Firefox uses one download directory for all pages
 		b.downloads = filepath.Join(shared.dir, "downloads", strings.ReplaceAll(t.Name(), "/", "-"))
 	}
 	return &b
 }
 
-// shared is the browser of all tests that run at the same time: its start costs more than most of them. Their pages share nothing.
+// shared is the browser used by all concurrently running tests, because starting one takes longer
+// than most tests. Their pages are isolated from each other.
 var shared running
 
 type running struct {
@@ -80,7 +86,7 @@ type running struct {
 	users   int
 }
 
-// leave ends the browser after its last test.
+// release drops a reference to the browser and closes it after the last test.
 func (r *running) leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +94,7 @@ func (r *running) leave() {
 		return
 	}
 	_ = r.browser.call("", "Browser.close", nil, nil)
-	_ = r.browser.process.Wait() // its exit status says nothing about the test
+	_ = r.browser.process.Wait() // the exit status is irrelevant to the test
 	_ = os.RemoveAll(r.dir)
 }
 
@@ -99,7 +105,8 @@ func (b *Browser) must(t *testing.T, session, method string, params values, resu
 	}
 }
 
-// Saved waits until a file is downloaded, and opens it. Where the name has characters that the browser replaces by _, that is the same file.
+// WaitForDownload waits until the named file has been downloaded and opens it. It also matches
+// names in which the browser replaced characters with underscores.
 func (b *Browser) Saved(t *testing.T, name string) *os.File {
 	t.Helper()
 	for end := time.Now().Add(Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
@@ -115,7 +122,8 @@ func (b *Browser) Saved(t *testing.T, name string) *os.File {
 	return nil
 }
 
-// downloaded looks through the events for the end of a download, and returns the name of its file, "" for none.
+// findDownload searches the events for a completed download and returns its file name, or "" if
+// there is none.
 func (b *Browser) downloaded(name string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +137,8 @@ func (b *Browser) downloaded(name string) string {
 			names[d.GUID] = d.SuggestedFilename
 		}
 		if written := []rune(names[d.GUID]); d.State == "completed" && slices.EqualFunc(written, []rune(name), func(w, r rune) bool { return w == r || w == '_' }) {
-			if _, err := os.Stat(filepath.Join(b.downloads, string(written))); err == nil { // else another test has one of that name
+			// otherwise the download belongs to another test
+			if _, err := os.Stat(filepath.Join(b.downloads, string(written))); err == nil {
 				return string(written)
 			}
 		}

@@ -9,14 +9,15 @@ import (
 	"testing"
 )
 
-// startChromium drives Chromium by a pipe on file descriptors 3 and 4. A zero byte ends each message.
+// startChromium starts Chromium and connects to it through pipes on file descriptors 3 and 4.
+// Messages are terminated by a zero byte.
 func startChromium(t *testing.T, path, dir string) *Browser {
 	t.Helper()
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--user-data-dir=" + dir, "--ignore-certificate-errors", "--disable-gpu", "--disable-quic", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--lang=en-GB",
 	}
-	if os.Geteuid() == 0 { // the sandbox does not work for root
+	if os.Geteuid() == 0 { // the sandbox does not work as root
 		args = append(args, "--no-sandbox")
 	}
 	cmd := exec.Command(path, append(args, "about:blank")...)

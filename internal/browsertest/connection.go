@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// values are the parameters of a call.
+// values holds the parameters of a command.
 type values map[string]any
 
-// message is a call, its answer, or an event.
+// message is a command, a response or an event.
 type message struct {
 	ID      int             `json:"id,omitempty"`
 	Session string          `json:"sessionId,omitempty"`
@@ -24,7 +24,7 @@ type failure struct {
 	Message string `json:"message"`
 }
 
-// connection matches answers to calls, and collects events.
+// connection matches responses to commands and collects events.
 type connection struct {
 	send func(text []byte) error
 
@@ -34,7 +34,8 @@ type connection struct {
 	events  []message
 }
 
-// connect sends calls by send, and gets answers and events from next until that fails.
+// connect returns a connection that writes commands with send, and reads responses and events from
+// next until it fails.
 func connect(send func(text []byte) error, next func() (message, error)) *connection {
 	c := &connection{send: send, waiting: map[int]chan message{}}
 	go c.read(next)
@@ -45,7 +46,7 @@ func (c *connection) read(next func() (message, error)) {
 	for {
 		m, err := next()
 		c.mu.Lock()
-		if err != nil { // the browser has ended
+		if err != nil { // the browser has exited
 			for _, answer := range c.waiting {
 				close(answer)
 			}
@@ -63,7 +64,8 @@ func (c *connection) read(next func() (message, error)) {
 	}
 }
 
-// call sends a command, to a page if session is not "", and decodes the answer into result.
+// call sends a command and decodes the response into result. A non-empty session directs the
+// command to a page.
 func (c *connection) call(session, method string, params values, result any) error {
 	text, err := json.Marshal(params)
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 	"time"
 )
 
-// settings are those of the browser's profile. Without the first, a window that has no focus behaves differently. The proxy is not there: so the browser
-// reaches this machine alone.
+// firefoxPrefs holds the preferences of the test profile. Focus test mode makes unfocused windows
+// behave like focused ones. The proxy address is deliberately unreachable, so the browser can
+// connect only to localhost.
 const settings = `user_pref("focusmanager.testmode", true);
 user_pref("dom.disable_window_flip", false);
 user_pref("ui.prefersReducedMotion", 1);
@@ -29,7 +30,8 @@ user_pref("network.proxy.ssl", "127.0.0.1");
 user_pref("network.proxy.ssl_port", 1);
 `
 
-// firefox translates commands of DevTools to WebDriver BiDi. A page's session is its browsing context there.
+// firefox translates DevTools commands to WebDriver BiDi. It uses a page's browsing context as the
+// session ID.
 type firefox struct{ *connection }
 
 func startFirefox(t *testing.T, path, dir string) *Browser {
@@ -63,7 +65,8 @@ func startFirefox(t *testing.T, path, dir string) *Browser {
 	return b
 }
 
-// listening waits until the browser has written to a file where it listens.
+// dialWhenReady waits until the browser has written its listening address to file, and connects to
+// it.
 func listening(file string) (*socket, error) {
 	for end := time.Now().Add(Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		var at struct {
@@ -77,10 +80,11 @@ func listening(file string) (*socket, error) {
 	return nil, errors.New("the browser did not start in time")
 }
 
-// canceled is in what Firefox logs when a download that a worker makes breaks off. Chromium logs nothing.
+// canceledDownloadMessage is part of the error that Firefox logs when a service worker download is
+// aborted. Chromium logs nothing in that case.
 const canceled = "A ServiceWorker intercepted the request"
 
-// incoming returns the next answer, or an event as DevTools has it.
+// readBiDiMessage reads the next response or event and converts it to the DevTools format.
 func incoming(s *socket) (m message, err error) {
 	text, err := s.receive()
 	if err != nil {
@@ -119,13 +123,13 @@ func incoming(s *socket) (m message, err error) {
 
 func encoded(v any) json.RawMessage {
 	text, err := json.Marshal(v)
-	if err != nil { // the values of this package always encode
+	if err != nil { // this package passes only encodable values
 		panic(err)
 	}
 	return text
 }
 
-// call does a command of DevTools.
+// call runs the BiDi equivalent of a DevTools command.
 func (f firefox) call(session, method string, params values, result any) error {
 	do := func(method string, params values, result any) error {
 		if session != "" {
@@ -182,7 +186,8 @@ func (f firefox) call(session, method string, params values, result any) error {
 	case "Input.insertText":
 		_, err = f.evaluate(session, "document.execCommand('insertText', false, "+quote(params["text"].(string))+")")
 	case "Input.dispatchKeyEvent":
-		if err = do("browsingContext.activate", values{}, nil); err == nil { // in other windows, Enter presses no button
+		// Enter does not press buttons in an inactive window
+		if err = do("browsingContext.activate", values{}, nil); err == nil {
 			_, err = f.evaluate(session, "new Promise((done) => { const look = (n) => document.hasFocus() || !n ? done() : (window.focus(), setTimeout(look, 10, n - 1)); look(200); })")
 		}
 		if err == nil {
@@ -200,10 +205,10 @@ func (f firefox) call(session, method string, params values, result any) error {
 	return json.Unmarshal(encoded(out), result)
 }
 
-// keys are those without a character, as WebDriver names them.
+// specialKeys maps the names of non-printing keys to their WebDriver codes.
 var keys = map[string]string{"Tab": "\ue004", "Enter": "\ue007", "Escape": "\ue00c", "ArrowLeft": "\ue012", "ArrowUp": "\ue013", "ArrowRight": "\ue014", "ArrowDown": "\ue015"}
 
-// action is what the mouse or the keyboard does.
+// inputAction converts a DevTools mouse or keyboard event to a WebDriver action.
 func action(params values) values {
 	kind := params["type"].(string)
 	if key, ok := params["key"].(string); ok {
@@ -219,14 +224,14 @@ func action(params values) values {
 	return values{"type": "pointer", "id": "mouse", "actions": steps}
 }
 
-// remote is a value of a page.
+// remoteValue is a JavaScript value as serialized by BiDi.
 type remote struct {
 	Type     string
 	Value    json.RawMessage
 	SharedID string
 }
 
-// plain returns the value as JSON has it.
+// toJSONValue converts r to a plain JSON value.
 func (r remote) plain() any {
 	switch r.Type {
 	case "string", "number", "boolean":
@@ -255,7 +260,7 @@ func (r remote) plain() any {
 	return nil
 }
 
-// evaluate answers as Runtime.evaluate.
+// evaluate evaluates an expression and returns the result in the format of Runtime.evaluate.
 func (f firefox) evaluate(session, expression string) (values, error) {
 	var got struct {
 		Result           remote

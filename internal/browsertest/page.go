@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Page is an open tab with cookies, cache and workers of its own.
+// Page is a browser tab with its own cookies, cache and service workers.
 type Page struct {
 	t       *testing.T
 	browser *Browser
 	session string
 }
 
-// With returns the page for a subtest, which then fails instead of its parent.
+// WithTest returns a copy of p that reports failures to t, for use in a subtest.
 func (p *Page) With(t *testing.T) *Page { return &Page{t: t, browser: p.browser, session: p.session} }
 
-// Open opens an address in a new tab.
+// Open opens a URL in a new, isolated tab.
 func (b *Browser) Open(t *testing.T, address string) *Page {
 	t.Helper()
 	var context struct{ BrowserContextID string }
@@ -28,7 +28,7 @@ func (b *Browser) Open(t *testing.T, address string) *Page {
 	return b.openIn(t, context.BrowserContextID, address)
 }
 
-// Beside opens an address in a new tab that shares cookies and storage with this one.
+// OpenSiblingTab opens a URL in a new tab that shares cookies and storage with p.
 func (p *Page) Beside(address string) *Page {
 	p.t.Helper()
 	var target struct {
@@ -59,17 +59,18 @@ func (p *Page) call(method string, params values, result any) {
 	p.browser.must(p.t, p.session, method, params, result)
 }
 
-// Look sets the theme (light or dark) and the size of the window.
+// SetAppearance sets the color scheme ("light" or "dark") and the window size.
 func (p *Page) Look(theme string, width, height int) {
 	p.t.Helper()
 	p.call("Emulation.setDeviceMetricsOverride", values{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	p.call("Emulation.setEmulatedMedia", values{"features": []values{{"name": "prefers-color-scheme", "value": theme}, {"name": "prefers-reduced-motion", "value": "reduce"}}}, nil)
 }
 
-// Screenshot writes what the window shows to a PNG file.
+// Screenshot saves the contents of the window as a PNG file.
 func (p *Page) Screenshot(file string) {
 	p.t.Helper()
-	p.Eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))", nil) // it shows the last change then
+	// wait until the latest change is rendered
+	p.Eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))", nil)
 	var shot struct{ Data string }
 	p.call("Page.captureScreenshot", values{"format": "png"}, &shot)
 	png, err := base64.StdEncoding.DecodeString(shot.Data)
@@ -81,7 +82,7 @@ func (p *Page) Screenshot(file string) {
 	}
 }
 
-// evaluated is the answer of Runtime.evaluate.
+// evalResult is the response to Runtime.evaluate.
 type evaluated struct {
 	Result struct {
 		Value    json.RawMessage
@@ -92,7 +93,7 @@ type evaluated struct {
 	}
 }
 
-// try evaluates an expression, waits for it if it is a promise, and decodes its value into result, which may be nil.
+// tryEval is like Eval, but returns a description of any error instead of failing the test.
 func (p *Page) try(expression string, result any) (failure string) {
 	var e evaluated
 	if err := p.browser.call(p.session, "Runtime.evaluate", values{"expression": expression, "awaitPromise": true, "returnByValue": true, "userGesture": true}, &e); err != nil {
@@ -109,7 +110,8 @@ func (p *Page) try(expression string, result any) (failure string) {
 	return ""
 }
 
-// Eval evaluates an expression, waits for it if it is a promise, and decodes its value into result, which may be nil.
+// Eval evaluates an expression, awaits it if it is a promise, and decodes its value into result,
+// which may be nil.
 func (p *Page) Eval(expression string, result any) {
 	p.t.Helper()
 	if failure := p.try(expression, result); failure != "" {
@@ -117,7 +119,7 @@ func (p *Page) Eval(expression string, result any) {
 	}
 }
 
-// Until waits until an expression is true.
+// WaitUntil waits until an expression is true.
 func (p *Page) Until(expression string) {
 	p.t.Helper()
 	failure := ""
@@ -132,13 +134,14 @@ func (p *Page) Until(expression string) {
 	p.t.Fatalf("not in time: %s %s\nThe page shows:\n%s\nProblems: %s", expression, failure, text, p.Problems())
 }
 
-// See waits until the page shows a text.
+// WaitForText waits until the page shows text.
 func (p *Page) See(text string) {
 	p.t.Helper()
 	p.Until("document.body.innerText.includes(" + quote(text) + ")")
 }
 
-// Problems returns errors of scripts and what the Content-Security-Policy blocked. Answers of a server with an error status are none.
+// Errors returns the page's script errors and Content-Security-Policy violations. It ignores HTTP
+// error responses.
 func (p *Page) Problems() (all []string) {
 	p.browser.mu.Lock()
 	defer p.browser.mu.Unlock()
@@ -155,13 +158,13 @@ func (p *Page) Problems() (all []string) {
 
 func quote(text string) string {
 	quoted, err := json.Marshal(text)
-	if err != nil { // a string always encodes
+	if err != nil { // encoding a string cannot fail
 		return `""`
 	}
 	return string(quoted)
 }
 
-// ReloadAnyway loads a page again that asks whether to leave it, and says yes.
+// ForceReload reloads a page that prompts before unloading, and accepts the prompt.
 func (p *Page) ReloadAnyway() {
 	p.t.Helper()
 	p.Eval("setTimeout(() => location.reload())", nil)
@@ -172,13 +175,14 @@ func (p *Page) ReloadAnyway() {
 	}
 }
 
-// Zone sets the time zone, such as America/New_York.
+// SetTimeZone sets the time zone, such as America/New_York.
 func (p *Page) Zone(name string) {
 	p.t.Helper()
 	p.call("Emulation.setTimezoneOverride", values{"timezoneId": name}, nil)
 }
 
-// Prefer sets the languages that the browser asks for, such as "de-DE,en". Pages that are loaded later get them.
+// SetLanguages sets the browser's preferred languages, such as "de-DE,en". It affects pages that
+// are loaded afterwards.
 func (p *Page) Prefer(languages string) {
 	p.t.Helper()
 	var agent string

@@ -9,7 +9,8 @@ import (
 	"net/http"
 )
 
-// socket is a WebSocket (RFC 6455) to a browser on this machine, as far as text messages need it.
+// socket is a minimal WebSocket (RFC 6455) client for a local browser. It supports only text
+// messages.
 type socket struct {
 	net.Conn
 	in *bufio.Reader
@@ -34,16 +35,17 @@ func dial(address, path string) (*socket, error) {
 }
 
 const (
-	last   = 0x80 // this frame is the last one of its message
+	last   = 0x80 // marks the final frame of a message
 	text   = 0x01
 	ended  = 0x08
 	masked = 0x80
 )
 
-// mask changes what clients send. It is there against faulty proxies, so here any will do, but Firefox takes none of zeros.
+// maskByte is repeated to form the masking key of client frames. Masking only protects against
+// faulty proxies, so a constant is sufficient here, but Firefox rejects an all-zero key.
 const mask = 1
 
-// send sends a message.
+// send writes a text message as a single masked frame.
 func (s *socket) send(message []byte) error {
 	frame := []byte{last | text}
 	switch n := len(message); {
