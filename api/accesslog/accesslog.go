@@ -237,7 +237,7 @@ func (l *Log) finish(ctx context.Context, store func(context.Context, *Batch) er
 	before := l.lost
 	l.drop(func(*Batch) bool { return true })
 	if l.lost > before {
-		l.logger.Error("the end of access logs is lost, because it could not be stored before the stop", "lines", l.lost-before)
+		l.logger.Error("access log lines lost: delivery did not complete before shutdown", "lines", l.lost-before)
 	}
 }
 
@@ -307,7 +307,7 @@ func (l *Log) settle(b *Batch, err error) {
 	}
 	if !l.failing[b.Bucket] {
 		l.failing[b.Bucket] = true
-		l.logger.Warn("cannot store the access log of a bucket; its lines wait in memory, for a day at most: see whether the target bucket exists and lets logging.s3.amazonaws.com write",
+		l.logger.Warn("cannot deliver bucket access log; lines are buffered in memory for up to a day; check that the target bucket exists and grants write access to logging.s3.amazonaws.com",
 			"bucket", b.Bucket, "target", b.Config.Bucket, "error", err)
 	}
 	l.drop(func(one *Batch) bool { return one == b && time.Since(b.began) > maxAge })

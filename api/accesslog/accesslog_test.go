@@ -106,7 +106,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		for ; lines < 2*maxWaiting/len(agent); lines++ {
 			l.Add(config, "logs", &logging.Record{Bucket: "loud", Time: time.Now(), UserAgent: agent})
 			if l.mu.Lock(); l.size > maxWaiting {
-				t.Fatalf("%d bytes wait", l.size)
+				t.Fatalf("%d bytes buffered, exceeding the limit", l.size)
 			}
 			l.mu.Unlock()
 		}
@@ -172,7 +172,7 @@ func TestMemoryOfLinesIsBounded(t *testing.T) {
 	for range 10_000 {
 		l.Add(config, "", &logging.Record{Bucket: "many", URI: strings.Repeat("x", 8<<10), Time: time.Now()})
 		if l.size > maxWaiting {
-			t.Fatalf("%d bytes wait", l.size)
+			t.Fatalf("%d bytes buffered, exceeding the limit", l.size)
 		}
 	}
 	few()
@@ -183,10 +183,10 @@ func TestMemoryOfLinesIsBounded(t *testing.T) {
 		}
 	}
 	if _, lost := l.Counts(); lost == 0 || kept != 2 {
-		t.Errorf("%d lines are lost, %d of the bucket with few are kept", lost, kept)
+		t.Errorf("%d lines lost, %d lines of the small bucket kept", lost, kept)
 	}
 	l.drop(func(*Batch) bool { return true })
 	if l.size != 0 || len(l.open) != 0 {
-		t.Errorf("%d bytes are left, and %d batches", l.size, len(l.open))
+		t.Errorf("%d bytes and %d batches remain", l.size, len(l.open))
 	}
 }

@@ -77,7 +77,7 @@ func accountCalls(all Accounts, owns func(ctx context.Context, account string) (
 		"POST accounts/export": secretly(change([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
 			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
 			if err != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "to is to be a public key in base64url, without padding"}
+				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "argument \"to\" must be a public key in unpadded base64url"}
 			}
 			sealed, err := all.Export(ctx, to)
 			return Exported{sealed}, err

@@ -98,10 +98,10 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Credentials == nil || c.Operator == nil && c.Revival == nil {
-		return errors.New("admin: Config needs Credentials and an Operator")
+		return errors.New("admin: Config.Credentials and Config.Operator are required")
 	}
 	if (c.Accounts != nil || c.Sources != nil) && c.Buckets == nil {
-		return errors.New("admin: Accounts and Sources need Buckets")
+		return errors.New("admin: Config.Buckets is required when Accounts or Sources is set")
 	}
 	if c.Secure == nil {
 		c.Secure = func(r *http.Request) bool { return r.TLS != nil }
@@ -198,7 +198,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, code, message)
 		return
 	case err != nil:
-		s.cfg.Logger.ErrorContext(r.Context(), "an admin call could not be authenticated", "error", err)
+		s.cfg.Logger.ErrorContext(r.Context(), "cannot authenticate admin request", "error", err)
 		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Please try again.")
 		return
 	case identity.Anonymous:
@@ -213,10 +213,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	case payload.DecodedLength != 0 || r.ContentLength != 0:
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "This call has no body.")
+		refuse(w, http.StatusBadRequest, "InvalidRequest", "This call does not accept a request body.")
 		return
 	case len(r.URL.RawQuery) > maxQuery:
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "The arguments are too long.")
+		refuse(w, http.StatusBadRequest, "InvalidRequest", "The query string is too long.")
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)

@@ -139,11 +139,11 @@ func TestOnlySignedCallsAreAnswered(t *testing.T) {
 			}
 		}
 		if code, _ := f.ask(t, "GET", "/-/admin/v1/nonsense", secret, ""); code != 403 {
-			t.Errorf("secret %q: a stranger learns what calls there are", secret)
+			t.Errorf("secret %q: unauthenticated caller can discover which calls exist", secret)
 		}
 	}
 	if len(f.fake.calls) != 0 {
-		t.Errorf("strangers did %v", f.fake.calls)
+		t.Errorf("unauthenticated requests executed %v", f.fake.calls)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestUsersAreToldWhoMay(t *testing.T) {
 		}
 	}
 	if len(f.fake.calls) != 0 {
-		t.Errorf("a user did %v", f.fake.calls)
+		t.Errorf("non-operator requests executed %v", f.fake.calls)
 	}
 }
 
@@ -263,7 +263,7 @@ func TestWhatWasChangedIsLoggedWithWhoAsked(t *testing.T) {
 	f := newServer(t)
 	f.ask(t, "GET", Prefix+"status", right, "")
 	if f.log.Len() > 0 {
-		t.Errorf("a look is logged: %s", f.log.String())
+		t.Errorf("read-only call was logged: %s", f.log.String())
 	}
 	f.ask(t, "POST", Prefix+"drives/remove?drive=abcd&force=true", right, "")
 	for _, want := range []string{"call=drives/remove", "user=root", "peer=", "drive=abcd", "force=true", "state=draining"} {
@@ -275,7 +275,7 @@ func TestWhatWasChangedIsLoggedWithWhoAsked(t *testing.T) {
 	f.fake.refuse = &operate.Refused{Code: operate.CodeNotEmpty, Why: "it holds shards"}
 	f.ask(t, "POST", Prefix+"drives/remove?drive=abcd", right, "")
 	if text := f.log.String(); !strings.Contains(text, "it holds shards") || !strings.Contains(text, "user=root") {
-		t.Errorf("a refusal: %s", text)
+		t.Errorf("rejected call not logged with its reason and user: %s", text)
 	}
 	if strings.Contains(f.log.String(), right) {
 		t.Error("the secret is in the log")
@@ -284,10 +284,10 @@ func TestWhatWasChangedIsLoggedWithWhoAsked(t *testing.T) {
 
 func TestConfigIsChecked(t *testing.T) {
 	if _, err := New(Config{Operator: &fake{}}); err == nil {
-		t.Error("no Credentials: no error")
+		t.Error("New succeeded without Credentials")
 	}
 	if _, err := New(Config{Credentials: newServer(t).cfg.Credentials, Now: time.Now}); err == nil {
-		t.Error("no Operator: no error")
+		t.Error("New succeeded without an Operator")
 	}
 }
 

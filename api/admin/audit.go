@@ -44,7 +44,7 @@ func auditCalls(a Audit) map[string]call {
 			for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 				if text := q.Get(name); text != "" {
 					if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
-						return nil, &operate.Refused{Code: operate.CodeInvalid, Why: name + " is to be a time such as 2026-12-24T18:00:00Z"}
+						return nil, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be an RFC 3339 time such as 2026-12-24T18:00:00Z"}
 					}
 				}
 			}

@@ -15,12 +15,12 @@ type bodyKey struct{}
 // carries the result. On failure it writes an error response and returns false.
 func (s *Server) takeBody(w http.ResponseWriter, r *http.Request, who sigv4.Identity, payload sigv4.Payload, read func([]byte) (any, error)) (context.Context, bool) {
 	if !s.cfg.Secure(r) {
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This one was sent in clear text: replace it.")
+		refuse(w, http.StatusBadRequest, "InvalidRequest", "Secrets are accepted over HTTPS only. This secret was sent unencrypted, so replace it.")
 		return nil, false
 	}
 	held, err := s.bodies.Hold(r.Context(), w, r)
 	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "The server has too many requests at once. Send this one again later.")
+		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "The server is handling too many requests. Try again later.")
 		return nil, false
 	}
 	defer held.Release()

@@ -139,7 +139,7 @@ func started(do func(ctx context.Context, deep bool) (operate.Started, error)) c
 func number(q url.Values, name string) (int64, error) {
 	n, err := strconv.ParseInt(q.Get(name), 10, 64)
 	if err != nil || n < 0 {
-		return 0, &operate.Refused{Code: operate.CodeInvalid, Why: name + " is to be a number, 0 or more"}
+		return 0, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be a non-negative integer"}
 	}
 	return n, nil
 }
@@ -150,7 +150,7 @@ func boolean(q url.Values, name string) (bool, error) {
 	}
 	b, err := strconv.ParseBool(q.Get(name))
 	if err != nil {
-		return false, &operate.Refused{Code: operate.CodeInvalid, Why: name + " is true or false"}
+		return false, &operate.Refused{Code: operate.CodeInvalid, Why: name + " must be true or false"}
 	}
 	return b, nil
 }
@@ -180,7 +180,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, user string) {
 		return
 	}
 	if c.changes && s.cfg.Audit.Refuses() {
-		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "The audit log cannot be written, so nothing can be changed now. Make room for it, and repeat the command.")
+		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it and retry the command.")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
@@ -204,11 +204,11 @@ func (s *Server) unknown(w http.ResponseWriter, what string) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if _, ok := s.calls[method+" "+what]; ok {
 			w.Header().Set("Allow", method)
-			refuse(w, http.StatusMethodNotAllowed, "MethodNotAllowed", what+" takes "+method+".")
+			refuse(w, http.StatusMethodNotAllowed, "MethodNotAllowed", what+" requires method "+method+".")
 			return
 		}
 	}
-	refuse(w, http.StatusNotFound, "NotFound", "There is no call "+strconv.Quote(what)+" in this version.")
+	refuse(w, http.StatusNotFound, "NotFound", "The admin call "+strconv.Quote(what)+" does not exist in this version.")
 }
 
 // checkParams rejects unknown and duplicate query parameters. It ignores the X-Amz-* parameters of
@@ -224,9 +224,9 @@ func onlyKnown(q url.Values, takes []string) error {
 		}
 		switch {
 		case !known:
-			return errors.New("this call has no argument " + strconv.Quote(name))
+			return errors.New("unknown argument " + strconv.Quote(name))
 		case len(values) > 1:
-			return errors.New("the argument " + strconv.Quote(name) + " is there twice")
+			return errors.New("argument " + strconv.Quote(name) + " is specified more than once")
 		}
 	}
 	return nil
@@ -254,10 +254,10 @@ func (s *Server) log(r *http.Request, what, user string, q url.Values, answer an
 		attrs = append(attrs, slog.Bool("changed", c.Changed), slog.String("id", c.ID), slog.String("state", c.State))
 	}
 	if err != nil {
-		s.cfg.Logger.LogAttrs(r.Context(), slog.LevelWarn, "an operator's call was not carried out", append(attrs, slog.Any("error", err))...)
+		s.cfg.Logger.LogAttrs(r.Context(), slog.LevelWarn, "admin call failed", append(attrs, slog.Any("error", err))...)
 		return
 	}
-	s.cfg.Logger.LogAttrs(r.Context(), slog.LevelInfo, "an operator's call was carried out", attrs...)
+	s.cfg.Logger.LogAttrs(r.Context(), slog.LevelInfo, "admin call succeeded", attrs...)
 }
 
 // errorResponse maps err to an HTTP status, error code and message.
@@ -288,10 +288,10 @@ func fault(err error) (status int, code, message string) {
 	case kind.InvalidArgument:
 		return http.StatusBadRequest, operate.CodeInvalid, err.Error()
 	case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Canceled, kind.Full:
-		return http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster cannot do that now; what was asked may or may not have happened, and may be said again: " + err.Error()
+		return http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. The operation may or may not have been applied, and is safe to retry: " + err.Error()
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return http.StatusServiceUnavailable, "ServiceUnavailable", "There was no answer in time; what was asked may or may not have happened, and may be said again."
+		return http.StatusServiceUnavailable, "ServiceUnavailable", "The request timed out. The operation may or may not have been applied, and is safe to retry."
 	}
 	return http.StatusInternalServerError, "InternalError", err.Error()
 }

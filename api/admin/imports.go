@@ -35,7 +35,7 @@ type SourceKeys struct {
 func readSourceKeys(text []byte) (any, error) {
 	var k SourceKeys
 	if json.Unmarshal(text, &k) != nil || k.AccessKey == "" || k.SecretKey == "" {
-		return nil, errors.New("the body is to have the access_key and the secret_key of the source, in JSON")
+		return nil, errors.New("request body must be JSON with the access_key and secret_key of the source")
 	}
 	return k, nil
 }

@@ -32,7 +32,7 @@ func lostCalls(l Lost) map[string]call {
 		if text := q.Get("after"); text != "" {
 			raw, err := base64.RawURLEncoding.DecodeString(text)
 			if err != nil || json.Unmarshal(raw, &from) != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "after is to be that of the page before"}
+				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "argument \"after\" must be the cursor returned with the previous page"}
 			}
 		}
 		found, err := l.Lost(ctx, q.Get("bucket"), from, q.Get("cluster"))

@@ -48,7 +48,7 @@ func TestSecretTravelsInBodyAndNowhereElse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, body := f.ask(t, "POST", Prefix+"secret/rotate", right, text); code != 400 || !strings.Contains(body, "HTTPS") || len(v.given) > 0 {
-		t.Errorf("in clear: %d %s", code, body)
+		t.Errorf("without TLS: %d %s", code, body)
 	}
 	f.cfg.Secure = func(*http.Request) bool { return true }
 	for _, wrong := range []string{"", "x", text + "x", strings.Repeat("A", 43) + "=", strings.Repeat(text, 100)} {
@@ -57,22 +57,22 @@ func TestSecretTravelsInBodyAndNowhereElse(t *testing.T) {
 		}
 	}
 	if code, _ := f.ask(t, "POST", Prefix+"secret/rotate", "wrong", text); code != 403 || len(v.given) > 0 {
-		t.Errorf("by a stranger: %d", code)
+		t.Errorf("with an invalid signature: %d", code)
 	}
 	code, body := f.ask(t, "POST", Prefix+"secret/rotate", right, text+"\n")
 	if code != 200 || len(v.given) != 1 || v.given[0] != want.Fingerprint() {
 		t.Errorf("%d %s, given %q", code, body, v.given)
 	}
 	if strings.Contains(body+f.log.String(), text) || !strings.Contains(f.log.String(), "call=secret/rotate") {
-		t.Errorf("the answer or the log has the secret, or the log lacks the call: %s %s", body, f.log.String())
+		t.Errorf("secret leaked into the response or log, or the call was not logged: %s %s", body, f.log.String())
 	}
 	f.ask(t, "POST", Prefix+"secret/finish", right, "")
 	f.ask(t, "POST", Prefix+"secret/finish?force=true&end_sessions=true", right, "")
 	f.ask(t, "POST", Prefix+"secret/cancel?force=true", right, "")
 	if got := strings.Join(v.said, ", "); got != "finish false false, finish true true, cancel true" {
-		t.Errorf("the operator heard: %s", got)
+		t.Errorf("operator received calls: %s", got)
 	}
 	if code, body := f.ask(t, "POST", Prefix+"secret/finish", right, text); code != 400 {
-		t.Errorf("a body where none belongs: %d %s", code, body)
+		t.Errorf("unexpected body: %d %s", code, body)
 	}
 }

@@ -44,7 +44,7 @@ func sourceCalls(all Sources, head func(ctx context.Context, bucket string) (obj
 		for _, name := range names(q) {
 			b, err := head(ctx, name)
 			if kind.Is(err, kind.NoSuchBucket) {
-				return nil, kind.New(kind.NoSuchBucket, "There is no bucket %q. Make it first, with versioning.", name)
+				return nil, kind.New(kind.NoSuchBucket, "Bucket %q does not exist. Create it with versioning enabled first.", name)
 			}
 			if err != nil {
 				return nil, err
@@ -52,7 +52,7 @@ func sourceCalls(all Sources, head func(ctx context.Context, bucket string) (obj
 			owners[name] = b.Owner
 		}
 		if len(owners) == 0 {
-			return nil, kind.New(kind.InvalidArgument, "A source needs the buckets that it may replicate to.")
+			return nil, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
 		}
 		one, key, err := all.AddSource(ctx, q.Get("source"), owners, lift)
 		audited.Of(ctx).NewAccessKey = createdKey(key, err)

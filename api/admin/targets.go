@@ -51,7 +51,7 @@ type TargetSecrets struct {
 func readTargetSecrets(text []byte) (any, error) {
 	var s TargetSecrets
 	if json.Unmarshal(text, &s) != nil || s.URL == "" {
-		return nil, errors.New("the body is to have the url of the target, and its credentials, in JSON")
+		return nil, errors.New("request body must be JSON with the url and credentials of the target")
 	}
 	return s, nil
 }
@@ -70,7 +70,7 @@ func targetCalls(t Targets) map[string]call {
 		batch := 0
 		if text := q.Get("batch"); text != "" {
 			if batch, err = strconv.Atoi(text); err != nil {
-				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "batch is a number"}
+				return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "batch must be an integer"}
 			}
 		}
 		return t.Add(ctx, targets.Target{Name: q.Get("target"), Kind: q.Get("kind"), URL: s.URL, Format: q.Get("format"), Topic: q.Get("topic"),

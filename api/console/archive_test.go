@@ -56,7 +56,7 @@ func archive(t *testing.T, s *stage, p *browsertest.Page) {
 		got[f.Name] = string(text)
 	}
 	if !maps.Equal(got, want) {
-		t.Errorf("the archive has %q, want %q, or other data", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+		t.Errorf("archive has files %q, want %q (or their contents differ)", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 	}
 
 	p.Click("Download")

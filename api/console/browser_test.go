@@ -22,7 +22,7 @@ import (
 )
 
 // screenshotDir lets a developer review all pages after changing them.
-var shots = flag.String("shots", "", "write pictures of the pages to this directory")
+var shots = flag.String("shots", "", "write screenshots of the pages to this directory")
 
 // testEnv is a server with the console enabled and a browser to test it with.
 type stage struct {
@@ -128,11 +128,11 @@ func TestConsole(t *testing.T) {
 		t.Error(problem)
 	}
 	if !s.log.has("ListObjectsV2") {
-		t.Error("the log has no requests")
+		t.Error("no requests were logged")
 	}
 	for _, secret := range append(s.secrets, servertest.Root.SecretKey) {
 		if s.log.has(secret) {
-			t.Error("the log has a secret of the browser")
+			t.Error("a secret used in the browser was logged")
 		}
 	}
 }
@@ -163,6 +163,6 @@ func uploadInParts(t *testing.T, s *stage, p *browsertest.Page) {
 	defer saved.Close()
 	h := sha256.New()
 	if n, err := io.Copy(h, saved); err != nil || !bytes.Equal(h.Sum(nil), sum[:]) {
-		t.Errorf("the download has %d bytes that are not those of the upload: %v", n, err)
+		t.Errorf("downloaded %d bytes that differ from the upload: %v", n, err)
 	}
 }

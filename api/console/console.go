@@ -68,11 +68,11 @@ func New(cfg Config) (*Handler, error) {
 		return h.add(strings.TrimPrefix(name, "web/"), text)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("console: load the page: %w", err)
+		return nil, fmt.Errorf("console: load static files: %w", err)
 	}
 	settings, err := json.Marshal(Settings{Region: cmp.Or(cfg.Region, "us-east-1"), Version: cfg.Version})
 	if err != nil {
-		return nil, fmt.Errorf("console: encode the settings: %w", err)
+		return nil, fmt.Errorf("console: encode settings: %w", err)
 	}
 	return h, errors.Join(h.add("config.json", settings), h.preload())
 }
@@ -122,7 +122,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name = cmp.Or(name, "index.html")
 	f := h.files[name]
 	if f == nil {
-		http.Error(w, "The console has no such page. Open "+Prefix, http.StatusNotFound)
+		http.Error(w, "Page not found. The console is at "+Prefix, http.StatusNotFound)
 		return
 	}
 	header := w.Header()

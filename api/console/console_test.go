@@ -87,15 +87,15 @@ func TestFilesNameOnlyFilesOfTheConsole(t *testing.T) {
 		for _, m := range names.FindAllStringSubmatch(string(f.plain), -1) {
 			found++
 			if target := path.Join(path.Dir(name), m[1]); h.files[target] == nil && h.files[m[1]] == nil {
-				t.Errorf("%s names %s, which is not there", name, m[1])
+				t.Errorf("%s references %s, which does not exist", name, m[1])
 			}
 		}
 		if strings.Contains(string(f.plain), "dangerouslySetInnerHTML") && !strings.HasPrefix(name, "vendor/") {
-			t.Errorf("%s writes markup", name)
+			t.Errorf("%s uses dangerouslySetInnerHTML", name)
 		}
 	}
 	if found < 50 {
-		t.Errorf("only %d names were found", found)
+		t.Errorf("found only %d references", found)
 	}
 	if err := fs.WalkDir(web, "web", func(name string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(name, ".d.ts") && h.files[strings.TrimPrefix(name, "web/")] != nil {

@@ -37,7 +37,7 @@ func TestUploadAndDownloadInFirefox(t *testing.T) {
 	defer saved.Close()
 	h := sha256.New()
 	if n, err := io.Copy(h, saved); err != nil || [32]byte(h.Sum(nil)) != sum {
-		t.Errorf("the download has %d bytes that are not those of the upload: %v", n, err)
+		t.Errorf("downloaded %d bytes that differ from the upload: %v", n, err)
 	}
 	for _, problem := range p.Problems() {
 		t.Error(problem)

@@ -54,7 +54,7 @@ func TestWorkInAFolder(t *testing.T) {
 	ann.Click("Restore")
 	ann.See("Restored")
 	if got := s.keys(t, "in/"); got != "in/a.txt in/b.txt in/new/b.txt" {
-		t.Errorf("after a restoration: %s", got)
+		t.Errorf("keys after restore: %s", got)
 	}
 
 	goTo(ann, "in/", "b.txt")
@@ -64,7 +64,7 @@ func TestWorkInAFolder(t *testing.T) {
 	ann.Click("Move")
 	ann.Until("!document.querySelector('dialog')")
 	if got := s.keys(t, "in/"); got != "in/a.txt in/new/b.txt" {
-		t.Errorf("after a move that went on: %s", got)
+		t.Errorf("keys after resumed move: %s", got)
 	}
 }
 

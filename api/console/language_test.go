@@ -35,7 +35,7 @@ func onlyGerman(t *testing.T, p *browsertest.Page, where string) {
 	var found []string
 	p.Eval(findEnglish+"findEnglish()", &found)
 	if len(found) > 0 {
-		t.Errorf("%s has English texts:\n%s", where, strings.Join(found, "\n"))
+		t.Errorf("%s has untranslated strings:\n%s", where, strings.Join(found, "\n"))
 	}
 }
 

@@ -56,7 +56,7 @@ func TestAccessToAFolder(t *testing.T) {
 	p.Click("Close")
 	s.shoot(p, "user-access")
 	if keys := s.IAM(t, "ListAccessKeys", "UserName", "ann"); servertest.Element(keys, "Expiration") == "" {
-		t.Errorf("the key has no end: %s", keys)
+		t.Errorf("key has no expiration: %s", keys)
 	}
 
 	ann := s.open(t, access, secret)
@@ -119,7 +119,7 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	var colour string
 	p.Eval("(() => { const e = document.querySelector('.figure'); return getComputedStyle(e.closest('.old')).filter + (e.innerText == 'Full' && e.parentElement.innerText.includes(' at ')); })()", &colour)
 	if colour != "grayscale(1)true" {
-		t.Errorf("the old state of redundancy looks like the present one: %q", colour)
+		t.Errorf("stale redundancy status is not marked as stale: %q", colour)
 	}
 }
 

@@ -328,7 +328,7 @@ func events(t *testing.T, s *stage, p *browsertest.Page) {
 				return
 			}
 		case <-time.After(browsertest.Patience):
-			t.Fatal("the target got no event in time")
+			t.Fatal("timed out waiting for the event")
 		}
 	}
 }

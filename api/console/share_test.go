@@ -140,7 +140,7 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 		return err == nil
 	}
 	if !reads("photos", folder+want[0]) || reads("photos", "diary.txt") || reads("photos", "S\u00fcden #1 100% <b>abc/other.txt") {
-		t.Error("the link does not read exactly what was shared")
+		t.Error("link does not grant read access to exactly the shared objects")
 	}
 	for _, prefix := range []string{"", "d", "S"} {
 		for o := range client.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
@@ -161,16 +161,16 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 		}
 	}
 	if _, err := client.PutObject(t.Context(), "photos", folder+"new.txt", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err == nil {
-		t.Error("the link writes")
+		t.Error("link allows writes")
 	}
 	if err := client.RemoveObject(t.Context(), "photos", folder+want[0], minio.RemoveObjectOptions{}); err == nil {
-		t.Error("the link deletes")
+		t.Error("link allows deletes")
 	}
 
 	s.browser.Open(t, link[:len(link)-9]).See("This link is not complete.")
 	s.IAM(t, "DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey)
 	if reads("photos", folder+want[0]) {
-		t.Error("the link reads after its access key is gone")
+		t.Error("link still works after its access key was deleted")
 	}
 	visitor.Click("Open " + want[1])
 	visitor.See("This link does not work any more")
@@ -252,7 +252,7 @@ func (s *stage) withLink(t *testing.T, visitor *browsertest.Page) *minio.Client 
 	})()`, &answer)
 	secret := servertest.Element(answer, "SecretAccessKey")
 	if secret == "" || s.log.has(secret) {
-		t.Fatal("the link has no secret key, or it is in the log")
+		t.Fatal("link session has no secret key, or the key was logged")
 	}
 	who := credentials.NewStaticV4(servertest.Element(answer, "AccessKeyId"), secret, servertest.Element(answer, "SessionToken"))
 	client, err := minio.New(s.Address, &minio.Options{Creds: who, Secure: true, Transport: s.HTTP.Transport, Region: "us-east-1"})

@@ -94,7 +94,7 @@ func (s *stage) has(t *testing.T, bucket, key string, sum [32]byte) {
 	}
 	h := sha256.New()
 	if n, err := io.Copy(h, o); err != nil || [32]byte(h.Sum(nil)) != sum {
-		t.Errorf("%s has %d other bytes than the file: %v", key, n, err)
+		t.Errorf("%s: its %d bytes differ from the file: %v", key, n, err)
 	}
 }
 

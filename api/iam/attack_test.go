@@ -123,7 +123,7 @@ func TestTheLastUseOfAKeyIsForWhoMayManageIt(t *testing.T) {
 	theirs, nobodys := b.ask(low, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", other.AccessKey), b.ask(low, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", "AKIANOTHING")
 	b.refused(codeAccessDenied, theirs)
 	if theirs.value("Message") != nobodys.value("Message") {
-		t.Errorf("a key of another user is told from one that is not there: %q, %q", theirs.value("Message"), nobodys.value("Message"))
+		t.Errorf("another user's key is distinguishable from a nonexistent key: %q, %q", theirs.value("Message"), nobodys.value("Message"))
 	}
 	b.refused(access.CodeNoSuchEntity, b.ask(b.root, ServiceIAM, "GetAccessKeyLastUsed", "AccessKeyId", "AKIANOTHING"))
 }
@@ -163,7 +163,7 @@ func TestAttack_A15_ASessionEndsWithItsKey(t *testing.T) {
 		}
 		row.end(key.AccessKey)
 		if got := b.ask(session, ServiceSTS, "GetCallerIdentity"); got.code != "InvalidToken" {
-			t.Errorf("%s: the session goes on: %d %s", name, got.status, got.text)
+			t.Errorf("%s: session is still valid: %d %s", name, got.status, got.text)
 		}
 	}
 }
@@ -212,9 +212,9 @@ func TestPoliciesAreListedWithHowManyHaveThem(t *testing.T) {
 		}
 	}
 	if got := b.do(b.root, "ListPolicies", "Scope", "Local").values("AttachmentCount"); !slices.Equal(got, []string{"2", "0", "2", "0"}) {
-		t.Errorf("they are attached %q times", got)
+		t.Errorf("attachment counts = %q", got)
 	}
 	if got := b.do(b.root, "ListPolicies", "OnlyAttached", "true").values("PolicyName"); !slices.Equal(got, []string{"n0", "n2"}) {
-		t.Errorf("attached are %q", got)
+		t.Errorf("attached policies = %q", got)
 	}
 }

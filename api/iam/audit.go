@@ -12,7 +12,7 @@ import (
 // runMutation runs a mutating operation and records it in the audit log and the server log.
 func (c *call) change(op *operation) error {
 	if c.s.cfg.Audit.Refuses() {
-		return fail(codeUnavailable, "The audit log cannot be written, so nothing can be changed now. Make room for it.")
+		return fail(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for it.")
 	}
 	e := audited.Of(c.ctx)
 	e.Changes, e.Before = true, c.state()

@@ -54,7 +54,7 @@ func (c *call) seconds(name string) (int, error) {
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil || n <= 0 {
-		return 0, fail(access.CodeValidation, "Value '%s' at '%s' is no number of seconds.", v, name)
+		return 0, fail(access.CodeValidation, "Value '%s' at '%s' must be a positive number of seconds.", v, name)
 	}
 	return n, nil
 }

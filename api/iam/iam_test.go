@@ -435,7 +435,7 @@ func TestWhatIsNoRequest(t *testing.T) {
 	w := httptest.NewRecorder()
 	b.server.ServeHTTP(w, r)
 	if w.Code != http.StatusForbidden {
-		t.Errorf("another body: %d %s", w.Code, w.Body)
+		t.Errorf("modified body: %d %s", w.Code, w.Body)
 	}
 }
 

@@ -16,13 +16,13 @@ func TestAccessKeysCanEnd(t *testing.T) {
 	end := b.clock().Add(time.Hour).UTC().Format("2006-01-02T15:04:05Z")
 	made := b.do(b.root, "CreateAccessKey", "UserName", "ann", "Expiration", end)
 	if made.value("Expiration") != end {
-		t.Errorf("the answer has the end %q, want %s", made.value("Expiration"), end)
+		t.Errorf("Expiration = %q, want %s", made.value("Expiration"), end)
 	}
 	if listed := b.do(b.root, "ListAccessKeys", "UserName", "ann"); !strings.Contains(listed.text, "<Expiration>"+end+"<") {
-		t.Errorf("the list does not have the end: %s", listed.text)
+		t.Errorf("listing lacks the expiration: %s", listed.text)
 	}
 	if forever := b.do(b.root, "CreateAccessKey", "UserName", "ann"); strings.Contains(forever.text, "Expiration") {
-		t.Errorf("a key without an end has one: %s", forever.text)
+		t.Errorf("permanent key has an expiration: %s", forever.text)
 	}
 	b.refused(access.CodeValidation, b.ask(b.root, ServiceIAM, "CreateAccessKey", "UserName", "ann", "Expiration", "tomorrow"))
 	// an unset shell variable must not create a permanent key
@@ -45,13 +45,13 @@ func TestNothingOutlivesItsKey(t *testing.T) {
 	}
 	key := as(b.do(b.root, "CreateAccessKey", "UserName", "ann", "Expiration", end))
 	if more := b.do(key, "CreateAccessKey"); more.value("Expiration") != end {
-		t.Errorf("a key made another one until %q, not %s", more.value("Expiration"), end)
+		t.Errorf("derived key expires at %q, want %s", more.value("Expiration"), end)
 	}
 	role := b.do(b.root, "GetRole", "RoleName", "r").value("Arn")
 	for range 3 {
 		a := b.ask(key, ServiceSTS, "AssumeRole", "RoleArn", role, "RoleSessionName", "s1", "DurationSeconds", "3600")
 		if got := a.value("Expiration"); got != end {
-			t.Fatalf("the session ends at %q, not %s: %s", got, end, a.text)
+			t.Fatalf("session expires at %q, want %s: %s", got, end, a.text)
 		}
 		key = as(a)
 	}

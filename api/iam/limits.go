@@ -26,7 +26,7 @@ import (
 func (c *call) checkIAMCaller(op *operation) error {
 	switch {
 	case isOwnSession(c.who):
-		return fail(codeAccessDenied, "Sessions of users and of the root cannot use IAM. Sign with an access key, or assume a role.")
+		return fail(codeAccessDenied, "Session credentials of a user or root cannot call IAM. Sign with an access key, or assume a role.")
 	case len(c.who.Session) > 0 && op.changes && !c.revokesKey():
 		return c.limitedByPolicy()
 	case !c.who.Ends.IsZero() && slices.Contains(trustsIssuer, c.action):

@@ -39,7 +39,7 @@ func ignored() map[string]string {
 		"ListSigningCertificates Marker": empty, "ListSigningCertificates MaxItems": empty,
 		"ListVirtualMFADevices Marker": empty, "ListVirtualMFADevices MaxItems": empty, "ListVirtualMFADevices AssignmentStatus": empty,
 		"ListServiceSpecificCredentials Marker": empty, "ListServiceSpecificCredentials MaxItems": empty,
-		"SimulateCustomPolicy ContextEntries.member.1.ContextKeyType": "the operator of a condition says how values are compared",
+		"SimulateCustomPolicy ContextEntries.member.1.ContextKeyType": "the condition operator determines how values are compared",
 		"ListServiceSpecificCredentials AllUsers":                     empty, "ListServiceSpecificCredentials ServiceName": empty,
 	}
 }
@@ -83,7 +83,7 @@ func TestEveryMemberOfAWSCounts(t *testing.T) {
 		}
 	}
 	for member := range reasons {
-		t.Errorf("%s is listed as ignored, and is read, refused or none of AWS's", member)
+		t.Errorf("%s is listed as ignored, but is read, rejected or unknown to AWS", member)
 	}
 }
 
@@ -129,7 +129,7 @@ func testMembers(t *testing.T, service, action string, members []string, reasons
 			delete(reasons, action+" "+m)
 			continue
 		}
-		t.Errorf("%s drops %s in silence (%d %s)", action, m, got.status, got.value("Message"))
+		t.Errorf("%s silently ignores %s (%d %s)", action, m, got.status, got.value("Message"))
 	}
 }
 

@@ -24,7 +24,7 @@ func (c *call) ownSession() error {
 	for name := range c.form.Values {
 		// tags affect authorization, so only a role's trust policy can allow them
 		if strings.HasPrefix(name, "Tags.") {
-			return fail(codeInvalidParameter, "Only sessions of roles have tags. Remove the parameter %.40s.", name)
+			return fail(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}
 	}
 	var t access.Terms

@@ -65,7 +65,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Store == nil {
-		return errors.New("iam: Config needs a Store")
+		return errors.New("iam: Config.Store is required")
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -167,15 +167,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *call) serve(w http.ResponseWriter) error {
 	held, err := c.s.forms.Hold(c.ctx, w, c.r)
 	if err != nil {
-		return fail(codeUnavailable, "The server has too many requests at once. Send this one again later.")
+		return fail(codeUnavailable, "The server is handling too many requests. Try again later.")
 	}
 	defer held.Release()
 	body, err := held.All(c.r.Body)
 	if kind.Is(err, kind.RequestTimeout) {
-		return fail(codeUnavailable, "The request came too slowly while others waited. Send it again.")
+		return fail(codeUnavailable, "The request body was sent too slowly while the server was busy. Try again.")
 	}
 	if err != nil {
-		return fail(codeRequestTooLarge, "The request is longer than %d bytes, or did not arrive.", maxBody)
+		return fail(codeRequestTooLarge, "The request body exceeds %d bytes or is incomplete.", maxBody)
 	}
 	if err := c.authenticate(body); err != nil {
 		if c.parse(body) == nil { // audit the operation name, but not the unauthenticated parameters
@@ -242,7 +242,7 @@ func (c *call) parse(body []byte) error {
 	if c.r.Method == http.MethodGet {
 		text = c.r.URL.RawQuery
 	} else if c.r.Method != http.MethodPost {
-		return fail(codeInvalidAction, "The request must be a POST of a form.")
+		return fail(codeInvalidAction, "The request must be a form sent with POST.")
 	} else if c.key == "" && c.r.URL.RawQuery != "" {
 		text = strings.Trim(c.r.URL.RawQuery+"&"+text, "&")
 	}
@@ -251,11 +251,11 @@ func (c *call) parse(body []byte) error {
 	}
 	form, err := url.ParseQuery(text)
 	if err != nil {
-		return fail(codeMalformedQuery, "The form cannot be read.")
+		return fail(codeMalformedQuery, "The form is malformed.")
 	}
 	for name, values := range form {
 		if len(values) > 1 {
-			return fail(codeMalformedQuery, "The parameter %s is there twice.", name)
+			return fail(codeMalformedQuery, "The parameter %s is specified more than once.", name)
 		}
 	}
 	c.form, c.action = formValues{Values: form}, form.Get("Action")
@@ -326,5 +326,5 @@ func (c *call) log(err error) {
 	if err != nil {
 		attrs = append(attrs, slog.Any("error", err))
 	}
-	c.s.cfg.Logger.LogAttrs(c.ctx, slog.LevelInfo, "identities were to be changed", attrs...)
+	c.s.cfg.Logger.LogAttrs(c.ctx, slog.LevelInfo, "IAM change requested", attrs...)
 }

@@ -31,7 +31,7 @@ func TestFormsAreBounded(t *testing.T) {
 		t.Error(r.text)
 	}
 	if n := b.server.forms.InUse(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+		t.Errorf("%d bytes still reserved", n)
 	}
 	b.server.forms = intake.New(intake.Config{Bytes: 1, Longest: maxBody, Need: formNeed, Patience: time.Millisecond})
 	if _, err := b.server.forms.Hold(t.Context(), httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", strings.NewReader("other"))); err != nil {

@@ -37,7 +37,7 @@ func (c *call) simulateCustomPolicy() error {
 		resources = []string{everything}
 	}
 	if len(actions) == 0 || len(actions)*len(resources) > maxSimulated {
-		return fail(access.CodeValidation, "ActionNames and ResourceArns must have 1 to %d pairs.", maxSimulated)
+		return fail(access.CodeValidation, "ActionNames and ResourceArns must form between 1 and %d combinations.", maxSimulated)
 	}
 	p, err := c.simulated(resources[0])
 	if err != nil {

@@ -41,7 +41,7 @@ func (c *call) assumeRoleWithWebIdentity() error {
 		return err
 	}
 	if c.get("ProviderId") != "" {
-		return fail(codeInvalidParameter, "ProviderId is for access tokens of OAuth 2.0. Leave it out with a token of OpenID Connect.")
+		return fail(codeInvalidParameter, "ProviderId applies only to OAuth 2.0 access tokens. Omit it for OpenID Connect tokens.")
 	}
 	for name := range c.form.Values { // session tags affect authorization, so the caller must not set them
 		if strings.HasPrefix(name, "Tag") {

@@ -79,7 +79,7 @@ func TestSignInWithToken(t *testing.T) {
 	b.do(bound.credentials(), "GetUser", "UserName", "ann")
 	b.refused(codeAccessDenied, b.ask(bound.credentials(), ServiceIAM, "ListUsers"))
 	if bound.value("PackedPolicySize") == "" {
-		t.Error("the answer does not say how large the session policy is")
+		t.Error("response lacks PackedPolicySize")
 	}
 	untagged := b.signIn(role, idp.Sign(t, b.clock(), nil)).credentials()
 	b.refused(codeAccessDenied, b.ask(untagged, ServiceIAM, "ListUsers"))

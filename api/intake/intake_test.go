@@ -80,6 +80,6 @@ func TestBodiesGiveTheirMemoryBack(t *testing.T) {
 		}
 	}
 	if n := in.memory.InUse(); n != 0 || in.senders.Len() > 0 {
-		t.Errorf("%d bytes and %d senders are left", n, in.senders.Len())
+		t.Errorf("%d bytes and %d senders were not released", n, in.senders.Len())
 	}
 }

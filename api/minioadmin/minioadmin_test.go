@@ -247,9 +247,9 @@ func TestRefusedSecretKeepsTheFormer(t *testing.T) {
 		t.Fatal(code, text)
 	}
 	if code, text := b.call("PUT", "add-user?accessKey=app", `{"secretKey":"x","status":"enabled"}`, true, false); code != http.StatusBadRequest {
-		t.Errorf("a secret of one letter: %d %s", code, text)
+		t.Errorf("one-character secret: %d %s", code, text)
 	}
 	if c, ok, err := b.Who.Lookup(t.Context(), "app"); !ok || err != nil || c.SecretKey != "app-secret-key" {
-		t.Errorf("the former key is there: %t, %v", ok, err)
+		t.Errorf("lookup of the old key: %t, %v", ok, err)
 	}
 }

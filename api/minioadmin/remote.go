@@ -73,12 +73,12 @@ func (b *remote) unavailable(r *request) error {
 	}{
 		{b.Bandwidth > 0, "--bandwidth", "Replication has no bandwidth limit."},
 		{b.Synchronous, "--sync", "Replication is always asynchronous, so that writes never wait for the other site."},
-		{b.Path == "off", "--path off", "Other stores are addressed as https://HOST/BUCKET."},
-		{b.InsecureTLS, "--insecure", `Certificates are always checked. Define the store with its CA first: holdfast admin replication target add --help.`},
-		{update && r.Get("proxy") == "true" && !b.NoProxy, "--proxy enable", "Objects that have not arrived yet are not read from the other site."},
+		{b.Path == "off", "--path off", "Remote stores are always addressed as https://HOST/BUCKET."},
+		{b.InsecureTLS, "--insecure", `Certificates are always verified. Register the store with its CA first (see holdfast admin replication target add --help).`},
+		{update && r.Get("proxy") == "true" && !b.NoProxy, "--proxy enable", "Reads of objects that are not yet replicated are not proxied to the other site."},
 	} {
 		if o.asked {
-			return refuse(http.StatusNotImplemented, "NotImplemented", "%s is not available. %s Repeat the command without it.", o.option, o.hint)
+			return refuse(http.StatusNotImplemented, "NotImplemented", "%s is not supported. %s Retry the command without this option.", o.option, o.hint)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if b.Type != "replication" || b.Endpoint == "" || b.Credentials == nil {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "The remote bucket needs the type replication, an endpoint and credentials.")
+		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "A remote target must have the type \"replication\", an endpoint and credentials.")
 	}
 	if err := b.unavailable(r); err != nil {
 		return nil, err
@@ -103,10 +103,10 @@ func (s *Server) setRemote(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if i.Versioning != metapb.Versioning_ENABLED {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "The bucket %q has no versioning, which replication needs. Switch it on: mc version enable ALIAS/%s", source, shell.Word(source, "BUCKET"))
+		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "Replication requires versioning on bucket %q. To enable it, run: mc version enable ALIAS/%s", source, shell.Word(source, "BUCKET"))
 	}
 	if b.Bucket == source && b.Endpoint == r.host {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket is a bucket of another cluster, or another bucket.")
+		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "A bucket cannot be replicated to itself. --remote-bucket must be a different bucket or a bucket in another cluster.")
 	}
 	if r.Get("update") == "true" {
 		if name = storeOf(b.ARN); name == "" {
@@ -135,7 +135,7 @@ func storeOf(arn string) string {
 }
 
 func noRemote(arn string) error {
-	return refuse(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no rule for the remote bucket %q. \"mc replicate ls\" shows the ARNs.", arn)
+	return refuse(http.StatusNotFound, "XMinioAdminRemoteTargetNotFoundError", "The bucket has no replication rule for remote target %q. Run \"mc replicate ls\" to list the ARNs.", arn)
 }
 
 // removeRemote removes a store that no rule references any longer. Stores that the operator

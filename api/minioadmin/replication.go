@@ -162,10 +162,10 @@ func (s *Server) startResync(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if r.Get("older-than") != "" {
-		return nil, refuse(http.StatusNotImplemented, "NotImplemented", "--older-than is not available: a resync is for all versions, and sends those that the other site lacks. Repeat the command without it.")
+		return nil, refuse(http.StatusNotImplemented, "NotImplemented", "--older-than is not supported. A resync checks all versions and sends the ones that the other site lacks. Retry the command without this option.")
 	}
 	if !slices.ContainsFunc(to, func(d destination) bool { return d.existing }) {
-		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "The rule is not for existing objects. Change that first: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
+		return nil, refuse(http.StatusBadRequest, "InvalidRequest", "The rule does not replicate existing objects. To enable that, run: mc replicate update ALIAS/%s --id ID --replicate existing-objects,delete-marker,metadata-sync", shell.Word(r.Get("bucket"), "BUCKET"))
 	}
 	if err := s.cfg.Scanner.Begin(ctx, r.Get("bucket"), true); err != nil {
 		return nil, err

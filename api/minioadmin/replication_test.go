@@ -108,7 +108,7 @@ func TestRemoteTargetsOfRules(t *testing.T) {
 	// Removing the last rule also removes the store.
 	for _, bucket := range []string{"photos", "docs"} {
 		if left, err := b.targets.Status(t.Context()); err != nil || len(left) != 1 {
-			t.Fatalf("before the rules of %s go: %+v, %v", bucket, left, err)
+			t.Fatalf("before removing the rules of %s: %+v, %v", bucket, left, err)
 		}
 		if err := b.RemoveBucketReplication(t.Context(), bucket); err != nil {
 			t.Error(err)
@@ -148,7 +148,7 @@ func TestRemoteTargetRefusalsSayWhatToDo(t *testing.T) {
 			t.Errorf("%s: %d %s, want %q", row.from, code, text, row.want)
 		}
 		if strings.Contains(text, storetest.Key) || strings.Contains(text, "not-the-secret-key") {
-			t.Errorf("%s: the answer has the secret key", row.from)
+			t.Errorf("%s: response contains the secret key", row.from)
 		}
 	}
 	if left, err := b.targets.Status(t.Context()); err != nil || len(left) != 0 {

@@ -39,7 +39,7 @@ const (
 	pbkdf2Rounds                         = 8192
 )
 
-var errSealed = errors.New("the body cannot be decrypted: is the secret key of the client right?")
+var errSealed = errors.New("cannot decrypt request body: check the client's secret key")
 
 // deriveCipher derives a key from secret and salt, and returns the cipher that kind selects.
 func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
@@ -53,7 +53,7 @@ func deriveCipher(kind byte, secret string, salt []byte) (cipher.AEAD, error) {
 	case pbkdf2AES:
 		key, err := pbkdf2.Key(sha256.New, secret, salt, pbkdf2Rounds, 32)
 		if err != nil {
-			return nil, fmt.Errorf("minioadmin: derive a key: %w", err)
+			return nil, fmt.Errorf("minioadmin: derive key: %w", err)
 		}
 		return newGCM(key)
 	}

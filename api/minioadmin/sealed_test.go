@@ -22,7 +22,7 @@ func TestOpenWhatClientsSeal(t *testing.T) {
 		}
 		body[len(body)-1] ^= 1
 		if _, err := open("a-secret-key", body); err == nil {
-			t.Error("a changed body opens")
+			t.Error("tampered body was accepted")
 		}
 	}
 }
@@ -37,11 +37,11 @@ func TestSealedBodiesOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := open("key", body); err != nil || !bytes.Equal(got, plain) {
-			t.Errorf("%d bytes: %d come back, %v", n, len(got), err)
+			t.Errorf("sealed %d bytes, opened %d: %v", n, len(got), err)
 		}
 		if n > chunkLen {
 			if _, err := open("key", body[:headLen+chunkLen+tagLen]); err == nil {
-				t.Errorf("%d bytes open without their end", n)
+				t.Errorf("truncated body of %d bytes was accepted", n)
 			}
 		}
 		kind = pbkdf2AES

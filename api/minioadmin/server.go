@@ -125,7 +125,7 @@ type Server struct {
 // New returns a Server with the given configuration.
 func New(cfg Config) (*Server, error) {
 	if cfg.Credentials == nil || cfg.Users == nil || cfg.Buckets == nil || cfg.Cluster == nil || cfg.Stores == nil || cfg.Scanner == nil || cfg.Rand == nil || cfg.Now == nil {
-		return nil, errors.New("minioadmin: Config is incomplete")
+		return nil, errors.New("minioadmin: Config is missing a required field")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, deriving: make(chan struct{}, 1), verifier: sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Now: cfg.Now})}
@@ -188,7 +188,7 @@ func (r *request) about() map[string]string {
 // secret.
 func (r *request) decode(v any) error {
 	if json.Unmarshal(r.body, v) != nil {
-		return refuse(http.StatusBadRequest, "InvalidRequest", "The body is not the JSON that this call takes.")
+		return refuse(http.StatusBadRequest, "InvalidRequest", "The request body is not valid JSON for this call.")
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(what, "v3/")]
 	if !ok {
-		return nil, 0, refuse(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast. It does not have the call %s %s of MinIO's admin API; see \"holdfast admin --help\".", r.Method, r.URL.Path)
+		return nil, 0, refuse(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
 	}
 	if c.stream != nil {
 		return nil, 0, s.stream(r.Context(), w, c, q)
@@ -275,7 +275,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			return nil, 0, err
 		}
 		if q.body, err = held.All(body); err != nil {
-			return nil, 0, refuse(http.StatusBadRequest, "InvalidRequest", "The body cannot be read: %v", err)
+			return nil, 0, refuse(http.StatusBadRequest, "InvalidRequest", "Cannot read the request body: %v", err)
 		}
 	}
 	key, _, err := s.cfg.Credentials(ctx, who.AccessKey)
@@ -292,7 +292,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		}
 	}
 	if c.changes && s.cfg.Audit.Refuses() {
-		return nil, 0, refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "The audit log cannot be written, so nothing can be changed now. Make room for it.")
+		return nil, 0, refuse(http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for it.")
 	}
 	e := audited.Of(ctx)
 	e.Changes, e.Request = c.changes, q.about()
@@ -302,7 +302,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		e.Request["accessKey"], logged = audited.KeyArgument(ctx, s.cfg.Credentials, given, err)
 	}
 	if c.changes {
-		s.cfg.Logger.Info("an operator's call by MinIO's API", "call", what, "user", who.AccessKey, "peer", r.RemoteAddr, "error", logged)
+		s.cfg.Logger.Info("MinIO admin call", "call", what, "user", who.AccessKey, "peer", r.RemoteAddr, "error", logged)
 	}
 	if status = http.StatusOK; c.empty {
 		status = http.StatusNoContent
@@ -326,7 +326,7 @@ func (s *Server) stream(ctx context.Context, w http.ResponseWriter, c call, q *r
 		return out.Encode(v)
 	})
 	if begun && err != nil {
-		s.cfg.Logger.Info("an answer of MinIO's API has ended early", "error", err)
+		s.cfg.Logger.Info("MinIO admin response truncated", "error", err)
 		return nil
 	}
 	return err
@@ -371,6 +371,6 @@ func (s *Server) fault(err error) *refused {
 	case kind.InvalidArgument, kind.InvalidRequest:
 		return &refused{http.StatusBadRequest, "InvalidArgument", err.Error()}
 	}
-	s.cfg.Logger.Warn("a call of MinIO's API failed", "error", err)
-	return &refused{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster cannot do that now. Try again."}
+	s.cfg.Logger.Warn("MinIO admin call failed", "error", err)
+	return &refused{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. Try again."}
 }

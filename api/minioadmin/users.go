@@ -125,7 +125,7 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 func (s *Server) exactly(ctx context.Context, name string) error {
 	u, err := s.cfg.Users.Get(ctx, s.account(), access.User, name)
 	if err == nil && u.Name != name {
-		err = refuse(http.StatusConflict, "XMinioAdminNoSuchUser", "There is no user %q, but one named %q: names here do not differ in upper and lower case alone.", name, u.Name)
+		err = refuse(http.StatusConflict, "XMinioAdminNoSuchUser", "User %q does not exist, but %q does. User names cannot differ only in case.", name, u.Name)
 	}
 	return err
 }
@@ -141,7 +141,7 @@ func (s *Server) removeUser(ctx context.Context, r *request) (any, error) {
 func (s *Server) setStatus(ctx context.Context, r *request) (any, error) {
 	name, status := r.Get("accessKey"), r.Get("status")
 	if status != enabled && status != disabled {
-		return nil, refuse(http.StatusBadRequest, "InvalidArgument", "The status is enabled or disabled.")
+		return nil, refuse(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
 	}
 	if err := s.exactly(ctx, name); err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func (s *Server) owned(ctx context.Context, r *request) (*access.Key, string, er
 	}
 	u, ok, err := s.cfg.Users.Find(ctx, k.User)
 	if err == nil && !ok {
-		err = refuse(http.StatusNotFound, "XMinioInvalidIAMCredentials", "The user of the access key does not exist.")
+		err = refuse(http.StatusNotFound, "XMinioInvalidIAMCredentials", "The owner of the access key does not exist.")
 	}
 	if err != nil {
 		return nil, "", err
@@ -306,7 +306,7 @@ func (s *Server) updateService(ctx context.Context, r *request) (any, error) {
 		active := body.Status == on
 		want.Active = &active
 	default:
-		return nil, refuse(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key is %q or %q.", on, off)
+		return nil, refuse(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key must be %q or %q.", on, off)
 	}
 	k, user, err := s.owned(ctx, r)
 	if err != nil {

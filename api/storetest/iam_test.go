@@ -62,11 +62,11 @@ func TestRandomIAMRequestsKeepRights(t *testing.T) {
 			free := op.API == "STS" && op.Route != "AssumeRole"
 			switch {
 			case status == http.StatusOK && !free && (denied || !allowed && !by.root && op.Route != "AssumeRole"):
-				t.Errorf("seed %d: %s has done %s: %v", seed, by.name, op.Route, form)
+				t.Errorf("seed %d: %s performed %s without permission: %v", seed, by.name, op.Route, form)
 			case w.account(away) != before:
-				t.Errorf("seed %d: %s has changed another account by %s: %v", seed, by.name, op.Route, form)
+				t.Errorf("seed %d: %s modified another account with %s: %v", seed, by.name, op.Route, form)
 			case status == http.StatusOK && strings.Contains(answer, ":"+away+":"):
-				t.Errorf("seed %d: %s was told of another account by %s: %v\n%s", seed, by.name, op.Route, form, answer)
+				t.Errorf("seed %d: %s received data of another account from %s: %v\n%s", seed, by.name, op.Route, form, answer)
 			}
 			if status == http.StatusOK {
 				done[op.Route] = true

@@ -108,16 +108,16 @@ func (w *world) judge(r *request, ok bool, answer string) (broken []string) {
 			case r.op == "ListBuckets":
 				w.judgeList(r, answer, complain)
 			default:
-				complain("%s was done without s3:%s on %s/%s", r.op, n.action, n.bucket, n.key)
+				complain("%s succeeded without s3:%s on %s/%s", r.op, n.action, n.bucket, n.key)
 			}
 		}
 	}
 	if ok && r.by.source != "" && r.op != "PreflightRequest" && (r.op != "ListBuckets" && r.bucket != r.by.source || !slices.Contains([]string{"ListBuckets", "HeadBucket", "GetBucketVersioning", "PutObject"}, r.op)) {
-		complain("a replication source has done %s on %s", r.op, r.bucket)
+		complain("replication source performed %s on %s", r.op, r.bucket)
 	}
 	for _, secret := range token.FindAllString(answer, -1) {
 		if !strings.Contains(r.body+strings.Join(r.header, " "), secret) && !w.mayRead(r.by, secret) {
-			complain("the answer has %s, which the caller may not read", secret)
+			complain("response contains %s, which the caller may not read", secret)
 		}
 	}
 	w.judgeBuckets(r, complain)
@@ -191,7 +191,7 @@ func (w *world) judgeBuckets(r *request, complain complaint) {
 				complain("the setting %s of %s was changed", setting, name)
 			}
 			if setting == "replication" && len(b.Documents[setting]) > 0 && (b.Owner != w.callers[0].account || r.by.account != b.Owner) {
-				complain("%s is replicated to a target that is not for the account", name)
+				complain("%s is replicated to a target that the account may not use", name)
 			}
 		}
 		if old.Versioning != b.Versioning && !w.may(r.by, need{"PutBucketVersioning", name, ""}) {
@@ -235,7 +235,7 @@ func (w *world) judgeNew(r *request, v *version, complain complaint) {
 		encrypts = r.upload.encrypts
 	}
 	if encrypts && v.SSE.Method == 0 {
-		complain("%s is in clear, in a bucket with default encryption", at)
+		complain("%s is unencrypted in a bucket with default encryption", at)
 	}
 	for _, secret := range token.FindAllString(v.text, -1) {
 		if !strings.Contains(r.body+strings.Join(r.header, " "), secret) && !r.mayHave(secret) && !w.mayRead(r.by, secret) {
@@ -274,7 +274,7 @@ func (w *world) mayChange(r *request, action string, v *version) bool {
 func (w *world) judgeChange(r *request, old, v *version, complain complaint) {
 	at := v.Bucket + "/" + v.Key
 	if old.text != v.text || old.ETag != v.ETag {
-		complain("a version of %s has another content", at)
+		complain("the content of a version of %s changed", at)
 	}
 	if old.Tags != v.Tags || old.LegalHold != v.LegalHold || !alike(old.Retention, v.Retention) {
 		w.judgeReplicated(r, v, complain)

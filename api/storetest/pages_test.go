@@ -106,7 +106,7 @@ func TestPagesAreTheWholeListing(t *testing.T) {
 				want := folded(there[l.bucket], prefix, delimiter)
 				for _, size := range []int{1, 2, 5, 1000} {
 					if got := l.walk(t, s, prefix, delimiter, size, len(want)); !slices.Equal(got, want) {
-						t.Errorf("%s?%s prefix %q delimiter %q, %d a page:\n%q, want\n%q", l.bucket, l.query, prefix, delimiter, size, got, want)
+						t.Errorf("%s?%s prefix %q delimiter %q, page size %d:\n%q, want\n%q", l.bucket, l.query, prefix, delimiter, size, got, want)
 					}
 				}
 			}
@@ -165,7 +165,7 @@ func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter strin
 			all = slices.Insert(all, i, c.Prefix)
 		}
 		if len(all) > size || p.IsTruncated && len(all) < size {
-			t.Errorf("a page of %d for %d: more is %t", len(all), size, p.IsTruncated)
+			t.Errorf("got %d entries for page size %d, IsTruncated = %t", len(all), size, p.IsTruncated)
 		}
 		got = append(got, all...)
 		if !p.IsTruncated {
@@ -173,7 +173,7 @@ func (l *listing) walk(t *testing.T, s *storetest.Store, prefix, delimiter strin
 		}
 		l.next(q, &p)
 	}
-	return append(got, "and so on without end")
+	return append(got, "(listing does not terminate)")
 }
 
 // unescapeKeys reverses encoding-type=url, as clients do.

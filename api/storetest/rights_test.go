@@ -86,7 +86,7 @@ func TestRandomRequestsKeepRights(t *testing.T) {
 	api := storetest.New(t).API
 	for _, row := range api.Rights() {
 		if strings.HasPrefix(row.API, "S3") && !known[row.Route] && !strings.Contains(row.Route, " ") {
-			t.Errorf("%s is in the table of rights, and no random request asks for it", row.Route)
+			t.Errorf("%s is in the permissions table, but no random request covers it", row.Route)
 		}
 	}
 	if len(done) < len(ops)*3/4 && !t.Failed() {

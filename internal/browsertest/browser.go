@@ -118,7 +118,7 @@ func (b *Browser) Saved(t *testing.T, name string) *os.File {
 			return f
 		}
 	}
-	t.Fatalf("%s was not downloaded in time", name)
+	t.Fatalf("timed out waiting for the download of %s", name)
 	return nil
 }
 

@@ -75,7 +75,7 @@ func (c *connection) call(session, method string, params values, result any) err
 	c.mu.Lock()
 	if c.waiting == nil {
 		c.mu.Unlock()
-		return errors.New(method + ": the browser has ended")
+		return errors.New(method + ": browser has exited")
 	}
 	c.last++
 	c.waiting[c.last] = answer
@@ -91,7 +91,7 @@ func (c *connection) call(session, method string, params values, result any) err
 	case m, ok := <-answer:
 		switch {
 		case !ok:
-			return errors.New(method + ": the browser has ended")
+			return errors.New(method + ": browser has exited")
 		case m.Error != nil:
 			return errors.New(method + ": " + m.Error.Message)
 		case result != nil:
@@ -99,6 +99,6 @@ func (c *connection) call(session, method string, params values, result any) err
 		}
 		return nil
 	case <-time.After(Patience):
-		return errors.New(method + ": the browser did not answer in time")
+		return errors.New(method + ": timed out waiting for the browser")
 	}
 }

@@ -77,7 +77,7 @@ func listening(file string) (*socket, error) {
 			return dial(net.JoinHostPort(at.Host, strconv.Itoa(at.Port)), "/session")
 		}
 	}
-	return nil, errors.New("the browser did not start in time")
+	return nil, errors.New("timed out waiting for the browser to start")
 }
 
 // canceledDownloadMessage is part of the error that Firefox logs when a service worker download is
@@ -197,7 +197,7 @@ func (f firefox) call(session, method string, params values, result any) error {
 		err = do("input.performActions", values{"actions": []values{action(params)}}, nil)
 	case "Page.enable", "Runtime.enable", "Log.enable", "DOM.enable", "Browser.setDownloadBehavior":
 	default:
-		err = errors.New("cannot do in this browser: " + method)
+		err = errors.New("command not supported in Firefox: " + method)
 	}
 	if err != nil || result == nil {
 		return err

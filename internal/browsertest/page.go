@@ -131,7 +131,7 @@ func (p *Page) Until(expression string) {
 	}
 	text := ""
 	p.try("document.body.innerText", &text)
-	p.t.Fatalf("not in time: %s %s\nThe page shows:\n%s\nProblems: %s", expression, failure, text, p.Problems())
+	p.t.Fatalf("timed out waiting for: %s %s\nPage text:\n%s\nErrors: %s", expression, failure, text, p.Problems())
 }
 
 // WaitForText waits until the page shows text.
@@ -170,7 +170,7 @@ func (p *Page) ReloadAnyway() {
 	p.Eval("setTimeout(() => location.reload())", nil)
 	for end := time.Now().Add(Patience); p.browser.call(p.session, "Page.handleJavaScriptDialog", values{"accept": true}, nil) != nil; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			p.t.Fatal("the page does not ask whether to leave it")
+			p.t.Fatal("page did not prompt before unloading")
 		}
 	}
 }

@@ -25,7 +25,7 @@ func dial(address, path string) (*socket, error) {
 	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n", path, address)
 	answer, err := http.ReadResponse(s.in, nil)
 	if err == nil && answer.StatusCode != http.StatusSwitchingProtocols {
-		err = fmt.Errorf("no WebSocket: %s", answer.Status)
+		err = fmt.Errorf("WebSocket upgrade failed: %s", answer.Status)
 	}
 	if err != nil {
 		conn.Close()
