@@ -24,70 +24,72 @@ import (
 )
 
 const (
-	// faultTime is for how long faults begin, faultPause the longest time between two, and settleLimit how long the cluster may take to be
-	// whole after the last has ended.
+	// faultPhaseDuration is the period in which faults start, and maxFaultInterval is the longest
+	// time between two of them. recoveryTimeout is how long the cluster may take to become healthy
+	// after the last fault ends.
 	faultTime, faultPause, settleLimit = 60 * time.Second, 12 * time.Second, 10 * time.Minute
-	// steady is for how many seconds it has to be so: a node tells what its last look at the groups has found.
+	// stableSeconds is how long the cluster must stay healthy, because a node's status lags by one
+	// poll of the groups.
 	steady = 5
-	// stopLimit is what systemd allows a server for its stop.
+	// stopTimeout is the time that systemd allows a server to stop.
 	stopLimit = 90 * time.Second
-	// startLimit is how long a new cluster may take to form.
+	// startTimeout is how long a new cluster may take to form.
 	startLimit = time.Minute
-	// memoryLimit is that of the whole process, in bytes: many nodes share it.
+	// memoryLimit is the limit in bytes for the whole process, which all nodes share.
 	memoryLimit = 4 << 30
 
 	bucket, region         = "bucket", "us-east-1"
 	rootUser, rootPassword = "tester", "tester-password"
 )
 
-// cluster is some nodes, the load on them, and what is done to them.
+// cluster is a simulated cluster with its client load and injected faults.
 type cluster struct {
 	t       *testing.T
-	rand    *rand.Rand // of the one goroutine that draws faults
+	rand    *rand.Rand // used only by the fault goroutine
 	dir     string
 	began   time.Time
 	history *history
-	level   slog.LevelVar // of the servers' logs
+	level   slog.LevelVar // log level of the servers
 	net     *Network
-	nodes   []*node // changed by the goroutine that draws faults; while clients run, under mu
+	nodes   []*node // modified by the fault goroutine, under mu while clients run
 	mu      sync.Mutex
 	leaving *node // see exchangeNode
-	made    int   // nodes so far
+	made    int   // used to name new nodes
 	secret  secret.Cluster
 	root    secret.Root
 	repair  time.Duration // --repair-after
 	ledger  ledger
-	wound   *wound // the last damage, if it may not be healed
-	spoiled bool   // there was damage at some time
+	wound   *wound // the latest corruption, unless known to be repaired
+	spoiled bool   // whether any corruption has been injected
 	ending  []event
 	servers sync.WaitGroup
-	inTurn  bool     // faults come one at a time
-	crashed sync.Map // engines of processes that have crashed, and go on where nobody sees it
+	inTurn  bool     // faults are injected one at a time
+	crashed sync.Map // engines of crashed processes, which keep running in isolation
 }
 
-// node is a machine: its processes come and go.
+// node is a simulated machine that runs a series of server processes.
 type node struct {
 	c     *cluster
 	name  string
 	ip    string
-	home  string       // of the present life; each process has a copy of what the one before left
-	lives int          // that have ended
-	data  []string     // names of the drives' directories below home
-	skew  atomic.Int64 // by which its clock is wrong, in nanoseconds
+	home  string       // directory of the current process, copied from the previous one
+	lives int          // number of processes that have exited
+	data  []string     // drive directory names within home
+	skew  atomic.Int64 // clock offset in nanoseconds
 
 	rejection atomic.Pointer[rejection] // nil unless a file system call is about to fail
 
 	mu   sync.Mutex
-	life *life // nil while it is down
+	life *life // nil while the node is down
 }
 
-// life is a process.
+// process is one run of a server on a node.
 type life struct {
 	host  *Host
 	disk  *disk
 	stop  context.CancelFunc
 	ended chan struct{}
-	ready server.Ready // zero until it serves; guarded by the node's mu
+	ready server.Ready // zero until the server is ready; guarded by node.mu
 }
 
 func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
@@ -117,7 +119,7 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 	return c
 }
 
-// addNodes makes nodes that do not run yet.
+// addNodes creates nodes without starting them.
 func (c *cluster) addNodes(nodes, drives int) {
 	for range nodes {
 		c.made++
@@ -132,7 +134,7 @@ func (c *cluster) addNodes(nodes, drives int) {
 	}
 }
 
-// shapes are numbers of nodes, and of drives of each.
+// shapes lists cluster sizes as {nodes, drives per node}.
 var shapes = [][2]int{{1, 4}, {3, 2}, {5, 1}, {3, 1}, {4, 1}}
 
 func (c *cluster) note(format string, args ...any) {
@@ -153,7 +155,7 @@ func (c *cluster) run() {
 	c.verify()
 }
 
-// form starts all nodes and makes the bucket.
+// formCluster starts all nodes and creates the bucket.
 func (c *cluster) form() {
 	for _, n := range c.nodes {
 		n.start()
@@ -166,7 +168,8 @@ func (c *cluster) form() {
 	}
 }
 
-// await asks is each second, until it says true.
+// await polls cond every second until it is true. It returns false on timeout or if the test has
+// failed.
 func (c *cluster) await(limit time.Duration, is func() bool) bool {
 	for end := time.Now().Add(limit); !is(); time.Sleep(time.Second) {
 		if time.Now().After(end) || c.t.Failed() {
@@ -180,7 +183,7 @@ func (c *cluster) allServe() bool {
 	return !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.serving() == nil })
 }
 
-// engine is that of a node which serves, the n-th or one after it; nil if none does.
+// engine returns the engine of the first ready node, starting at index n, or nil if none is ready.
 func (c *cluster) engine(n int) *object.Engine {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -192,7 +195,7 @@ func (c *cluster) engine(n int) *object.Engine {
 	return nil
 }
 
-// status is the cluster as an operator sees it; nil if no node serves.
+// status returns the cluster status as an operator would see it, or nil if no node is ready.
 func (c *cluster) status() *operate.Status {
 	for _, n := range c.nodes {
 		if r := n.serving(); r != nil {
@@ -203,13 +206,13 @@ func (c *cluster) status() *operate.Status {
 	return nil
 }
 
-// whole reports whether the cluster says that it lacks nothing.
+// isHealthy reports whether all nodes are ready, redundancy is full, and every group has a leader.
 func (c *cluster) whole() bool {
 	s := c.status()
 	return s != nil && s.Redundancy.Full && c.allServe() && !slices.ContainsFunc(s.Groups, func(g operate.GroupStatus) bool { return g.Leader == "" })
 }
 
-// end stops what still runs: the bubble ends with its last goroutine.
+// shutdown stops all nodes, because synctest waits for every goroutine to exit.
 func (c *cluster) end() {
 	for _, n := range c.nodes {
 		n.stop()
@@ -218,7 +221,7 @@ func (c *cluster) end() {
 	synctest.Wait()
 }
 
-// serving is the node's server once it is ready, else nil.
+// readyServer returns the node's server, or nil if it is not ready.
 func (n *node) serving() *server.Ready {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -241,7 +244,7 @@ func (n *node) drives() (paths []string) {
 	return paths
 }
 
-// start begins a process.
+// start starts a server process on the node.
 func (n *node) start() {
 	c := n.c
 	ctx, stop := context.WithCancel(context.Background())
@@ -277,14 +280,14 @@ func (n *node) start() {
 			l.ready = r
 			return nil
 		})
-		_ = gossip.Shutdown() // a server that is alone has none
+		_ = gossip.Shutdown() // a single-node server does not use gossip, so it does not close it
 		if ctx.Err() == nil && !l.host.gone() {
 			c.t.Errorf("the server of %s ended by itself: %v", n.name, err)
 		}
 	})
 }
 
-// stop ends the process in order.
+// stop shuts the node's process down gracefully.
 func (n *node) stop() {
 	n.mu.Lock()
 	l := n.life
@@ -299,14 +302,14 @@ func (n *node) stop() {
 		}
 		l.disk.heal()
 		<-l.ended
-		n.nextLife() // a drive that is out may still be open here; with a process it would be closed
+		n.nextLife() // an offline drive may still be open, which a real process exit would close
 	}
 }
 
-// nextLife copies the node's files for its next process. What is left of the one before finds its drives in place: Badger does not end
-// without.
+// copyFilesForRestart copies the node's files for its next process. It plugs the old process's
+// drives back in, because Badger cannot shut down without them.
 func (n *node) nextLife() {
-	synctest.Wait() // nobody writes now, until this goroutine waits
+	synctest.Wait() // nothing writes from here until this goroutine blocks
 	n.lives++
 	before := n.drives()
 	home := filepath.Join(n.c.dir, n.name, fmt.Sprint(n.lives))
@@ -321,7 +324,8 @@ func (n *node) nextLife() {
 	}
 }
 
-// crash ends the process at this moment. It goes on for a while where nobody sees it: without a network, and on files that nobody reads again.
+// crash simulates an immediate crash. The old process keeps running briefly, without a network and
+// on files that are never read again.
 func (n *node) crash() {
 	n.mu.Lock()
 	l := n.life
@@ -338,7 +342,7 @@ func (n *node) crash() {
 	if err := l.disk.forget(before, n.home); err != nil {
 		n.c.t.Error(err)
 	}
-	l.disk.heal() // what hangs has to end
+	l.disk.heal() // unblock hung calls so that the process can exit
 	l.host.Crash()
 	l.stop()
 }

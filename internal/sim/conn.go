@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// conn is one end of a stream.
+// conn is one end of a simulated TCP connection.
 type conn struct {
 	host          *Host
 	local, remote string
@@ -59,19 +59,20 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// flow is one direction of a stream. A writer never waits: who waits under a lock would stop the clock of synctest.
+// pipe is one direction of a connection. Writes never block, because a goroutine that blocks while
+// holding a lock would stop the synctest clock.
 type flow struct {
 	net *Network
 	way way
 
 	mu       sync.Mutex
 	parts    []part
-	last     time.Time // when what was written last arrives
-	ended    error     // what the reader gets after all parts
-	closed   bool      // by the reader
+	last     time.Time // arrival time of the last write
+	ended    error     // returned to the reader after all segments
+	closed   bool      // closed by the reader
 	deadline time.Time
 	writeBy  time.Time
-	changed  chan struct{} // closed, and replaced, at each change
+	changed  chan struct{} // closed and replaced on every change
 }
 
 type part struct {
@@ -107,7 +108,7 @@ func (f *flow) write(p []byte) (int, error) {
 		return 0, net.ErrClosed
 	case !f.writeBy.IsZero() && !now.Before(f.writeBy):
 		return 0, os.ErrDeadlineExceeded
-	case f.closed: // the writer learns that by reading. gRPC tries without a pause where writes fail and reads do not.
+	case f.closed: // only reads report this: gRPC spins if writes fail while reads succeed
 		return len(p), nil
 	}
 	if at := now.Add(takes); at.After(f.last) {
@@ -118,7 +119,8 @@ func (f *flow) write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// end is said by the writer, or by the reader with net.ErrClosed.
+// closeWithError closes the pipe. net.ErrClosed closes the reading end and discards unread data.
+// Any other error closes the writing end.
 func (f *flow) end(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -170,7 +172,7 @@ func (f *flow) read(p []byte) (int, error) {
 	}
 }
 
-// take gives what has arrived. The lock is held.
+// readArrived copies the data that has arrived by now into p. f.mu must be held.
 func (f *flow) take(p []byte, now time.Time) (n int) {
 	for n < len(p) && len(f.parts) > 0 && !now.Before(f.parts[0].at) {
 		m := copy(p[n:], f.parts[0].data)

@@ -26,26 +26,29 @@ import (
 )
 
 const (
-	// counted is how many requests a figure is the mean of, and smallObject the size of their objects.
+	// requestCount is the number of requests averaged per measurement, and smallObjectSize is the
+	// size of their objects.
 	counted, smallObject = 400, 4 << 10
-	// aftermath is the time after the last request that still counts: followers apply a write later than it is answered.
+	// drainTime is how long to keep measuring after the last request, because followers apply a
+	// write after it is acknowledged.
 	aftermath = time.Second
-	// sampled: the Go runtime notes one in so many times that a goroutine is woken up.
+	// wakeUpSampleRate reflects that the Go runtime records one in every 8 goroutine wake-ups.
 	sampled = 8
-	// client is the address that requests come from.
+	// clientIP is the source address of requests.
 	client = "10.0.1.1"
 )
 
-// cost is the work of a request. Writes and syncs would be system calls.
+// cost is the work done for one request. In a real server, writes and syncs are system calls.
 type cost struct {
-	allocations, wakeUps float64 // of the whole process, which includes the client and the simulated network
+	allocations, wakeUps float64 // for the whole process, including the client and the simulated network
 	answers              float64 // writes to the client's connection
 	messages             float64 // writes to connections between nodes
 	syncs                float64
 }
 
-// TestSmallRequestsStayCheap counts the work for requests that come one after the other. The clock is simulated, so only wake-ups
-// depend on the machine. The limits are about a fifth above them: go test -tags integration ./internal/sim -v -run StayCheap shows the counts.
+// TestSmallRequestsStayCheap measures the work done for sequential requests. The clock is
+// simulated, so only wake-ups depend on the machine. The limits are about 20% above the measured
+// values. To see those, run go test -tags integration ./internal/sim -v -run StayCheap.
 func TestSmallRequestsStayCheap(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("with the race detector, pools drop what they are given")
@@ -68,7 +71,7 @@ func TestSmallRequestsStayCheap(t *testing.T) {
 				cl.nodes = nil
 				cl.addNodes(c.nodes, c.drives)
 				cl.form()
-				time.Sleep(time.Minute) // for the work that follows a start
+				time.Sleep(time.Minute) // let startup work finish
 				m := newMeter(cl)
 				defer m.conn.Close()
 				m.send(http.MethodPut, m.request(http.MethodPut, "", nil))
@@ -81,7 +84,7 @@ func TestSmallRequestsStayCheap(t *testing.T) {
 	}
 }
 
-// meter is an S3 client of the first node that counts what its requests cause.
+// costMeter is an S3 client of the first node that measures the cost of its requests.
 type meter struct {
 	c       *cluster
 	address string
@@ -106,10 +109,10 @@ func newMeter(c *cluster) *meter {
 	return m
 }
 
-// hold fails the test if a request costs more than the limit.
+// checkCost fails the test if a request costs more than limit.
 func (m *meter) hold(method string, limit cost) {
 	got := m.perRequest(method)
-	for try := 1; try < 3 && got.wakeUps > limit.wakeUps; try++ { // a busy machine adds some now and then, a regression each time
+	for try := 1; try < 3 && got.wakeUps > limit.wakeUps; try++ { // retry to tell a busy machine from a regression
 		got.wakeUps = m.perRequest(method).wakeUps
 	}
 	report := m.c.t.Logf
@@ -119,7 +122,8 @@ func (m *meter) hold(method string, limit cost) {
 	report("%s costs %.1f, the limits are %.1f (allocations, wake-ups, writes to the client, writes between nodes, syncs)", method, got, limit)
 }
 
-// perRequest is the mean cost of a request, less what an idle cluster does in the same time.
+// perRequest returns the mean cost of a request, minus the cost of an idle cluster over the same
+// time.
 func (m *meter) perRequest(method string) cost {
 	var body []byte
 	if method == http.MethodPut {
@@ -144,7 +148,7 @@ func (m *meter) perRequest(method string) cost {
 	}
 }
 
-// request is signed, and as it goes over the connection.
+// signedRequest returns a signed HTTP request in wire format.
 func (m *meter) request(method string, key string, body []byte) []byte {
 	r, err := http.NewRequestWithContext(m.c.t.Context(), method, "https://"+m.address+"/counted/"+key, bytes.NewReader(body))
 	if err != nil {
@@ -172,7 +176,7 @@ func (m *meter) send(method string, request []byte) {
 	}
 }
 
-// sofar is the cost of everything since the process began.
+// totalCost returns the cumulative cost since the process started.
 func (m *meter) sofar() (c cost) {
 	synctest.Wait()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/sched/latencies:seconds"}}

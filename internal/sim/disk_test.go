@@ -18,27 +18,28 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// disk is the file system of a process. An fsync takes time, and a crash loses of what was written since the last one whatever the seed picks. Badger's
-// files do not pass here: the server drops what a crash may have left of them.
+// disk is the simulated file system of one process. An fsync takes time, and a crash loses a random
+// subset of the writes since the last fsync. Badger's files bypass it, because the server discards
+// any that a crash may have left incomplete.
 type disk struct {
 	vfs.FS
-	syncs atomic.Int64 // so far
+	syncs atomic.Int64 // number of syncs so far
 
 	mu     sync.Mutex
 	rand   *rand.Rand
 	opened time.Time           // when a drive was last locked
 	files  map[string]*written // by path
-	states map[string]*state   // by the drive's directory
+	states map[string]*state   // by drive directory
 }
 
-// state is what is wrong with a drive; the zero value: nothing.
+// driveFault describes a fault injected into a drive. The zero value is a healthy drive.
 type state struct {
-	err  error         // of all calls
-	full bool          // writes fail, and there is no room
-	hung chan struct{} // calls wait until it is closed; nil: they do not
+	err  error         // returned by every call
+	full bool          // writes fail with ENOSPC, and free space is zero
+	hung chan struct{} // if not nil, calls block until it is closed
 }
 
-// written are the writes to a file that no fsync has made durable.
+// unsyncedWrites holds the writes to a file that are not yet durable.
 type written struct {
 	writes []write
 	next   int
@@ -50,14 +51,15 @@ type write struct {
 	before []byte
 }
 
-// syncTime is what an fsync takes at most, and openTime to open a drive: that reads much of it.
+// maxSyncTime is the maximum duration of an fsync. maxOpenTime is the maximum time to open a drive,
+// which reads much of it.
 const syncTime, openTime = 4 * time.Millisecond, 3 * time.Second
 
 func newDisk(r *rand.Rand) *disk {
 	return &disk{FS: vfs.OS{}, rand: r, files: map[string]*written{}, states: map[string]*state{}}
 }
 
-// set changes what is wrong with a drive.
+// setFault replaces the fault on a drive. A nil fault clears it.
 func (d *disk) set(drive string, s *state) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -67,7 +69,7 @@ func (d *disk) set(drive string, s *state) {
 	d.states[drive] = s
 }
 
-// heal ends what is wrong with all drives, so that their processes can end.
+// clearFaults clears the faults of all drives, so that the process can exit.
 func (d *disk) heal() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -79,7 +81,8 @@ func (d *disk) heal() {
 	}
 }
 
-// enter waits while the drive of a path hangs, and returns what is wrong with it.
+// checkFault blocks while the drive that holds path is hung, and then returns its injected error,
+// if any.
 func (d *disk) enter(path string, writes bool) error {
 	for {
 		d.mu.Lock()
@@ -124,7 +127,7 @@ func (d *disk) OpenFile(path string, flag int, perm fs.FileMode) (vfs.File, erro
 	if err != nil {
 		return nil, err
 	}
-	plain, err := os.Open(path) // direct reads would have to be aligned
+	plain, err := os.Open(path) // a buffered handle, because direct reads must be aligned
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -256,7 +259,7 @@ func (f *diskFile) WriteVec(bufs [][]byte, off int64) (int64, error) {
 	for _, b := range bufs {
 		size += len(b)
 	}
-	before := make([]byte, size) // behind the end there are zeros
+	before := make([]byte, size) // bytes past the end of the file read as zeros
 	if _, err := f.plain.ReadAt(before, off); err != nil && err != io.EOF {
 		return 0, err
 	}
@@ -289,10 +292,11 @@ func (f *diskFile) Sync() error {
 	return nil
 }
 
-// sector is what a power cut leaves whole.
+// sectorSize is the unit that is written atomically in a power failure.
 const sector = 512
 
-// forget loses, in a copy of the files below from, whatever a power cut may take. Each sector has what it had at some moment since the last fsync.
+// dropUnsyncedWrites simulates a power failure on to, which is a copy of the directory from. Each
+// sector reverts to its contents at a random time since the last fsync.
 func (d *disk) forget(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -309,7 +313,7 @@ func (d *disk) forget(from, to string) error {
 			return err
 		}
 		end, err := f.Seek(0, io.SeekEnd)
-		kept := map[int64]int{} // writes to each sector
+		kept := map[int64]int{} // per sector, the number of the first write that is lost
 		for i := len(w.writes) - 1; i >= 0 && err == nil; i-- {
 			err = d.undo(f, end, w.writes[i], kept, w.next)
 		}
@@ -320,7 +324,7 @@ func (d *disk) forget(from, to string) error {
 	return nil
 }
 
-// undo takes a write back where a sector keeps only earlier ones.
+// undoWrite reverts w in the sectors that keep only earlier writes.
 func (d *disk) undo(f *os.File, size int64, w write, kept map[int64]int, next int) error {
 	for at, last := w.off, min(size, w.off+int64(len(w.before))); at < last; {
 		end := min((at/sector+1)*sector, last)

@@ -1,13 +1,16 @@
-// Package sim runs whole clusters in one process, from a seed: real servers on real files, a network in memory, and the clock of
-// testing/synctest. Minutes of a cluster take seconds.
+// Package sim simulates whole clusters in one process, driven by a random seed. It uses real
+// servers and files, an in-memory network, and the fake clock of testing/synctest, so minutes of
+// cluster time take seconds.
 //
-// A seed draws the cluster, the load, the faults and their moments. It does not draw the order in which goroutines run that are ready at the same
-// moment, nor the IDs and keys that come from crypto/rand. So a seed that failed mostly fails again, but not always: run it several times.
+// The seed determines the cluster shape, the load, and the faults and their timing. It does not
+// determine goroutine scheduling, or IDs and keys from crypto/rand. A failing seed therefore
+// usually fails again, but may need several runs.
 //
-// Each process of a node works on a copy of the files that the one before it left. So a crash takes no time, and what is left of the crashed
-// process may end where nobody sees it. A crash comes when no goroutine can run: while messages and fsyncs are on their way. Of what was written and
-// not synced, it takes whatever the seed picks.
+// Each process of a node runs on a copy of the files that the previous one left. A crash is
+// therefore instantaneous, and the crashed process can shut down without affecting the test.
+// Crashes occur while all goroutines are blocked, with messages and fsyncs in flight. They lose a
+// random subset of unsynced writes.
 //
-// Among the faults is a single write, sync, create or rename that fails with ENOSPC or EDQUOT (see
-// nospace_test.go). Badger's own files are not affected; the walk in scripts/faults covers them.
+// One of the faults makes a single write, sync, create or rename fail with ENOSPC or EDQUOT (see
+// nospace_test.go). It does not affect Badger's files, which scripts/faults covers.
 package sim

@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// again is how long it may take until a planned campaign among three is tried again: a round has 600 ms. Raft alone takes up to 2 s.
+	// campaignRetryLimit is the maximum time until a planned campaign among three replicas is
+	// retried. A round takes 600 ms, whereas plain Raft takes up to 2 s.
 	again = 800 * time.Millisecond
-	// abstain is for how long a drive votes for nobody after a crash, less a tick.
+	// minVoteDelay is how long a drive must not vote after a crash, minus one tick.
 	abstain = 1900 * time.Millisecond
 )
 
-// overhear watches the logs of all servers until end is called. The pattern captures one value, and heard tells when each value was first logged.
+// watchLogs matches pattern against all server logs until stop is called. The pattern must have one
+// capture group. matches returns the time when each captured value was first logged.
 func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, end func()) {
 	var mu sync.Mutex
 	first, match, before := map[string]time.Time{}, regexp.MustCompile(pattern), c.level.Level()
@@ -43,10 +45,12 @@ func (c *cluster) overhear(pattern string) (heard func() map[string]time.Time, e
 	}
 }
 
-// majorityReturns leaves one node of three, which campaigns in vain, and brings back a second that lacks the newest entries of all
-// groups. Only the first can win, so it must still be trying. If the second has crashed, it must not vote at once.
+// loseAndRestoreQuorum leaves one of three nodes campaigning without a quorum, and then restarts a
+// second node that lacks the latest entries of all groups. Only the first can win, so it must still
+// be campaigning. If the second had crashed, it must not vote immediately.
 func majorityReturns(c *cluster, behind *node) bool {
-	if len(c.nodes) != 3 || len(behind.data) != 1 || c.spoiled { // damage that is found late has a drive opened again
+	// corruption that is detected late would reopen a drive
+	if len(c.nodes) != 3 || len(behind.data) != 1 || c.spoiled {
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == behind })
@@ -60,7 +64,7 @@ func majorityReturns(c *cluster, behind *node) bool {
 	dead.stop()
 	ahead.start()
 	dead.start()
-	c.answers("a restart of two nodes", behind, reopen) // each group has a new term, and an entry of it
+	c.answers("a restart of two nodes", behind, reopen) // every group now has an entry in a new term
 	c.note("%s is dead, and %s restarts", dead.name, ahead.name)
 	dead.crash()
 	ahead.stop()

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// exchangeNode has a new node join, and an old one drained, while other faults go on. It happens once per seed at most.
+// replaceNode adds a new node and drains an old one while other faults continue. It runs at most
+// once per seed.
 func exchangeNode(c *cluster, old *node) bool {
-	if len(c.nodes) == 1 || c.leaving != nil || c.wounded() { // nobody heals damage on a drive that is retired
+	if len(c.nodes) == 1 || c.leaving != nil || c.wounded() { // corruption on a retired drive is never repaired
 		return false
 	}
 	c.leaving = old
@@ -27,7 +28,8 @@ func exchangeNode(c *cluster, old *node) bool {
 	return true
 }
 
-// drain has the old node drained, and removed if that needs no force. A node that has started with empty drives is known by two IDs.
+// drainLeavingNode removes the old node if that is possible without force, and drains it otherwise.
+// A node that restarted with empty drives has two IDs, and both are handled.
 func (c *cluster) drain() (removed bool, err error) {
 	s := c.anyServer()
 	if s == nil {
@@ -47,8 +49,8 @@ func (c *cluster) drain() (removed bool, err error) {
 	return known && err == nil, err
 }
 
-// finishExchange removes the old node as soon as the cluster allows it without force. Then its drives count no more: all has to be whole
-// without them.
+// finishReplacement removes the old node as soon as the cluster allows it without force. From then
+// on, the cluster must be healthy without its drives.
 func (c *cluster) finishExchange() {
 	old := c.leaving
 	if old == nil || c.t.Failed() {
@@ -57,7 +59,7 @@ func (c *cluster) finishExchange() {
 	var err error
 	if !c.await(settleLimit, func() (removed bool) {
 		if c.allServe() {
-			removed, err = c.drain() // a fault may have kept the first request from arriving
+			removed, err = c.drain() // a fault may have blocked the first request
 		}
 		return removed
 	}) {

@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// event ends a fault, or begins what belongs to it, at its time.
+// event is a scheduled step of a fault, usually its end.
 type event struct {
 	at time.Time
 	do func()
 }
 
-// later has the goroutine that draws faults do something after a time.
+// schedule arranges for the fault goroutine to call do after the given delay.
 func (c *cluster) later(after time.Duration, do func()) {
 	c.ending = append(c.ending, event{time.Now().Add(after), do})
 	slices.SortStableFunc(c.ending, func(a, b event) int { return a.at.Compare(b.at) })
 }
 
-// fault is a kind of fault. It reports whether it could begin.
+// fault is a type of fault. Its inject function reports whether the fault could be started.
 type fault struct {
 	name   string
 	strike func(c *cluster, n *node) bool
@@ -51,7 +51,7 @@ func faults() []fault {
 	}
 }
 
-// faults draws faults for faultTime, and returns when all have ended.
+// runRandomFaults injects random faults for faultPhaseDuration, and returns when all have ended.
 func (c *cluster) faults() {
 	end, all := time.Now().Add(faultTime), faults()
 	if i := slices.IndexFunc(all, func(f fault) bool { return f.name == *oftenFault }); i >= 0 {
@@ -70,7 +70,7 @@ func (c *cluster) faults() {
 			continue
 		}
 		time.Sleep(time.Until(next))
-		for range 5 { // one that cannot begin leaves its place to another
+		for range 5 { // if a fault cannot start, try another
 			if all[c.rand.IntN(len(all))].strike(c, c.nodes[c.rand.IntN(len(c.nodes))]) {
 				break
 			}
@@ -81,7 +81,7 @@ func (c *cluster) faults() {
 
 func (c *cluster) upTo(d time.Duration) time.Duration { return time.Duration(c.rand.Int64N(int64(d))) }
 
-// downTime is mostly short, and now and then longer than --repair-after.
+// downTime returns a random outage duration. It is usually short, but can exceed --repair-after.
 func (c *cluster) downTime() time.Duration {
 	if c.rand.IntN(4) == 0 {
 		return c.upTo(2 * c.repair)
@@ -101,7 +101,7 @@ func crash(c *cluster, n *node) bool {
 }
 
 func (n *node) comeBack() {
-	if n.up() { // a fault that overlaps has seen to it
+	if n.up() { // already restarted by an overlapping fault
 		return
 	}
 	n.c.note("%s starts", n.name)
@@ -131,7 +131,7 @@ func restart(c *cluster, n *node) bool {
 	return true
 }
 
-// partition cuts a node from all others, in one direction or in both.
+// partition cuts a node off from all others, in one or both directions.
 func partition(c *cluster, n *node) bool {
 	if len(c.nodes) == 1 {
 		return false
@@ -190,11 +190,12 @@ func lossy(c *cluster, _ *node) bool {
 	return true
 }
 
-// maxSkew bounds how wrong a clock is.
+// maxSkew is the maximum clock offset.
 const maxSkew = 2 * time.Minute
 
-// jumpClock sets the clock of a node wrong, for good. A process that runs sees only jumps forward; one back comes with a restart. The times
-// of synctest have no monotonic reading, so durations would be negative, which no real process measures.
+// jumpClock permanently offsets a node's clock. A backward jump also restarts the node. synctest
+// times have no monotonic reading, so a running process would measure negative durations, which
+// cannot happen in reality.
 func jumpClock(c *cluster, n *node) bool {
 	skew := c.upTo(2*maxSkew) - maxSkew
 	c.note("the clock of %s is wrong by %s", n.name, skew)
@@ -206,17 +207,19 @@ func jumpClock(c *cluster, n *node) bool {
 	return true
 }
 
-// wound is damage that the cluster may not have noticed, or not healed, yet. There is one at a time: two may be more than it survives.
+// corruption is injected damage that the cluster may not have detected or repaired yet. Only one
+// exists at a time, because two could exceed the cluster's redundancy.
 type wound struct {
 	what string
 	open func() bool
 }
 
-// wounded reports whether more damage must wait. It has the cluster look for what there is.
+// hasUnrepairedDamage reports whether it is unsafe to inject more damage. If the last corruption is
+// still present, it starts a scrub to find it.
 func (c *cluster) wounded() bool {
 	if c.wound != nil && c.wound.open() {
 		if s := c.anyServer(); s != nil {
-			_, _ = s.Operator.StartScrub(c.t.Context(), false) // it is asked for again
+			_, _ = s.Operator.StartScrub(c.t.Context(), false) // retried on the next call
 		}
 		return true
 	}
@@ -227,16 +230,16 @@ func (c *cluster) wounded() bool {
 	return false
 }
 
-// damage flips a bit of a drive, while its node runs.
+// corruptRandomDrive flips a bit on a random drive of a running node, if it is safe to do so.
 func (c *cluster) damage(n *node, choose func(*rand.Rand, string) (string, int64, error)) bool {
 	return n.serving() != nil && !c.wounded() && c.corrupt(n, c.rand.IntN(len(n.data)), choose)
 }
 
-// corrupt flips a bit of a drive's file, which choose finds.
+// corruptDrive flips a bit in the file and at the offset that choose returns.
 func (c *cluster) corrupt(n *node, drive int, choose func(*rand.Rand, string) (string, int64, error)) bool {
 	d := n.drives()[drive]
 	path, off, err := choose(c.rand, d)
-	if err != nil || n == c.leaving { // it has none yet, or may be retired
+	if err != nil || n == c.leaving { // no such file yet, or the drive may be retired
 		return false
 	}
 	if err := flipBit(path, off, c.rand.IntN(8)); err != nil {
@@ -249,13 +252,13 @@ func (c *cluster) corrupt(n *node, drive int, choose func(*rand.Rand, string) (s
 		c.t.Error(err)
 	}
 	c.note("byte %d of %s on %s is damaged", off, name, n.name)
-	c.wound = &wound{"damage of " + path, func() bool { // the file may be another by now, and n.home too
+	c.wound = &wound{"damage of " + path, func() bool { // the file and n.home may have changed by the time this runs
 		return around(filepath.Join(n.home, name), off) == damaged || before != nil && before.open()
 	}}
 	return true
 }
 
-// replaceDrive puts an empty directory in the place of a drive, while its node is down.
+// replaceDrive crashes a node and replaces one of its drives with an empty directory.
 func replaceDrive(c *cluster, n *node) bool {
 	if !n.up() || c.wounded() {
 		return false
@@ -267,19 +270,20 @@ func replaceDrive(c *cluster, n *node) bool {
 	if err := os.RemoveAll(d); err != nil {
 		c.t.Error(err)
 	}
-	c.wound = &wound{"a lost drive", func() bool { return false }} // the cluster knows of it
+	c.wound = &wound{"a lost drive", func() bool { return false }} // the cluster status already reflects the loss
 	c.later(c.upTo(10*time.Second), n.comeBack)
 	return true
 }
 
-// unplug takes the directory of a drive away under its node. It is back before the node starts again.
+// unplugDrive moves a drive's directory away while its node is running. The directory is restored
+// before the node restarts.
 func unplug(c *cluster, n *node) bool {
 	if n.serving() == nil || c.wounded() {
 		return false
 	}
 	name := filepath.Base(n.drives()[c.rand.IntN(len(n.data))])
 	d := filepath.Join(n.home, name)
-	if _, err := os.Stat(d + unplugged); err == nil { // the cluster has not noticed yet, or does without it
+	if _, err := os.Stat(d + unplugged); err == nil { // already unplugged
 		return false
 	}
 	lasts := c.downTime()
@@ -301,18 +305,20 @@ func unplug(c *cluster, n *node) bool {
 	return true
 }
 
-// unplugged ends the name of a drive that is away.
+// unpluggedSuffix is appended to the directory name of an unplugged drive.
 const unplugged = ".away"
 
-// plugIn puts a drive back in place, if it is away.
+// plugInDrive restores a drive's directory if it is unplugged.
 func plugIn(drive string) error {
 	if _, err := os.Stat(drive + unplugged); err != nil {
 		return nil
 	}
-	return errors.Join(os.RemoveAll(drive), os.Rename(drive+unplugged, drive)) // the node may have made something there
+	// the node may have recreated the directory
+	return errors.Join(os.RemoveAll(drive), os.Rename(drive+unplugged, drive))
 }
 
-// trouble gives a drive of a running node a state for a while, unless the node's process ends before.
+// injectDriveFault applies a fault to a random drive of a running node. After duration, it clears
+// the fault and calls onCleared, unless the process has exited.
 func (c *cluster) trouble(n *node, what string, s *state, lasts time.Duration, then func()) bool {
 	n.mu.Lock()
 	l := n.life
@@ -336,7 +342,8 @@ func (c *cluster) trouble(n *node, what string, s *state, lasts time.Duration, t
 	return true
 }
 
-// ioErrors end with a restart, as an operator would see to.
+// ioErrors makes a drive return I/O errors for a while, and then restarts the node as an operator
+// would.
 func ioErrors(c *cluster, n *node) bool {
 	return c.trouble(n, "answers I/O errors", &state{err: syscall.EIO}, c.downTime(), func() {
 		n.stop()

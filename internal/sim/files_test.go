@@ -14,7 +14,7 @@ import (
 	"slices"
 )
 
-// copyTree copies a directory. Files keep their holes: most of a log is one.
+// copyTree copies a directory. It preserves holes, because log files are mostly sparse.
 func copyTree(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
@@ -57,16 +57,16 @@ func copyFile(from, to string) (err error) {
 	}
 }
 
-// tables are the files of a drive's Badger tables at this moment.
+// tableFiles returns the paths of a drive's current Badger tables.
 func tables(drive string) []string {
 	all, err := filepath.Glob(filepath.Join(drive, "badger", "*.sst"))
 	if err != nil {
-		panic(err) // the pattern is wrong
+		panic(err) // only possible with a malformed pattern
 	}
 	return all
 }
 
-// tableByte chooses a byte of a table of a drive's database.
+// randomTableByte picks a random byte in one of a drive's Badger tables.
 func tableByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 	all := tables(drive)
 	if len(all) == 0 {
@@ -80,8 +80,8 @@ func tableByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 	return path, r.Int64N(info.Size()), nil
 }
 
-// raftByte chooses a byte of the header of a record: behind the last record there are none, and between
-// two there may be a few bytes. It takes the oldest segment of a drive: a later one may be empty yet.
+// randomRaftLogByte picks a random byte in a record header of the Raft log, because other bytes may
+// be unused padding. It uses the oldest segment, because later ones may still be empty.
 func raftByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
@@ -93,7 +93,7 @@ func raftByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 		return "", 0, err
 	}
 	const headerLen = 40
-	b = b[:len(bytes.TrimRight(b, "\x00"))/2] // certainly synced
+	b = b[:len(bytes.TrimRight(b, "\x00"))/2] // the first half is certain to be synced
 	if len(b) == 0 {
 		return "", 0, fmt.Errorf("nothing in %s", path)
 	}
@@ -116,7 +116,7 @@ func flipBit(path string, off int64, bit int) error {
 	return err
 }
 
-// around is what a file has about an offset; "" if it is not there.
+// bytesAround returns up to 256 bytes of a file around an offset, or "" if the file does not exist.
 func around(path string, off int64) string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -124,11 +124,11 @@ func around(path string, off int64) string {
 	}
 	defer f.Close()
 	b := make([]byte, 256)
-	n, _ := f.ReadAt(b, max(0, off-int64(len(b)/2))) // a short read will do
+	n, _ := f.ReadAt(b, max(0, off-int64(len(b)/2))) // a short read is fine
 	return string(b[:n])
 }
 
-// spoil flips a bit in each block of a table, but leaves its index.
+// corruptTable flips a bit in each data block of a table, leaving its index intact.
 func spoil(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

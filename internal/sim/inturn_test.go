@@ -10,25 +10,28 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// With every other seed, faults come one at a time, each at the moment at which all metadata groups say that they are whole again. The cluster
-// survives any one of them. So all groups have to answer soon, and not only when the faults are over.
+// With odd seeds, faults are injected one at a time, each as soon as all metadata groups report
+// that they are healthy. The cluster can survive any single fault, so all groups must respond
+// promptly during the fault, not just after it.
 
 const (
-	// glance is how often the groups are looked at when the last of them is about to be whole, and gaze before that.
+	// The groups are polled every slowPollInterval, and every fastPollInterval once almost all of
+	// them are healthy.
 	glance, gaze = 10 * time.Millisecond, 500 * time.Millisecond
-	// maxTries bounds how many faults are drawn in vain.
+	// maxTries is the maximum number of attempts to find a fault that can start.
 	maxTries = 1000
 )
 
-// single is a fault that comes alone, at a node or at one beside it.
+// singleFault is a fault that is injected in isolation, on the given node or a related one.
 type single struct {
 	name string
-	// strike returns when the fault is over, or false if it could not begin.
+	// inject runs the fault to completion. It returns false if the fault could not start.
 	strike func(c *cluster, n *node) bool
-	often  int // of all draws
+	often  int // relative frequency
 }
 
-// singles are those that -faults names; default: all.
+// enabledSingleFaults returns the faults selected by -faults, or all by default. Each is repeated
+// according to its weight.
 func singles() (all []single) {
 	for _, s := range []single{
 		{"crash", crashAlone, 2},
@@ -48,7 +51,7 @@ func singles() (all []single) {
 	return all
 }
 
-// singleFaults draws them for faultTime.
+// runSingleFaults injects faults one at a time for faultPhaseDuration.
 func (c *cluster) singleFaults() {
 	all := singles()
 	for end := time.Now().Add(faultTime); time.Now().Before(end) && !c.t.Failed(); {
@@ -60,7 +63,8 @@ func (c *cluster) singleFaults() {
 		if c.rand.IntN(2) == 0 {
 			last = c.nodes[c.rand.IntN(len(c.nodes))]
 		}
-		for tries := 0; len(all) == 0 || !all[c.rand.IntN(len(all))].strike(c, last); tries++ { // one that cannot begin leaves its place to another
+		// if a fault cannot start, try another
+		for tries := 0; len(all) == 0 || !all[c.rand.IntN(len(all))].strike(c, last); tries++ {
 			if tries == maxTries {
 				c.t.Errorf("-faults %q: none of them fits this cluster; see singles", *onlyFaults)
 				return
@@ -69,7 +73,8 @@ func (c *cluster) singleFaults() {
 	}
 }
 
-// awaitGroups returns, at the moment at which all groups are whole, the node that leads the last of them; nil if that takes too long.
+// awaitGroups waits until all groups are healthy, and returns the leader node of the group that
+// recovered last. It returns nil on timeout.
 func (c *cluster) awaitGroups() *node {
 	last := ""
 	for end := time.Now().Add(settleLimit); time.Now().Before(end) && !c.t.Failed(); {

@@ -17,15 +17,15 @@ import (
 
 const (
 	writers = 4
-	// opLimit is the patience of a client.
+	// requestTimeout is the timeout of a client request.
 	opLimit = 15 * time.Second
-	// pause is the longest time between two requests of a client.
+	// maxRequestGap is the longest time between two requests of a client.
 	pause = 2 * time.Second
 )
 
-// content is what a key holds: nothing, or bytes that follow from a number.
+// content describes an object's data, which is generated from number.
 type content struct {
-	number uint64 // 0: there is no such object
+	number uint64 // 0 if the object does not exist
 	size   int
 }
 
@@ -35,8 +35,8 @@ func (c content) bytes() []byte {
 	return b
 }
 
-// ledger knows what each key may hold: one content, or two after a write whose outcome is unknown. Then the key is written no more:
-// such a write may arrive late.
+// ledger records the allowed contents of each key. A key has two after a write with an unknown
+// outcome. Such a key is never written again, because the write may still be applied later.
 type ledger struct {
 	acked, refused atomic.Int64
 
@@ -61,7 +61,7 @@ func (l *ledger) set(key string, may ...content) {
 	l.keys[key] = may
 }
 
-// load begins the clients; stop ends them and waits.
+// startLoad starts the clients. The returned function stops them and waits for them to exit.
 func (c *cluster) load() (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var all sync.WaitGroup
@@ -75,12 +75,12 @@ func (c *cluster) load() (stop func()) {
 	}
 }
 
-// writer is a client with keys of its own.
+// writer is a client with its own set of keys.
 type writer struct {
 	c     *cluster
 	name  string
 	rand  *rand.Rand
-	first int // of its keys that are in use
+	first int // number of the first key in use
 	holds map[int]content
 }
 
@@ -115,7 +115,7 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// sizes: in the record, in a log, in a file of its own.
+// sizes covers inlined objects, shards stored in the log, and shards stored in separate files.
 var sizes = []int{1, 10_000, 10_000, 50_000}
 
 func (w *writer) write(engine *object.Engine, n int, key string, before, next content, do func(context.Context) error) {
@@ -123,8 +123,9 @@ func (w *writer) write(engine *object.Engine, n int, key string, before, next co
 	ctx, cancel := context.WithTimeout(context.Background(), opLimit)
 	defer cancel()
 	err := do(ctx)
-	if _, crashed := w.c.crashed.Load(engine); err != nil || crashed { // no client gets the answer of a process that has crashed
-		w.first = n + 1 // another key takes its place
+	// a real client would get no response from a crashed process
+	if _, crashed := w.c.crashed.Load(engine); err != nil || crashed {
+		w.first = n + 1 // stop using this key
 		w.c.ledger.refused.Add(1)
 		return
 	}
@@ -133,7 +134,8 @@ func (w *writer) write(engine *object.Engine, n int, key string, before, next co
 	w.c.ledger.acked.Add(1)
 }
 
-// read compares an object with what it may hold. That it cannot be read now is no fault.
+// checkRead verifies that an object has one of the allowed contents. Temporary unavailability is
+// not a failure.
 func (c *cluster) read(engine *object.Engine, key string, may ...content) {
 	ctx, cancel := context.WithTimeout(context.Background(), opLimit)
 	defer cancel()
@@ -142,7 +144,7 @@ func (c *cluster) read(engine *object.Engine, key string, may ...content) {
 	}
 }
 
-// away reports whether an error says that the cluster cannot answer now.
+// isUnavailable reports whether err indicates that the cluster is temporarily unavailable.
 func away(err error) bool {
 	return kind.Is(err, kind.Unavailable) || kind.Is(err, kind.Timeout) || kind.Is(err, kind.Canceled)
 }

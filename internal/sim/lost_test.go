@@ -16,8 +16,9 @@ import (
 	"holdfast/server"
 )
 
-// TestMoreNodesAreLostThanAClusterSurvives: half of them never come back, and most metadata groups have lost their majority. The operator lets
-// these go on, replaces the nodes, and gives up what is lost. All that can be read has the right bytes, and all that cannot has a name.
+// Half of the nodes are permanently lost, so most metadata groups lose their quorum. The operator
+// revives the groups, replaces the nodes, and marks the missing data as lost. Every readable object
+// must be correct, and every unreadable one must be listed.
 func TestMoreNodesAreLostThanAClusterSurvives(t *testing.T) {
 	for _, nodes := range []int{4, 6} {
 		for seed := *firstSeed; seed < *firstSeed+2; seed++ {
@@ -35,7 +36,7 @@ func TestMoreNodesAreLostThanAClusterSurvives(t *testing.T) {
 					stop := c.load()
 					time.Sleep(30 * time.Second)
 					stop()
-					time.Sleep(10 * time.Second) // what only lost drives have is lost
+					time.Sleep(10 * time.Second) // let the last writes reach all drives
 					c.worstDay()
 				})
 			})
@@ -43,7 +44,7 @@ func TestMoreNodesAreLostThanAClusterSurvives(t *testing.T) {
 	}
 }
 
-// worstDay loses half of the nodes for good.
+// loseHalfAndRecover permanently loses half of the nodes and runs the recovery procedure.
 func (c *cluster) worstDay() {
 	c.rand.Shuffle(len(c.nodes), func(i, j int) { c.nodes[i], c.nodes[j] = c.nodes[j], c.nodes[i] })
 	half := len(c.nodes) / 2
@@ -100,14 +101,15 @@ func (c *cluster) worstDay() {
 	}
 }
 
-// rebuilt reports whether the cluster has full redundancy again, ignoring objects that were marked
-// as permanently lost.
+// isRebuilt reports whether the cluster has full redundancy again, ignoring objects that were
+// marked as permanently lost.
 func (c *cluster) rebuilt() bool {
 	s := c.status()
 	return c.whole() || s != nil && s.Repair.LostData > 0 && len(s.Trouble) == 1 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0 && c.allServe()
 }
 
-// lostKeys asks which objects cannot be read, and has their data given up if the cluster's ID is there.
+// lostKeys returns the keys of unreadable objects. If confirmID is the cluster ID, it also marks
+// their data as lost.
 func (c *cluster) lostKeys(s *server.Ready, giveUp string) map[string]bool {
 	all := map[string]bool{}
 	for from := (*object.LostPlace)(nil); ; {
@@ -124,7 +126,8 @@ func (c *cluster) lostKeys(s *server.Ready, giveUp string) map[string]bool {
 	}
 }
 
-// TestRevivalAsksARemovedNodeThatStillRuns: its replicas are not rebuilt yet, and may be the newest. It was taken for missing.
+// The replicas of a removed node may not have been rebuilt yet, and may be the most recent ones.
+// Revival must not treat them as missing.
 func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 	t.Parallel()
 	seed, dir, h := *firstSeed, vfstest.MemoryDir(t), &history{}
@@ -142,7 +145,7 @@ func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 		here := c.anyServer()
 		c.addNodes(1, 1)
 		c.nodes[5].start()
-		time.Sleep(2 * time.Minute) // some groups move there, so that their last replica will be on the removed node
+		time.Sleep(2 * time.Minute) // let some groups move there, leaving the removed node as their only survivor
 		if _, err := here.Operator.RemoveNode(t.Context(), c.nodes[1].name, true); err != nil {
 			t.Fatal(err)
 		}
@@ -173,7 +176,7 @@ func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 		c.nodes = slices.Delete(c.nodes, 1, 2)
 		c.await(settleLimit, c.allServe)
 		c.lostKeys(here, l.Cluster.String())
-		if !c.await(4*time.Minute, c.rebuilt) { // a leader that cannot go yet must not wait for it, group after group
+		if !c.await(4*time.Minute, c.rebuilt) { // a leader that cannot be moved yet must not delay the other groups
 			t.Errorf("not whole with new nodes: %s", c.lacks())
 		}
 	})

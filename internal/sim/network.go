@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Network joins hosts in memory. A host is an IP address. Ways between hosts can be cut, each direction by itself, and be slow.
+// Network is an in-memory network of hosts, identified by IP address. Each direction of a link can
+// be cut or delayed separately.
 type Network struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
@@ -20,21 +21,21 @@ type Network struct {
 	conns     map[*conn]bool
 	cut       map[way]bool
 	delay     map[way]time.Duration
-	writes    map[way]int // to streams, so far
-	loss      float64     // of packets
-	port      int         // of the next connection
+	writes    map[way]int // number of stream writes so far
+	loss      float64     // packet loss rate
+	port      int         // source port counter
 }
 
-type way struct{ from, to string } // hosts
+type way struct{ from, to string } // host IP addresses
 
 const (
-	// latency is the time that bytes take at least, and jitter what is drawn on top.
+	// latency is the minimum transit time, and jitter is the maximum random delay added to it.
 	latency, jitter = 50 * time.Microsecond, 200 * time.Microsecond
-	// dialTimeout is how long a host is called that does not answer.
+	// dialTimeout is how long Dial waits for an unreachable host.
 	dialTimeout = 3 * time.Second
 )
 
-// NewNetwork makes one without hosts. It draws from r.
+// NewNetwork returns an empty network that uses r as its source of randomness.
 func NewNetwork(r *rand.Rand) *Network {
 	return &Network{
 		rand: r, listeners: map[string]*listener{}, packets: map[string]*Transport{}, conns: map[*conn]bool{},
@@ -42,22 +43,24 @@ func NewNetwork(r *rand.Rand) *Network {
 	}
 }
 
-// Cut cuts the way from one host to another, or joins it. What is on its way waits, as TCP would send it again.
+// Cut cuts or restores the link from one host to another. Data in flight is held until the link is
+// restored, as if TCP retransmitted it.
 func (n *Network) Cut(from, to string, cut bool) {
 	n.change(func() { n.cut[way{from, to}] = cut })
 }
 
-// Delay adds a time to all that goes from one host to another.
+// Delay sets the extra delay for all traffic from one host to another.
 func (n *Network) Delay(from, to string, d time.Duration) {
 	n.change(func() { n.delay[way{from, to}] = d })
 }
 
-// Lose has that part of all packets vanish, and as many arrive twice. Streams lose nothing.
+// SetPacketLoss drops the given fraction of packets and duplicates the same fraction. Streams are
+// not affected.
 func (n *Network) Lose(part float64) {
 	n.change(func() { n.loss = part })
 }
 
-// Writes is how often one host has written to its streams to another.
+// Writes returns the number of stream writes from one host to another.
 func (n *Network) Writes(from, to string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,7 +76,7 @@ func (n *Network) change(f func()) {
 	}
 }
 
-// Host is what a process on a host reaches the network by. It ends with Crash.
+// Host is one process's handle to the network. It is usable until Crash is called.
 type Host struct {
 	net  *Network
 	ip   string
@@ -81,10 +84,10 @@ type Host struct {
 	dead bool
 }
 
-// Host begins a process on a host.
+// Host returns a handle for a new process on the host with the given IP address.
 func (n *Network) Host(ip string) *Host { return &Host{net: n, ip: ip} }
 
-// Crash ends the process without a word: its connections are gone, and nothing that it does is heard any more.
+// Crash simulates a crash of the process. It resets its connections and discards its later traffic.
 func (h *Host) Crash() {
 	h.mu.Lock()
 	h.dead = true
@@ -118,7 +121,7 @@ func (h *Host) gone() bool {
 	return h.dead
 }
 
-// Listen is net.Listen for TCP.
+// Listen is like net.Listen for TCP.
 func (h *Host) Listen(address string) (net.Listener, error) {
 	n := h.net
 	n.mu.Lock()
@@ -131,7 +134,8 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial is net.Dial for TCP. A host that is cut off does not answer; one that runs nothing refuses.
+// Dial is like net.Dial for TCP. It times out if the host is cut off, and returns ECONNREFUSED if
+// nothing is listening.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	fault := func(err error) error { return &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err} }
 	to, _, err := net.SplitHostPort(address)
@@ -176,7 +180,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return near, nil
 }
 
-// takes is how long a message takes now. The lock is held.
+// transitTime returns a random transit time for a message on the link. n.mu must be held.
 func (n *Network) takes(w way) time.Duration {
 	if w.from == w.to {
 		return latency
@@ -227,7 +231,7 @@ func (l *listener) Close() error {
 		delete(n.listeners, l.address)
 	}
 	l.close()
-	for { // who was not accepted
+	for { // reset connections that were never accepted
 		select {
 		case c := <-l.ready:
 			far := c.(*conn)

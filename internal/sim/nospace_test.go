@@ -28,8 +28,8 @@ const (
 	// rejectTime is how long a write takes to fail, because the file system first tries to reclaim
 	// space. Later records queue up meanwhile.
 	rejectTime = 50 * time.Millisecond
-	// burstWrites is the number of objects in a burst, which start burstPause apart. Most metadata
-	// groups then have a record in the rejected write or behind it.
+	// burstWrites is the number of objects in a burst, and burstPause is the time between their
+	// starts. Most metadata groups then have a record in the rejected write or queued after it.
 	burstWrites, burstPause = 32, time.Millisecond
 )
 
@@ -37,7 +37,7 @@ const (
 type callKind struct {
 	name string
 	ops  []vfs.Op
-	dir  string // below the drive; "" matches all files
+	dir  string // relative to the drive; "" matches all files
 	// inLoad is the number of such calls on a drive during a burst, and inRestart during a stop and
 	// a start. Both are low estimates, so that the chosen call usually occurs.
 	inLoad, inRestart int
@@ -55,14 +55,15 @@ var callKinds = []callKind{
 type rejection struct {
 	c     *cluster
 	node  string
-	drive string // the name of its directory
+	drive string // directory name
 	kind  callKind
 	errno syscall.Errno
-	part  float64      // of a rejected write that reaches the file
+	part  float64      // fraction of a rejected write that reaches the file
 	left  atomic.Int64 // matching calls up to and including the rejected one
 }
 
-// armRejection chooses a drive, an error and one of the next calls of a kind.
+// armRejection picks a drive and an error, and arranges for one of the next calls of the given kind
+// to fail.
 func (c *cluster) armRejection(n *node, kind callKind, calls int) {
 	r := &rejection{
 		c: c, node: n.name, drive: pick(c.rand, n.data), kind: kind,
@@ -75,7 +76,7 @@ func (c *cluster) armRejection(n *node, kind callKind, calls int) {
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// decide is the decision function of the node's vfs.Faulty.
+// decideFault is the callback of the node's vfs.Faulty.
 func (n *node) decide(call vfs.Call) vfs.Fault {
 	r := n.rejection.Load()
 	if r == nil || !r.matches(call) || r.left.Add(-1) != 0 {
@@ -96,14 +97,14 @@ func (r *rejection) matches(call vfs.Call) bool {
 	if !slices.Contains(r.kind.ops, call.Op) || !strings.Contains(call.Path+"/", filepath.Join("/", r.drive, r.kind.dir)+"/") {
 		return false
 	}
-	if call.Op == vfs.OpOpen || call.Op == vfs.OpMkdir { // only a new name needs space
+	if call.Op == vfs.OpOpen || call.Op == vfs.OpMkdir { // only creating a new file needs space
 		_, err := os.Stat(call.Path)
 		return err != nil
 	}
 	return true
 }
 
-// noSpaceOnce rejects one call within the next seconds, whatever else happens to the node.
+// noSpaceOnce rejects one call within the next few seconds, concurrently with other faults.
 func noSpaceOnce(c *cluster, n *node) bool {
 	if n.rejection.Load() != nil {
 		return false
@@ -115,7 +116,7 @@ func noSpaceOnce(c *cluster, n *node) bool {
 }
 
 // noSpaceAlone rejects one call under load or during a restart. The drive must return to service
-// without help, and must open at the next start. Its Raft log must never have a gap.
+// automatically and open at the next start, and its Raft log must never have a gap.
 func noSpaceAlone(c *cluster, n *node) bool {
 	gaps, end := c.overhear(`msg="the raft log has a gap.* group=(\d+)`)
 	defer end()

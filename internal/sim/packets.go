@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Transport carries gossip: packets that may be lost, late and doubled, and streams.
+// Transport is a simulated memberlist transport. Its packets can be lost, delayed or duplicated.
 type Transport struct {
 	host     *Host
 	address  string
@@ -19,13 +19,13 @@ type Transport struct {
 
 var _ memberlist.Transport = (*Transport)(nil)
 
-// Gossip makes the transport that listens at an address of the host.
+// Gossip returns a transport that listens on the given address of the host.
 func (h *Host) Gossip(address string) (*Transport, error) {
 	l, err := h.Listen(address)
 	if err != nil {
 		return nil, err
 	}
-	// A socket's buffer has room for some packets too.
+	// The packet channel is buffered, like a real socket.
 	t := &Transport{host: h, address: address, listener: l, packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn)}
 	h.net.mu.Lock()
 	h.net.packets[address] = t
@@ -42,7 +42,7 @@ func (t *Transport) accept() {
 		}
 		select {
 		case t.streams <- c:
-		case <-time.After(dialTimeout): // memberlist has ended
+		case <-time.After(dialTimeout): // memberlist has shut down
 			c.Close()
 		}
 	}

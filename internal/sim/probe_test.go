@@ -13,15 +13,16 @@ import (
 	"holdfast/object"
 )
 
-// probes are small objects: their writes need metadata groups alone. With so many keys, most groups have one.
+// probeCount is the number of objects that a probe writes, enough to cover most groups. They are
+// small, so the writes involve only the metadata groups.
 const probes = 24
 
 var errNobody = errors.New("no node serves")
 
-// probe is a client that asks all groups at the same moment.
+// probe is a client that sends requests to all groups concurrently.
 type probe struct {
 	c       *cluster
-	but     *node // is not asked
+	but     *node // receives no requests
 	began   time.Time
 	ctx     context.Context
 	all     sync.WaitGroup
@@ -30,12 +31,13 @@ type probe struct {
 	failed  error
 }
 
-// answers has all groups read and written, by way of nodes that are well, and has the test fail if one of them does not answer in time.
+// probeGroups reads from and writes to the groups through any node except exclude. It fails the
+// test if a group does not respond within timeout.
 func (c *cluster) answers(after string, but *node, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), limit)
 	defer cancel()
 	p := &probe{c: c, but: but, began: time.Now(), ctx: ctx}
-	p.ask("a listing", func(e *object.Engine) error { // it asks all groups
+	p.ask("a listing", func(e *object.Engine) error { // a listing queries every group
 		_, err := e.List(ctx, object.ListRequest{Bucket: bucket, Limit: 1})
 		return err
 	})
@@ -54,7 +56,7 @@ func (c *cluster) answers(after string, but *node, limit time.Duration) {
 	c.note("all groups have answered after %s", p.slowest)
 }
 
-// ask does something until it succeeds or the time is over.
+// startRetrying calls do in a new goroutine until it succeeds or the probe times out.
 func (p *probe) ask(what string, do func(*object.Engine) error) {
 	p.all.Go(func() {
 		err := errNobody
@@ -71,7 +73,7 @@ func (p *probe) ask(what string, do func(*object.Engine) error) {
 	})
 }
 
-// engineBut is that of a node which serves, but for one.
+// engineExcluding returns the engine of a ready node other than exclude, or nil.
 func (c *cluster) engineBut(but *node) *object.Engine {
 	for _, n := range c.nodes {
 		if r := n.serving(); r != nil && n != but {

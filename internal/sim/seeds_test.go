@@ -19,12 +19,14 @@ import (
 	"holdfast/internal/vfs/vfstest"
 )
 
-// hangLimit is how long a second of the cluster may take on the clock of the machine. A goroutine that waits for the time while it holds a lock
-// for which another waits stops the clock of synctest for good.
+// hangTimeout is the maximum real time that one simulated second may take. The synctest clock stops
+// forever if a goroutine sleeps while holding a lock that another one needs.
 const hangLimit = 5 * time.Minute
 
-// TestClusterSurvives runs clusters under faults: -seeds says how many, -seed0 the first. Each begins with a load and faults: at random
-// moments, or one at a time (see singleFaults). Then the faults end, and within settleLimit the cluster has to be whole and to hold every acknowledged write.
+// TestClusterSurvives runs one cluster per seed, as selected by -seeds and -seed0. Each runs a load
+// while faults are injected, either at random times or one at a time (see runSingleFaults). After
+// the last fault, the cluster must become healthy within recoveryTimeout and retain every
+// acknowledged write.
 func TestClusterSurvives(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -37,14 +39,15 @@ func TestClusterSurvives(t *testing.T) {
 var (
 	seeds     = flag.Uint64("seeds", 10, "number of seeds")
 	firstSeed = flag.Uint64("seed0", 1, "first seed")
-	// A plant of scripts/faults is found sooner where faults and cluster fit it.
+	// These flags help to find a bug planted by scripts/faults sooner, by selecting suitable faults
+	// and cluster shapes.
 	onlyFaults = flag.String("faults", "", "have these faults come one at a time, with every seed; separated by commas, see singles; default: all kinds")
 	oftenFault = flag.String("often", "", "have faults come at random moments with every seed, and this one a third of the time; see faults")
 	onlyShape  = flag.String("shape", "", "nodes, and drives of each, such as 3x2; default: the seed draws them")
 	logDir     = flag.String("logs", "", "directory for the servers' logs of seeds that fail; default: none are kept")
 )
 
-// logLevel leaves out what nobody will read.
+// logLevel returns the servers' log level, which is verbose only if the logs are kept.
 func logLevel() slog.Level {
 	if *logDir == "" {
 		return slog.LevelWarn
@@ -56,9 +59,10 @@ func runSeed(t *testing.T, seed uint64) {
 	dir := vfstest.MemoryDir(t)
 	h := &history{}
 	defer h.watch(seed)()
-	defer h.tell(t, seed, time.Now()) // synctest ends the goroutine of a test that fails
+	defer h.tell(t, seed, time.Now()) // deferred because synctest exits the goroutine of a failed test
 	defer func() {
-		// A server that stops leaves a drive open which hangs or is out. With a process it ends.
+		// A stopped server leaves hung or offline drives open. In production, process exit cleans
+		// them up.
 		if r := recover(); r != nil && !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") {
 			panic(r)
 		}
@@ -70,7 +74,7 @@ func runSeed(t *testing.T, seed uint64) {
 	})
 }
 
-// count counts the seconds of the cluster's clock, for watch.
+// countSeconds counts simulated seconds for the watchdog.
 func (h *history) count(done chan struct{}) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -84,7 +88,7 @@ func (h *history) count(done chan struct{}) {
 	}
 }
 
-// watch ends the process, with the stacks of all goroutines, when the cluster's clock stands still.
+// startWatchdog panics with the stacks of all goroutines if the simulated clock stops advancing.
 func (h *history) watch(seed uint64) (stop func()) {
 	done := make(chan struct{})
 	go func() {
@@ -105,7 +109,7 @@ func (h *history) watch(seed uint64) (stop func()) {
 	return func() { close(done) }
 }
 
-// tell logs what led to a failure.
+// report logs the events that led to a failure, and how to reproduce it.
 func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
 	if testing.Verbose() {
 		t.Logf("%s in %s", h.summary(), time.Since(began).Round(time.Millisecond))
@@ -122,15 +126,15 @@ func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
 	}
 }
 
-// history is what happened, for the report of a failure. It outlives the bubble.
+// history records events and logs for failure reports. It outlives the synctest bubble.
 type history struct {
-	seconds atomic.Int64 // of the cluster
+	seconds atomic.Int64 // simulated time
 
 	mu    sync.Mutex
 	lines []string
 	last  string
 	log   strings.Builder
-	hears func(line []byte) // see listen
+	hears func(line []byte) // see setListener
 }
 
 func (h *history) add(at time.Duration, format string, args ...any) {
@@ -141,7 +145,7 @@ func (h *history) add(at time.Duration, format string, args ...any) {
 	h.log.WriteString("=== " + line + "\n")
 }
 
-// Write takes the servers' logs.
+// Write records server log output.
 func (h *history) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -151,7 +155,7 @@ func (h *history) Write(p []byte) (int, error) {
 	return h.log.Write(p)
 }
 
-// listen has a function hear each line of the servers' logs from now on; nil: none does.
+// setListener sets a function to be called for each server log line. A nil function removes it.
 func (h *history) listen(hears func(line []byte)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

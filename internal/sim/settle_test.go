@@ -23,7 +23,7 @@ func (c *cluster) anyServer() *server.Ready {
 	return nil
 }
 
-// lacks says what keeps the cluster from being whole.
+// describeProblems explains why the cluster is not healthy.
 func (c *cluster) lacks() string {
 	var all []string
 	if c.wound != nil && c.wound.open() {
@@ -46,7 +46,7 @@ func (c *cluster) lacks() string {
 	return strings.Join(all, "\n")
 }
 
-// settle waits until the cluster is whole.
+// awaitRecovery waits until the cluster has been healthy for stableSeconds.
 func (c *cluster) settle() {
 	if c.t.Failed() {
 		return
@@ -66,7 +66,7 @@ func (c *cluster) settle() {
 	c.note("whole after %s", time.Since(began))
 }
 
-// verify compares all that was written, and then what is on the drives.
+// verify reads back every written object, then stops the cluster and checks the drives.
 func (c *cluster) verify() {
 	if c.t.Failed() {
 		return
@@ -77,7 +77,7 @@ func (c *cluster) verify() {
 			c.t.Errorf("at the end: %v", err)
 		}
 	}
-	// A replica that moves for balance's sake would be found on its way.
+	// Pause rebalancing, so that the check does not catch a replica in the middle of a move.
 	if _, err := c.anyServer().Operator.PauseRebalance(c.t.Context()); err != nil {
 		c.t.Error(err)
 	}

@@ -11,15 +11,16 @@ import (
 	"time"
 )
 
-// How long a metadata group may keep clients waiting, as they see it.
+// Limits on how long a metadata group may be unavailable to clients.
 const (
-	// handOver: nobody has to miss the leader.
+	// transferLimit applies to a planned leadership transfer, which needs no failure detection.
 	handOver = 500 * time.Millisecond
-	// elect is for those who know at once that the leader is gone, and miss for those who have to miss it.
+	// electionLimit applies if the leader's failure is known immediately, and failoverLimit if it
+	// must be detected by a timeout.
 	elect, miss = time.Second, 10 * time.Second
-	// reopen is how long it may take until a drive is open again.
+	// reopenLimit is how long it may take to reopen a drive.
 	reopen = time.Minute
-	// briefly is the longest time that a single fault lasts.
+	// maxFaultDuration is the maximum duration of a single fault.
 	briefly = 15 * time.Second
 )
 
@@ -47,7 +48,8 @@ func restartAlone(c *cluster, n *node) bool {
 	return true
 }
 
-// others are whom clients ask while a drive of a node is out: its node too, if there is no other.
+// nodeToAvoid returns the node that clients should not use while one of n's drives has failed. It
+// returns n, or nil if n is the only node.
 func (c *cluster) others(n *node) *node {
 	if len(c.nodes) == 1 {
 		return nil
@@ -65,7 +67,8 @@ func driveOut(c *cluster, n *node) bool {
 	n.life.disk.set(d, &state{err: syscall.EIO})
 	c.answers("an I/O error", c.others(n), limit)
 	time.Sleep(c.upTo(briefly))
-	// One may move for balance's sake, and a group that is without a leader just now does not tell its members.
+	// Allow some slack: rebalancing may move a replica, and a leaderless group does not report its
+	// members.
 	if now := c.replicasOn(n, d); now < replicas/2 && time.Since(began) < c.repair {
 		c.t.Errorf("%s had %d metadata replicas, and %d after %s: they were moved although it may come back", d, replicas, now, time.Since(began))
 	}
@@ -75,26 +78,27 @@ func driveOut(c *cluster, n *node) bool {
 	return true
 }
 
-// replicasOn is how many metadata groups have a member on a drive.
+// replicasOn returns the number of metadata groups with a member on a drive.
 func (c *cluster) replicasOn(n *node, path string) int {
 	for _, d := range c.status().Drives {
-		if (len(c.nodes) == 1 || d.NodeName == n.name) && filepath.Base(d.Path) == filepath.Base(path) { // others may know the path of an earlier life
+		// other nodes may still have the path from before a restart
+		if (len(c.nodes) == 1 || d.NodeName == n.name) && filepath.Base(d.Path) == filepath.Base(path) {
 			return d.Replicas
 		}
 	}
 	return 0
 }
 
-// corruptLogs damages the raft logs of two drives. They have to be rebuilt one after the other.
+// corruptLogs corrupts the Raft logs of two drives, which must then be rebuilt one at a time.
 func corruptLogs(c *cluster, n *node) bool {
-	if len(c.nodes) <= 4 && c.rand.IntN(2) == 0 { // who leads after n knows nothing of what n has allowed
+	if len(c.nodes) <= 4 && c.rand.IntN(2) == 0 { // n's successors will not know which rebuilds n has approved
 		c.haveLead(n)
 	}
 	if !c.corrupt(n, 0, raftByte) {
 		return false
 	}
 	c.startScrub()
-	time.Sleep(c.upTo(time.Second)) // the first may be on its way out
+	time.Sleep(c.upTo(time.Second)) // the first drive may be going offline by now
 	if other := c.nodes[c.rand.IntN(len(c.nodes))]; other != n || len(n.data) > 1 {
 		c.corrupt(other, len(other.data)-1, raftByte)
 	}
@@ -102,7 +106,8 @@ func corruptLogs(c *cluster, n *node) bool {
 	return true
 }
 
-// haveLead has a node lead all groups, for a minute at least.
+// moveLeadersTo makes n the leader of all groups for at least a minute, by restarting the other
+// nodes.
 func (c *cluster) haveLead(n *node) {
 	for _, other := range c.nodes {
 		if other != n {
@@ -113,7 +118,8 @@ func (c *cluster) haveLead(n *node) {
 	}
 }
 
-// corruptBesideFull damages a drive while another of the same node has no room. That one is opened again when it has.
+// corruptWithFullDrive corrupts one drive while another on the same node is full. The full drive
+// must be reopened once it has free space.
 func corruptBesideFull(c *cluster, n *node) bool {
 	if len(n.data) == 1 || !c.corrupt(n, 0, raftByte) {
 		return false
@@ -130,7 +136,7 @@ func corruptBesideFull(c *cluster, n *node) bool {
 	return true
 }
 
-// corruptBesideDead damages all tables of a drive while another drive, or another node, does not come back.
+// corruptWithDeadDrive corrupts all tables of a drive while another drive or node stays down.
 func corruptBesideDead(c *cluster, n *node) bool {
 	if len(tables(n.drives()[0])) == 0 {
 		return false
@@ -160,12 +166,13 @@ func corruptBesideDead(c *cluster, n *node) bool {
 	return true
 }
 
-// spoilTables damages all tables of a node's first drive.
+// corruptTables corrupts all tables of a node's first drive.
 func (c *cluster) spoilTables(n *node) {
 	c.spoiled = true
 	c.note("all tables of %s of %s are damaged", n.data[0], n.name)
 	for _, path := range tables(n.drives()[0]) {
-		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // Badger has merged it meanwhile
+		// Badger may have compacted the table away
+		if err := spoil(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			c.t.Error(err)
 		}
 	}
@@ -173,11 +180,11 @@ func (c *cluster) spoilTables(n *node) {
 
 func (c *cluster) startScrub() {
 	if s := c.anyServer(); s != nil {
-		_, _ = s.Operator.StartScrub(c.t.Context(), false) // if one runs already, it is asked for again
+		_, _ = s.Operator.StartScrub(c.t.Context(), false) // fails if a scrub is running; the caller retries
 	}
 }
 
-// scrub waits until the damage is found and healed.
+// scrubUntilRepaired scrubs until the corruption has been found and repaired.
 func (c *cluster) scrub() {
 	if !c.await(settleLimit, func() bool {
 		c.startScrub()
@@ -187,23 +194,24 @@ func (c *cluster) scrub() {
 	}
 }
 
-// tablesMetByReads damages all tables of a drive, and leaves it to clients to find that. It costs no replica its place in a group.
+// corruptTablesUnderReads corrupts all tables of a drive and lets client reads detect it. No
+// replica may be removed from its group as a result.
 func tablesMetByReads(c *cluster, n *node) bool {
-	if len(c.nodes) != 3 { // more take long to restart
+	if len(c.nodes) != 3 { // larger clusters take too long to restart
 		return false
 	}
-	c.note("%s restarts", n.name) // so that its state is in tables, and none of it in memory
+	c.note("%s restarts", n.name) // flushes its state from memory to tables
 	n.stop()
 	n.start()
 	if c.awaitGroups() == nil {
 		return true
 	}
-	c.haveLead(n) // leaders answer reads
+	c.haveLead(n) // only leaders serve reads
 	heard, end := c.overhear(`msg="a metadata replica was rebuilt".* group=(\d+)`)
 	defer end()
 	c.spoilTables(n)
 	c.answers("damaged tables", n, miss)
-	c.startScrub() // for tables that no read has met
+	c.startScrub() // finds the tables that no read touched
 	time.Sleep(miss)
 	if c.awaitGroups(); len(heard()) > 0 {
 		c.t.Errorf("damaged tables have cost %d groups a member", len(heard()))

@@ -15,8 +15,8 @@ var (
 	errNoSuchVersion error = &refusal{kind.NoSuchVersion, "The specified version does not exist."}
 )
 
-// Answer answers a query from one state of the store. As with Apply, a kind other than 0 is an
-// answer and an error means damage.
+// Answer runs a query against a consistent view of the store. As with Apply, a rejected query
+// returns a response with a nonzero kind, and an error indicates corruption or a store failure.
 func Answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	a, err := answer(r, group, q)
 	if err == nil {
@@ -119,7 +119,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 	return nil, refuse(kind.InvalidArgument, "the system group does not know this query")
 }
 
-// getVersion answers with a manifest, joined with the placements of its data.
+// getVersion returns a version's manifest with the placements of its data attached.
 func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer, error) {
 	object := current[1:]
 	cur, err := loadCurrent(r, current)
@@ -148,8 +148,8 @@ func getVersion(r Reader, current []byte, q *metapb.GetVersion) (*metapb.Answer,
 	return &metapb.Answer{Manifest: m}, join(r, m.Parts, q.PlaceFrom, q.PlaceTo)
 }
 
-// join fills in the placements of the parts that overlap the plaintext bytes [from, to); all, if
-// to is 0.
+// attachPlacements loads the placements of the parts that overlap the plaintext range [from, to).
+// If to is 0, it loads all of them.
 func join(r Reader, parts []*metapb.Part, from, to uint64) error {
 	first := uint64(0)
 	for _, p := range parts {
@@ -181,8 +181,8 @@ func loadUpload(r Reader, object, upload []byte) (*metapb.Upload, error) {
 	return u, err
 }
 
-// getUpload answers with an upload, and with those of its parts that were asked for and are
-// there. Parts of uploads carry no placement: nobody reads them.
+// getUpload returns an upload and the requested parts that exist. It omits placements because the
+// parts of an incomplete upload are never read.
 func getUpload(r Reader, object []byte, q *metapb.GetUpload) (*metapb.Answer, error) {
 	u, err := loadUpload(r, object, q.UploadId)
 	if err != nil {

@@ -9,31 +9,32 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// applier is one run of Apply. Every method first decides and then writes: a refused command has
-// changed nothing.
+// applier holds the state of one call to Apply. Its methods validate before they write, so a
+// rejected command changes nothing.
 type applier struct {
 	s     Store
 	group uint32
 	index uint64
 	cmd   *metapb.Command
-	// current is the key of the Current of an object command; object, its tail, is bucket and key
-	// as other tables have them.
+	// current is the key of the object's Current record. object is the same key without the table
+	// byte: the encoded bucket and S3 key that the other tables use.
 	current, object []byte
-	batch           int // releaseBatch, but for tests
-	record          int // maxPartBytes, but for tests
+	batch           int // releaseBatch, except in tests
+	record          int // maxPartBytes, except in tests
 	// releases counts the Release records that this command has written.
 	releases uint32
-	written  int           // bytes of the manifests that updates have stored
-	used     delta         // what this command does to the bucket's usage
-	writers  []written     // and to that of their writers
-	usage    *metapb.Usage // as it was before; nil until it is needed
+	written  int           // bytes of manifests written by updates
+	used     delta         // change to the bucket's usage
+	writers  []written     // changes to per-writer usage
+	usage    *metapb.Usage // usage before the command; loaded lazily
 }
 
-// Apply changes the store as the command says. The result's kind tells a refusal, which changes
-// nothing; an error means damage, a failed store or a command of a newer version (ErrNewer): the replica must stop without committing.
-// cmd is not modified, but the result may share memory with it.
+// Apply applies cmd to the store. A rejected command changes nothing and returns a result with a
+// nonzero kind. An error indicates corruption, a store failure or a command from a newer release
+// (ErrUnsupportedLevel), and the replica must then stop without committing. Apply does not modify
+// cmd, but the result may share memory with it.
 //
-// index is the command's place in the group's log; it becomes the sequence of a version.
+// index is the command's Raft log index. It becomes the sequence of any version that is created.
 func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 	if index == 0 {
 		return nil, errors.New("fsm: the index of a command begins at 1")
@@ -157,8 +158,8 @@ func checkKey(key string) error {
 	return nil
 }
 
-// checkOpen refuses a closed bucket. A closed bucket has no versions, so that commands which
-// found one need not ask.
+// checkBucketOpen returns NoSuchBucket if the bucket is closed. A closed bucket has no versions, so
+// commands that found a version can skip this check.
 func (a *applier) checkOpen() error {
 	closed, err := has(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestAttack_A18_UnfinishedUploadsCostNobodyElse: whoever leaves uploads behind by the thousand, of the same key too,
-// makes no operation of others read or write more.
+// Thousands of incomplete uploads, even of the same key, must not increase the number of store
+// accesses of other operations.
 func TestAttack_A18_UnfinishedUploadsCostNobodyElse(t *testing.T) {
 	few, many := costsBesideUploads(t, 20), costsBesideUploads(t, 20_000)
 	for op, n := range few {

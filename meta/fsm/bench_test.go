@@ -18,7 +18,7 @@ func benchPut(key string, n byte, body []byte) *metapb.Command {
 	}}}
 }
 
-// nullStore keeps nothing: what is left of Apply's time without a store.
+// nullStore discards all writes, to measure Apply without the cost of a store.
 type nullStore struct{ *MapStore }
 
 func (nullStore) Set(k, v []byte) error        { return nil }
@@ -60,7 +60,7 @@ func benchStore(b *testing.B, n int) *MapStore {
 	return s
 }
 
-// BenchmarkAnswerGet is the metadata side of a GET of a small object.
+// BenchmarkAnswerGet measures the metadata lookup for a GET of a small object.
 func BenchmarkAnswerGet(b *testing.B) {
 	s := benchStore(b, 10)
 	q := &metapb.Query{Bucket: bytes.Repeat([]byte{7}, 16), Key: "dir/object-000005", Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{}}}
@@ -72,7 +72,7 @@ func BenchmarkAnswerGet(b *testing.B) {
 	}
 }
 
-// BenchmarkAnswerList is a page of a thousand keys.
+// BenchmarkAnswerList measures listing a page of 1,000 keys.
 func BenchmarkAnswerList(b *testing.B) {
 	s := benchStore(b, 2000)
 	q := &metapb.Query{Bucket: bytes.Repeat([]byte{7}, 16), Op: &metapb.Query_ListObjects{ListObjects: &metapb.ListObjects{Prefix: "dir/", Limit: 1000}}}

@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// closeBucket ends writes to a bucket incarnation in this group, if it has no versions. The record
-// stays for ever, unless the closing is taken back: an incarnation is never used again.
+// closeBucket stops writes to a bucket in this group, provided that it has no versions. Bucket IDs
+// are never reused, so the record is kept forever unless openBucket removes it.
 func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 	turn, err := a.closedBy()
 	if err != nil {
@@ -50,7 +50,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if len(uploads) > closeBatch {
-		// Not a refusal: what this command did stays done.
+		// This is not a rejection: the changes made so far are committed.
 		return &metapb.Result{Kind: uint32(kind.Unavailable), Message: "the bucket has more unfinished uploads: close it again"}, nil
 	}
 	return &metapb.Result{}, nil
@@ -64,7 +64,7 @@ func (a *applier) emptyBucket() (bool, error) {
 	return !it.Valid(), nil
 }
 
-// uploadsOfBucket lists the keys of upload records, at most one more than closeBatch.
+// bucketUploadKeys returns the keys of up to closeBatch+1 upload records of the bucket.
 func (a *applier) uploadsOfBucket() (keys [][]byte, err error) {
 	prefix := tableKey(tableUpload, a.cmd.Bucket)
 	it := a.s.Iterate(prefix)
@@ -78,7 +78,8 @@ func (a *applier) uploadsOfBucket() (keys [][]byte, err error) {
 	return keys, nil
 }
 
-// openBucket takes a closing back, if it is not that of a later turn: then nobody waits for this one any more.
+// openBucket reverts closeBucket. It does nothing if a later turn closed the bucket, because that
+// turn has superseded the caller's.
 func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	turn, err := a.closedBy()
 	if err != nil || turn > c.Turn {
@@ -87,12 +88,13 @@ func (a *applier) openBucket(c *metapb.OpenBucket) (*metapb.Result, error) {
 	return &metapb.Result{}, a.s.Delete(tableKey(tableClosed, a.cmd.Bucket))
 }
 
-// closedBy is whose turn it was to close the bucket: 0 if it is open, or was closed by a version without turns.
+// closingTurn returns the turn that closed the bucket. It returns 0 if the bucket is open or was
+// closed by a release that predates turns.
 func (a *applier) closedBy() (uint64, error) {
 	return markNumber(a.s, tableKey(tableClosed, a.cmd.Bucket), "closed bucket")
 }
 
-// The rest of this file is the system group's.
+// The rest of this file applies to the system group.
 
 func bucketKey(name string) []byte { return tableKey(tableBucket, []byte(name)) }
 
@@ -139,11 +141,11 @@ func (a *applier) createBucket(c *metapb.CreateBucket) (*metapb.Result, error) {
 	return &metapb.Result{Bucket: rec}, save(a.s, bucketKey(b.Name), rec)
 }
 
-// existing answers a creation of a name that is taken.
+// bucketExistsResult returns the result of creating bucket b when its name is taken by old.
 func existing(old, b *metapb.Bucket) *metapb.Result {
 	res := &metapb.Result{Bucket: old}
 	switch {
-	case string(old.Id) == string(b.Id): // proposed twice
+	case string(old.Id) == string(b.Id): // retried command
 		return res
 	case old.State == metapb.Bucket_DELETING:
 		res.Kind, res.Message = uint32(kind.Conflict), "A conflicting conditional operation is currently in progress against this resource. Please try again."
@@ -164,7 +166,8 @@ func countKeys(r Reader, prefix []byte, limit int) (n int, err error) {
 	return n, nil
 }
 
-// markBucket takes a turn at closing or opening a bucket, or ends the bucket.
+// markBucket either starts a new turn, which entitles the caller to close or reopen the bucket, or
+// marks the bucket as deleting if the caller holds the latest turn.
 func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	b, err := loadBucket(a.s, c.Name)
 	if err != nil {
@@ -174,9 +177,9 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 		return nil, refuse(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	switch {
-	case len(c.Id) == 0: // from a version without turns
+	case len(c.Id) == 0: // sent by a release that predates turns
 		b.State, b.Turn = c.State, 0
-	case b.State == metapb.Bucket_DELETING && b.Turn != 0: // there is no way back
+	case b.State == metapb.Bucket_DELETING && b.Turn != 0: // deletion cannot be undone
 		return &metapb.Result{Bucket: b}, nil
 	case c.State == metapb.Bucket_ACTIVE:
 		b.State, b.Turn = metapb.Bucket_ACTIVE, a.index
@@ -188,7 +191,8 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	return &metapb.Result{Bucket: b}, save(a.s, bucketKey(c.Name), b)
 }
 
-// deleteBucket forgets an incarnation that was marked. One that is not there is gone already.
+// deleteBucket removes the record of a bucket that is marked as deleting. It succeeds if the bucket
+// no longer exists.
 func (a *applier) deleteBucket(c *metapb.DeleteBucket) (*metapb.Result, error) {
 	b, err := loadBucket(a.s, c.Name)
 	if err != nil {

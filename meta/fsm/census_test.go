@@ -10,12 +10,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// census is a whole store taken apart, and the invariants that must hold between its records.
+// storeContents holds all decoded records of a store, for checking the invariants between them.
 type census struct {
 	current  map[string]*metapb.Current // by object key
 	versions map[string][]*metapb.Manifest
-	more     map[string][]*metapb.Part // by object key and inverted sequence: parts in further records
-	records  map[string]uint32         // the number of those records
+	more     map[string][]*metapb.Part // parts in overflow records, by object key and inverted sequence
+	records  map[string]uint32         // number of overflow records
 	index    map[string]map[string]uint64
 	null     map[string]uint64
 	uploads  map[string]string // upload ID → object key
@@ -29,7 +29,7 @@ type census struct {
 	writers  map[string]*metapb.Usage // by bucket and writer
 	events   map[string][]*metapb.Event
 	boxes    map[string]*metapb.Outbox
-	posted   uint64 // outboxes with events, as their record counts them
+	posted   uint64 // stored number of nonempty outboxes
 }
 
 func decodeAs[M proto.Message](t failer, value []byte, m M) M {
@@ -69,7 +69,7 @@ func takeCensus(t failer, s *MapStore) *census {
 			m.Parts = append(m.Parts, c.more[k]...)
 			delete(c.records, k)
 			c.versions[object] = append(c.versions[object], m)
-		case tableParts: // before the manifests, by the order of letters
+		case tableParts: // 'm' sorts before 'v', so these are read before their manifest
 			m := decodeAs(t, v, &metapb.Manifest{})
 			name := k[:len(k)-4]
 			if n := binary.BigEndian.Uint32([]byte(k[len(k)-4:])); n != c.records[name] {
@@ -139,7 +139,7 @@ func takeCensus(t failer, s *MapStore) *census {
 	return c
 }
 
-// check holds the census to the invariants of doc.go.
+// check verifies the invariants listed in doc.go.
 func (c *census) check(t failer) {
 	t.Helper()
 	c.checkVersions(t)
@@ -158,7 +158,8 @@ func (c *census) check(t failer) {
 	}
 }
 
-// checkUsage counts what the buckets have, and what their writers have there.
+// checkUsage recomputes the usage of each bucket and writer and compares it with the stored
+// records.
 func (c *census) checkUsage(t failer) {
 	t.Helper()
 	count, writers := map[string]*metapb.Usage{}, map[string]*metapb.Usage{}
@@ -261,7 +262,7 @@ func (c *census) checkVersions(t failer) {
 	}
 }
 
-// references counts who uses which data.
+// countReferences returns the number of references to each data ID.
 func (c *census) references(t failer) map[string]int {
 	t.Helper()
 	refs := map[string]int{}
@@ -320,7 +321,7 @@ func (c *census) checkReferences(t failer) {
 	}
 }
 
-// dump is all bytes of the store, to compare two replicas.
+// dumpStore serializes the whole store, for comparing two replicas.
 func dump(s *MapStore) []byte {
 	var b bytes.Buffer
 	it := s.Iterate(nil)

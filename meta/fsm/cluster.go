@@ -11,10 +11,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The layout, in the system group: nodes, drives, settings and the cluster's record. A command that
-// changes any of it writes its index as the layout's version.
+// The layout is stored in the system group and consists of the node, drive, settings and cluster
+// records. The layout version is the index of the last command that changed any of them.
 
-// putLayout writes a record of the layout, if it differs from what is stored.
+// putLayoutRecord writes a layout record and advances the layout version, unless the record is
+// unchanged.
 func (a *applier) putLayout(key []byte, m proto.Message) (*metapb.Result, error) {
 	b, err := encode(m)
 	if err != nil {
@@ -28,7 +29,7 @@ func (a *applier) putLayout(key []byte, m proto.Message) (*metapb.Result, error)
 		version, err := layoutVersion(a.s)
 		return &metapb.Result{LayoutVersion: version}, err
 	}
-	if len(b) == 0 { // settings that are all as by default: no stored value is empty
+	if len(b) == 0 { // all settings are defaults, and empty values cannot be stored
 		err = a.s.Delete(key)
 	} else {
 		err = a.s.Set(key, b)
@@ -52,8 +53,8 @@ func layoutVersion(r Reader) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// expected refuses a change of a record that is not as its command says. state is the record's, -1
-// if there is none.
+// checkExpectedState returns Conflict if a record does not satisfy the command's ifState or
+// ifAbsent condition. state is the record's current state, or -1 if it does not exist.
 func expected[S ~int32](what string, state S, ifState []S, ifAbsent bool) error {
 	switch {
 	case ifAbsent && state >= 0:
@@ -157,8 +158,8 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 	return a.putLayout(key, rec)
 }
 
-// forgetFront takes away the record of a front, which has a new ID at each start. One that an operator removed stays
-// known as that.
+// deleteFrontNode deletes the record of a front node, which gets a new ID at each start. It keeps
+// the record if an operator removed the node, so that the removal is remembered.
 func (a *applier) forgetFront(key []byte, old *metapb.Node, known bool) (*metapb.Result, error) {
 	if old.Storage {
 		return nil, refuse(kind.InvalidArgument, "a node with drives is not forgotten")
@@ -190,7 +191,8 @@ func checkNode(n *metapb.Node) error {
 	return nil
 }
 
-// room refuses one record more than a table, or the layout, may have.
+// checkLayoutCapacity returns an error if adding m would exceed the table's record limit or the
+// maximum size of the layout.
 func (a *applier) room(table byte, limit int, m proto.Message) error {
 	n, err := countKeys(a.s, []byte{table}, limit)
 	if err != nil {
@@ -213,10 +215,10 @@ func (a *applier) room(table byte, limit int, m proto.Message) error {
 	return nil
 }
 
-// perRecord is what a record costs in a message besides its bytes, at the most.
+// recordOverhead is the maximum number of bytes needed to frame a record in a protobuf message.
 const perRecord = 8
 
-// sizeOf is how many bytes of a message the records of a table take.
+// tableSize returns the size in bytes of a table's records when embedded in a message.
 func sizeOf(r Reader, table byte) (n int, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
@@ -247,7 +249,8 @@ func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
 	return a.putLayout([]byte{tableSettings}, s)
 }
 
-// checkLayout refuses a command that was meant for another version of the layout; 0 is meant for any.
+// checkLayoutVersion returns Conflict if the layout version is not want. A want of 0 matches any
+// version.
 func (a *applier) checkLayout(want uint64) error {
 	if want == 0 {
 		return nil
@@ -299,7 +302,7 @@ func listNodes(r Reader) ([]*metapb.Node, error) {
 	return listAll(r, tableNode, "node", maxNodes, func() *metapb.Node { return &metapb.Node{} })
 }
 
-// listAll reads a table, in the order of its keys.
+// listAll returns up to limit records of a table in key order.
 func listAll[M proto.Message](r Reader, table byte, what string, limit int, fresh func() M) (all []M, err error) {
 	prefix := []byte{table}
 	it := r.Iterate(prefix)
@@ -318,7 +321,8 @@ func listAll[M proto.Message](r Reader, table byte, what string, limit int, fres
 	return all, nil
 }
 
-// getLayout answers with all of the layout, or with nothing if the asker knows it.
+// getLayout returns the complete layout, or an empty response if the caller already has the current
+// version.
 func getLayout(r Reader, q *metapb.GetLayout) (*metapb.Answer, error) {
 	version, err := layoutVersion(r)
 	if err != nil || version != 0 && version == q.GetKnownVersion() {

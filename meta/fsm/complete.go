@@ -10,8 +10,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// completeUpload makes a version of an upload's parts. The references of the parts that are used
-// pass from the part records to the manifest; the other parts are released.
+// completeUpload creates a version from the parts of an upload. The data references of the listed
+// parts move from the part records to the manifest. The other parts are released.
 func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, error) {
 	if err := checkPartList(c); err != nil {
 		return nil, err
@@ -92,8 +92,7 @@ func checkPartList(c *metapb.CompleteUpload) error {
 	return nil
 }
 
-// choose picks the parts that the command lists out of the stored ones, and says which numbers
-// they are as a bitmap.
+// selectParts returns the stored parts that the command lists, and a bitmap of their part numbers.
 func choose(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Part, kept []byte, err error) {
 	used = make([]*metapb.Part, 0, len(c.Parts))
 	rest := stored
@@ -117,7 +116,8 @@ func choose(c *metapb.CompleteUpload, stored []*metapb.Part) (used []*metapb.Par
 	return used, kept, nil
 }
 
-// sameChecksum compares what the client says with what is stored, as far as both are in the clear.
+// checksumsMatch reports whether the client's checksum matches the stored one. It returns true if
+// either is absent or encrypted.
 func sameChecksum(stored, said *metapb.Checksum) bool {
 	if len(said.GetValue()) == 0 || len(stored.GetValue()) == 0 {
 		return true
@@ -137,7 +137,8 @@ func manifestOf(u *metapb.Upload, c *metapb.CompleteUpload, parts []*metapb.Part
 	return m
 }
 
-// consumeUpload removes an upload whose parts in kept belong to a version now.
+// consumeUpload deletes a completed upload and releases its parts, except for those in the bitmap
+// kept, which now belong to a version.
 func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byte) error {
 	if err := a.s.Delete(uploadKey(a.object, upload)); err != nil {
 		return err
@@ -158,8 +159,8 @@ func (a *applier) consumeUpload(upload []byte, stored []*metapb.Part, kept []byt
 	return nil
 }
 
-// completedBefore answers for an upload that is not there: with the version which it became, if
-// that has the parts which the command lists.
+// findCompletedUpload handles a retried CompleteUpload whose upload no longer exists. It returns
+// the version created from the upload if that version has the listed parts.
 func (a *applier) completedBefore(cur *metapb.Current, c *metapb.CompleteUpload) (*metapb.Result, error) {
 	version := c.VersionId
 	if len(version) == 0 {

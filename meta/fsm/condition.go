@@ -7,9 +7,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// checkCondition evaluates a write's conditions against the version which it would replace or
-// remove: nil if there is none. A delete marker counts as no object.
-// https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
+// checkCondition evaluates a write's conditions against cur, the version that it would replace or
+// delete, or nil if there is none. A delete marker is treated as a missing object. See
+// https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html.
 func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 	if c == nil {
 		return nil
@@ -25,7 +25,7 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 		if c.IfMatch != "" {
 			return refuse(kind.NoSuchKeyCondition, "The specified key does not exist.")
 		}
-		// Size and time conditions hold for what is not there: deleting it is done.
+		// Size and time conditions pass for a missing object, so that deleting it succeeds.
 		return nil
 	}
 	failed = failed || c.IfMatch != "" && c.IfMatch != "*" && c.IfMatch != cur.Etag

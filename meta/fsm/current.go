@@ -7,9 +7,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// decodeCurrent decodes the record of which a LIST page reads a thousand. It does what the library
-// does, in a third of the time and allocations: texts are pieces of one copy of the record. Fields
-// that it does not know, which a later version may have written, are left to the library.
+// decodeCurrent is a fast equivalent of proto.Unmarshal for Current records, of which a LIST page
+// reads a thousand. It takes a third of the time and allocations because all strings share one copy
+// of the record. It falls back to proto.Unmarshal if it finds an unknown field, which a newer
+// release may have written.
 func decodeCurrent(b []byte, c *metapb.Current) error {
 	var text string
 	for rest := b; len(rest) > 0; {

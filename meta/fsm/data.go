@@ -24,9 +24,9 @@ func loadPlacement(r Reader, dataID []byte) (*metapb.Placement, error) {
 	return p, nil
 }
 
-// checkNewData refuses data which this group cannot take as new: a wrong form, another group's,
-// or an ID that is known already. The last is a command that was carried out before and whose
-// effect was replaced since: its shards may be gone any moment.
+// checkNewData rejects data that is malformed, belongs to another group, or has an ID that is
+// already recorded. The last case is a retry of a command whose result has since been replaced, so
+// its shards may be deleted at any time.
 func (a *applier) checkNewData(p *metapb.Part) error {
 	if err := a.checkDataID(p.DataId); err != nil {
 		return err
@@ -46,8 +46,8 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 	return nil
 }
 
-// checkDataID asserts that a data ID names this group as its owner, because sweepers ask the
-// group in the ID whether shards are still wanted.
+// checkDataID verifies that a data ID belongs to this group. The orphan sweep relies on the group
+// number in the ID to find out whether shards are still referenced.
 func (a *applier) checkDataID(dataID []byte) error {
 	if len(dataID) != id.Size || binary.BigEndian.Uint32(dataID) != a.group {
 		return refuse(kind.InvalidArgument, "a data ID must have 16 bytes and begin with the number of its group")
@@ -87,8 +87,8 @@ var zeroDrive [id.Size]byte
 
 func noDrive(d []byte) bool { return len(d) == 0 || bytes.Equal(d, zeroDrive[:]) }
 
-// addData stores the data record of a part with one reference, and queues its repair if a shard
-// is missing: in the same command, so that nobody has to remember it.
+// addData stores a data record with one reference. If a shard is missing, it queues a repair in the
+// same transaction, so that the repair survives a crash.
 func (a *applier) addData(dataID []byte, p *metapb.Placement) error {
 	rec := &metapb.Placement{Layout: p.Layout, Drives: slices.Clone(p.Drives), Refs: 1}
 	missing := false
@@ -106,7 +106,7 @@ func (a *applier) addData(dataID []byte, p *metapb.Placement) error {
 	return a.s.Set(repairKey(dataID), markValue)
 }
 
-// addRef counts one more user of stored data.
+// addRef increments the reference count of stored data.
 func (a *applier) addRef(dataID []byte) error {
 	p, err := loadPlacement(a.s, dataID)
 	if err != nil {
@@ -119,10 +119,12 @@ func (a *applier) addRef(dataID []byte) error {
 	return save(a.s, dataKey(dataID), p)
 }
 
-// dropRef counts one user less. Without users the data becomes garbage and is not repaired.
+// dropRef decrements the reference count of stored data. At zero the data becomes garbage and is
+// removed from the repair queue.
 //
-// Data whose count was too low, as 0.2.0 could make it, is garbage already when its last user goes. That is no damage: it would stop the group
-// on every replica for good, and with it all of its other objects.
+// Release 0.2.0 could store a count that was too low, so the data may already be garbage. This is
+// not reported as corruption, which would permanently stop every replica of the group and make its
+// other objects unavailable.
 func (a *applier) dropRef(dataID []byte) error {
 	p, err := loadPlacement(a.s, dataID)
 	if err != nil {
@@ -151,8 +153,8 @@ func (a *applier) dropRef(dataID []byte) error {
 	return a.s.Delete(repairKey(dataID))
 }
 
-// swapDrives changes where shards are, if they still are where the caller saw them: all swaps or
-// none. A swap that was done before is done.
+// swapDrives atomically changes shard locations, provided that each shard is still on the drive
+// that the caller expects. A swap that has already been applied succeeds.
 func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	if err := a.checkDataID(c.DataId); err != nil {
 		return nil, err
@@ -205,8 +207,8 @@ func (a *applier) checkIDs(ids [][]byte) error {
 	return nil
 }
 
-// ackGarbage forgets garbage whose shards are deleted. It also works off more of the backlog
-// than other commands do, even if it names no data.
+// ackGarbage deletes the garbage records of data whose shards have been deleted. It also processes
+// up to ackBatches batches of the release backlog, even if it lists no data.
 func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 	if err := a.checkIDs(c.DataIds); err != nil {
 		return nil, err
@@ -228,8 +230,8 @@ func (a *applier) ackGarbage(c *metapb.AckGarbage) (*metapb.Result, error) {
 	return &metapb.Result{}, nil
 }
 
-// ackRepair takes data off the repair queue, unless it was queued again since the caller looked: what it has repaired is
-// then not all there is.
+// ackRepair removes data from the repair queue. It keeps entries that were queued again after the
+// caller read them, because the caller's repair may not cover the new damage.
 func (a *applier) ackRepair(c *metapb.AckRepair) (*metapb.Result, error) {
 	if err := a.checkIDs(c.DataIds); err != nil {
 		return nil, err
@@ -254,7 +256,7 @@ func (a *applier) ackRepair(c *metapb.AckRepair) (*metapb.Result, error) {
 	return &metapb.Result{}, nil
 }
 
-// queueRepair puts data on the repair queue, but for data which is not wanted any more.
+// queueRepair adds data to the repair queue, skipping data that is no longer referenced.
 func (a *applier) queueRepair(c *metapb.QueueRepair) (*metapb.Result, error) {
 	if err := a.checkIDs(c.DataIds); err != nil {
 		return nil, err

@@ -7,8 +7,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestLostDataStopsNoGroup: 0.2.0 could take data that a replica of another cluster uses for garbage. The version can be deleted, and all other
-// objects of the group stay.
+// Release 0.2.0 could garbage-collect data that a replicated version still referenced. Deleting
+// such a version must succeed without stopping the group.
 func TestLostDataStopsNoGroup(t *testing.T) {
 	s, index := newGuard(t), uint64(0)
 	apply := func(cmd *metapb.Command) {

@@ -31,7 +31,8 @@ func (a *applier) deleteVersion(c *metapb.DeleteVersion) (*metapb.Result, error)
 	return res, err
 }
 
-// deleteAddressed removes the version that the command names. One that is not there is no error.
+// deleteByVersionID deletes the version that the command specifies. A missing version is not an
+// error.
 func (a *applier) deleteAddressed(cur *metapb.Current, c *metapb.DeleteVersion) (*metapb.Result, error) {
 	if !c.NullVersion && len(c.VersionId) != id.Size {
 		return nil, refuse(kind.InvalidArgument, "a version ID has 16 bytes")
@@ -77,8 +78,8 @@ func (a *applier) addressed(cur *metapb.Current, c *metapb.DeleteVersion) (uint6
 	return findVersion(a.s, a.object, cur, c.VersionId)
 }
 
-// deleteCurrent is a deletion without a version: it removes the object of a bucket that never had
-// versioning, and lays a delete marker over the versions of one that has.
+// deleteCurrent handles a deletion without a version ID. In an unversioned bucket it removes the
+// object. Otherwise it adds a delete marker.
 func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*metapb.Result, error) {
 	if res, err := a.stored(cur, c.MarkerId, c.Versioning); err != nil || res != nil {
 		return res, err
@@ -103,7 +104,7 @@ func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*
 			gone := briefManifest(cur)
 			return &metapb.Result{Found: true, Manifest: gone}, a.announce(gone, false)
 		}
-		// The front does not know yet that the bucket got versioning: as when it is suspended.
+		// The proposing node has not yet seen that versioning was enabled. Treat it as suspended.
 	}
 	if len(c.MarkerId) != id.Size {
 		return nil, refuse(kind.InvalidArgument, "the version ID of a delete marker has 16 bytes")
@@ -118,7 +119,8 @@ func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*
 	return &metapb.Result{Found: cur != nil && !cur.DeleteMarker, DeleteMarker: true, Manifest: marker}, a.announce(marker, true)
 }
 
-// tagged refuses a version whose tags are others than those that the command was decided by, if it names any.
+// checkTags returns Conflict if the version's tags differ from want. It does nothing if want or
+// target is nil.
 func (a *applier) tagged(target *metapb.Current, want *string) error {
 	if want == nil || target == nil {
 		return nil
@@ -130,7 +132,7 @@ func (a *applier) tagged(target *metapb.Current, want *string) error {
 	return err
 }
 
-// remove takes one version away. If it is the current one, the next older takes its place.
+// removeVersion removes target. If it is the current version, the next older one becomes current.
 func (a *applier) remove(cur, target *metapb.Current) error {
 	if target.Sequence != cur.Sequence {
 		return a.removeBuried(cur, target)

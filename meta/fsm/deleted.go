@@ -8,29 +8,29 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Deleted remembers where the versions stood that were deleted by name lately. A client that pages
-// through versions and deletes them names one of these as the place to go on from.
+// DeletedCache holds the sequences of versions that were recently deleted by ID. A client that
+// deletes versions while it lists them passes a deleted version as the marker for its next page.
 //
-// It is memory of one replica, not part of the state: answers are complete without it, but then
-// repeat the newer versions of the key. The zero value is ready. Safe for concurrent use.
+// The cache is local to one replica and is not replicated. Without it a listing is still complete,
+// but repeats the newer versions of the key. The zero value is ready to use, and it is safe for
+// concurrent use.
 type Deleted struct {
 	mu   sync.Mutex
-	hash maphash.Hash // keeps its seed
+	hash maphash.Hash // reused so that the seed stays the same
 	ring []deletedVersion
 	next int
 }
 
-// deletedVersion has a hash of bucket, key and version ID as its name.
+// deletedVersion is a cache entry, identified by a hash of the bucket, key and version ID.
 type deletedVersion struct{ name, sequence uint64 }
 
-// keptDeleted is how many deleted versions a replica remembers, of 16 bytes each: 16 pages' worth
-// in each group.
+// deletedCacheSize is the number of 16-byte entries in a DeletedCache: 16 list pages per group.
 const keptDeleted = 16 << 10
 
-// DeletedVersions is implemented by a Reader that has a Deleted.
+// DeletedVersions is implemented by a Reader that has a DeletedCache.
 type DeletedVersions interface {
-	// DeletedVersion returns the sequence that a deleted version had, 0 if it is not remembered.
-	// version is nil for a null version.
+	// DeletedVersion returns the sequence of a deleted version, or 0 if it is not cached. version
+	// is nil for a null version.
 	DeletedVersion(bucket []byte, key string, version []byte) uint64
 }
 
@@ -43,7 +43,7 @@ func (d *Deleted) name(bucket []byte, key string, version []byte) uint64 {
 	return d.hash.Sum64()
 }
 
-// Note takes in a command that was applied, and what it came to.
+// Observe updates the cache with an applied command and its result.
 func (d *Deleted) Note(cmd *metapb.Command, res *metapb.Result) {
 	c, m := cmd.GetDeleteVersion(), res.GetManifest()
 	if c == nil || m.GetSequence() == 0 || len(c.VersionId) == 0 && !c.NullVersion {
@@ -70,15 +70,15 @@ func (d *Deleted) DeletedVersion(bucket []byte, key string, version []byte) (seq
 	defer d.mu.Unlock()
 	name := d.name(bucket, key, version)
 	for _, v := range d.ring {
-		if v.name == name { // several null versions of a key may have gone: the newest counts
+		if v.name == name { // a key can have several deleted null versions; use the newest
 			sequence = max(sequence, v.sequence)
 		}
 	}
 	return sequence
 }
 
-// missingVersion is the answer to a query for a version that is not there. Its manifest holds
-// nothing but the sequence, if that is remembered.
+// missingVersionAnswer returns the NoSuchVersion response to q. If the sequence of the deleted
+// version is cached, the response includes a manifest with only that field set.
 func missingVersion(r Reader, q *metapb.Query) *metapb.Answer {
 	a := &metapb.Answer{Kind: uint32(kind.NoSuchVersion), Message: errNoSuchVersion.Error()}
 	known, ok := r.(DeletedVersions)

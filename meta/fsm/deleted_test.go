@@ -12,8 +12,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// listBehind asks for the versions of a key behind one that a client names, be it there or deleted: exactly the older
-// ones come. Of a version that never was, or was replaced, nobody knows the place, and all of the key come.
+// checkListAfterVersion checks that listing after an existing or deleted version returns exactly
+// the older versions. If the marker never existed or was replaced, its position is unknown and all
+// versions of the key are expected.
 func (x *machine) listBehind(t *rapid.T, key string, named *modelVersion) {
 	place, known := x.m.deleted[named.name(key)]
 	if v := x.m.find(key, func(v *modelVersion) bool { return v.name(key) == named.name(key) }); v != nil {
@@ -34,7 +35,8 @@ func (x *machine) listBehind(t *rapid.T, key string, named *modelVersion) {
 	}
 }
 
-// versionsBehind does as the front does: it asks for the place first.
+// listVersionsAfter looks up the marker's sequence and then lists from it, as the object engine
+// does.
 func (x *machine) versionsBehind(t *rapid.T, key string, named *modelVersion) (got []string) {
 	g := &metapb.GetVersion{NullVersion: named.null, WithoutParts: true}
 	if !named.null {
@@ -55,7 +57,6 @@ func (x *machine) versionsBehind(t *rapid.T, key string, named *modelVersion) (g
 	return got
 }
 
-// TestDeletedVersionsAreForgottenInOrder keeps the memory bounded, and the newest in it.
 func TestDeletedVersionsAreForgottenInOrder(t *testing.T) {
 	d := &Deleted{}
 	version := func(n uint64) []byte { return fmt.Appendf(nil, "%016d", n) }

@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// How the scripts write records down.
+// The functions in this file format results and records for the script tests.
 
 func describeResult(r *metapb.Result) string {
 	out := "ok"
@@ -37,7 +37,7 @@ func describeResult(r *metapb.Result) string {
 	return out + flags("", "found", r.Found, "made-or-removed-marker", r.DeleteMarker)
 }
 
-// flags joins the names of those pairs (name, bool) that are set.
+// formatFlags takes (name, bool) pairs and joins the names whose value is true.
 func flags(sep string, pairs ...any) (out string) {
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1].(bool) {
@@ -227,7 +227,7 @@ func describeAnswer(a *metapb.Answer) string {
 	return strings.ReplaceAll(out.String(), "\x00", "~")
 }
 
-// dump writes the records of the tables named by their letters, or all.
+// dump formats the records of the tables whose letters are given, or of all tables if none are.
 func (r *script) dump(tables string) string {
 	var out strings.Builder
 	it := r.s.MapStore.Iterate(nil)

@@ -1,44 +1,47 @@
-// Package fsm is the state machine of a metadata group: commands in, records changed, answers out.
-// It does no I/O of its own, reads no clock and no randomness (times, identifiers and the order of
-// commands come with them), and it writes the same bytes on every replica.
+// Package fsm implements the state machine of a metadata group. It applies commands to the group's
+// records and answers queries. It performs no I/O and uses no clock or randomness: times, IDs and
+// the log index are passed in with each command. Every replica therefore writes the same bytes.
 //
-// # Nouns
+// # Terms
 //
-// A key of a bucket has versions, ordered by sequence: the index in the group's log of the command
-// that made them. The newest is the current one; it may be a delete marker. At most one version is
-// the null version, the one that a bucket without versioning (or with suspended versioning)
-// replaces. Data is a run of stripes on drives; parts of versions and of unfinished uploads refer
-// to it, and a data record counts these references. Data without any is garbage until its shards
-// are deleted.
+// Each object key has versions, ordered by sequence. The sequence is the Raft log index of the
+// command that created the version. The newest version is the current version, and may be a delete
+// marker. At most one version is the null version, which writes replace when versioning is off or
+// suspended.
+//
+// Object data is a series of stripes on drives. Parts of versions and of incomplete uploads
+// reference the data, and a data record counts those references. Unreferenced data is garbage until
+// its shards are deleted.
 //
 // # Records
 //
-// The keys of a group, after the prefix that the replica puts before them. KEY is the S3 key with
-// each byte 00 followed by FF, and 00 01 at the end: so encoded keys sort as the S3 keys do, and
-// none is a prefix of another. BUCKET is the 16-byte incarnation, not the name. Integers are
-// big-endian; values are messages of metapb, encoded with sorted maps, unless said otherwise.
+// The table shows a group's keys without the prefix that the replica adds. KEY is the S3 key with
+// FF inserted after each 00 byte, terminated by 00 01. Encoded keys therefore sort like the S3
+// keys, and no key is a prefix of another. BUCKET is the 16-byte ID of the bucket's incarnation,
+// not its name. Integers are big-endian. Unless noted, values are metapb messages encoded with
+// sorted maps.
 //
 //	object groups
 //	+-----+--------+-----+----------------------+---------------------------------------------+
-//	| 'c' | BUCKET | KEY |                      | Current: all that a LIST needs              |
+//	| 'c' | BUCKET | KEY |                      | Current: the fields that a LIST needs       |
 //	| 'v' | BUCKET | KEY | ^sequence (8)        | Manifest, parts as stored; newest first     |
 //	| 'm' | BUCKET | KEY | ^sequence (8) n (4)  | Manifest: more parts of that version        |
-//	| 'i' | BUCKET | KEY | version ID (16)      | sequence (8); only versions below the top   |
-//	| 'n' | BUCKET | KEY |                      | sequence (8) of the null version, if below  |
-//	| 'u' | BUCKET | KEY | upload ID (16)       | Upload, with the version ID to be           |
+//	| 'i' | BUCKET | KEY | version ID (16)      | sequence (8); noncurrent versions only      |
+//	| 'n' | BUCKET | KEY |                      | sequence (8) of a noncurrent null version   |
+//	| 'u' | BUCKET | KEY | upload ID (16)       | Upload, with the future version ID          |
 //	+-----+--------+-----+----------------------+---------------------------------------------+
 //	| 'p' | upload ID (16)  | number (4)        | Part as stored, the last attempt            |
 //	| 'd' | data ID (16)                        | Placement with refs > 0                     |
 //	| 'g' | data ID (16)                        | Garbage                                     |
-//	| 'r' | data ID (16)                        | on the repair queue: the raft index (8) of  |
-//	|     |                                     | the command that said so, or 01             |
+//	| 'r' | data ID (16)                        | repair queue entry: the raft index (8) of   |
+//	|     |                                     | the command that queued it, or 01           |
 //	| 'U' | BUCKET                              | Usage: objects, versions, bytes, quota      |
 //	| 'w' | BUCKET | writer                     | Usage of one writer                         |
-//	| 'x' | BUCKET                              | closed, takes no writes any more: the turn  |
-//	|     |                                     | (8) that closed it; 01: by an older version |
+//	| 'x' | BUCKET                              | closed to writes: the turn (8) that closed  |
+//	|     |                                     | it, or 01 if closed by an older release     |
 //	| 'z' | raft index (8)  | number (4)        | Release: references still to be dropped     |
 //	| 'Z' |                                     | number of 'z' records (8); absent if none   |
-//	| 'o' | BUCKET | target 00 position (8)     | Event that is not delivered yet             |
+//	| 'o' | BUCKET | target 00 position (8)     | Event that has not been delivered yet       |
 //	| 'O' | BUCKET | target                     | Outbox: the positions of these events       |
 //	| 'E' |                                     | outboxes with events (8); absent if none    |
 //	| 'y' | target                              | TargetState: last delivery, last failure    |
@@ -56,54 +59,60 @@
 //	| 'W' | collection                          | raft index (8) of its last change           |
 //	+-----+-------------------------------------+---------------------------------------------+
 //
-// No value is larger than 320 KiB, but for a Bucket, of 512 KiB with all its settings: parts beyond 256 KiB go into 'm' records, whose number the
-// manifest says (part_records). A part as stored has no placement (queries join it from 'd') and no stream ID if that is the
-// data ID. A version on top has neither 'i' nor 'n': the fresh key of the common case is two
-// records, and replacing it reads one.
+// Values are at most 320 KiB, except that a Bucket with all its settings may be 512 KiB. Parts
+// beyond the first 256 KiB of a manifest go into 'm' records, which the manifest counts in
+// part_records. A stored part omits its placement, which queries read from 'd', and omits its
+// stream ID if that equals the data ID. The current version has no 'i' or 'n' record. In the common
+// case a new key therefore takes two records, and overwriting it reads one.
 //
 // # Invariants
 //
-//  1. A key has a Current if and only if it has a version; it describes the newest, and says
-//     whether there are older ones (older) and whether the newest has data records (inlined).
-//  2. 'i' names every version but the newest. 'n' is there if and only if the null version is not
-//     the newest.
-//  3. refs of a data record is the number of parts that name it in manifests, in the parts of
-//     uploads and in Release records. Data IDs begin with the number of the group.
-//  4. No data ID is data and garbage at once; the repair queue holds data only.
-//  5. A closed bucket has no versions. So a command that found one need not look for 'x'.
-//  6. A refused command (Result.kind is not 0) has written nothing. The one exception is
-//     CloseBucket that answers Unavailable: it aborted as many uploads as one command may.
-//  7. A command writes at most 2.4 MiB and 20,000 records, whatever it does: it must fit into one
-//     transaction of Badger with memtables of 16 MiB. What would be more goes into Release
-//     records, of which later commands each drop a batch (AckGarbage, even an empty one, several).
-//  8. References to be added are counted before those to be dropped.
+//  1. A key has a Current if and only if it has a version. The Current describes the newest
+//     version, and records whether older versions exist (older) and whether the newest has data
+//     records (inlined).
+//  2. Every noncurrent version has an 'i' record. The 'n' record exists if and only if the null
+//     version is noncurrent.
+//  3. The refs field of a data record is the number of references to it from manifests, upload
+//     parts and Release records. Data IDs start with the group number.
+//  4. No data ID is both live and garbage. The repair queue holds only live data.
+//  5. A closed bucket has no versions, so a command that found a version need not check for 'x'.
+//  6. A rejected command (Result.kind is not 0) has written nothing. The exception is a CloseBucket
+//     that returns Unavailable after aborting the maximum number of uploads for one command.
+//  7. A command writes at most 2.4 MiB and 20,000 records, because it must fit in one Badger
+//     transaction with 16 MiB memtables. Excess work goes into Release records. Each later command
+//     processes one batch of them, and AckGarbage processes several, even if it lists no data.
+//  8. References are added before any are dropped.
 //
 // # Object lock
 //
-// A version that is under retention or a legal hold is not removed, by its ID or by a null version in its place,
-// and a retention is never made shorter or weaker, but for governance with the caller's bypass. Apply judges it, by
-// the command's clock; a lock that it does not understand protects. The Current says whether the rules have to be looked
-// at (locked), so that they cost nothing elsewhere.
+// A version under retention or a legal hold cannot be deleted by ID or replaced by a new null
+// version. A retention cannot be shortened or weakened, except in governance mode when the caller
+// requests a bypass. Apply enforces these rules using the command's timestamp, and treats an
+// unknown lock mode as protected. The locked flag of the Current lets versions without a lock skip
+// the checks.
 //
 // # Events
 //
-// A command on an object names the targets that want to know of it (Outgoing). Apply writes an event for each into the
-// outbox of bucket and target, with the change itself. Positions in an outbox are consecutive, and never used again. An outbox is
-// bounded: the oldest events are dropped, and counted. It outlives its bucket, so that the last deletions are delivered.
+// An object command lists the targets to notify (Outgoing). In the same transaction as the change,
+// Apply writes one event per target to the outbox for that bucket and target. Positions in an
+// outbox are consecutive and never reused. When an outbox is full, its oldest events are dropped
+// and counted. An outbox outlives its bucket, so that the final deletion events are delivered.
 //
-// # Commands said twice
+// # Retried commands
 //
-// A command whose outcome is unknown may be proposed again. PutVersion, DeleteVersion that makes a
-// marker, PutPart, CompleteUpload and AbortUpload recognise their own work by version ID, data ID and
-// upload ID while it exists. If the data of a PutVersion or PutPart was replaced since, the repetition is
-// a Conflict while that data is garbage. Later there is no trace of it. So repeat a command only within the
-// time that garbage is kept, and only if no answer to it came. The same holds for SwapDrives between drives that a
-// shard moves to and fro, for AckGarbage, and for deletions without a version.
+// A command with an unknown outcome may be proposed again. PutVersion, PutPart, CompleteUpload,
+// AbortUpload and a DeleteVersion that creates a marker detect a retry by version ID, data ID or
+// upload ID, as long as their result still exists. If the data of a PutVersion or PutPart has since
+// been replaced, the retry fails with Conflict while that data is garbage. After that the retry
+// cannot be detected. Retry a command only if no response arrived, and only within the garbage
+// retention period. The same rule applies to a SwapDrives for a shard that moves back and forth
+// between two drives, to AckGarbage, and to deletions without a version ID.
 //
-// # Not here
+// # Limitations
 //
-// Which group owns a key, whether a bucket exists and is versioned, and who may do what is decided
-// before a command is proposed. ListObjects looks at every delete marker that it passes, unless the
-// Reader is a Skipper, and the filters of ScanData look at every data record: their cost is not
-// bounded by the page.
+// The caller selects the group for a key, checks the bucket's existence and versioning state, and
+// authorizes the request before it proposes a command.
+//
+// The cost of two queries is not limited by the page size. ListObjects reads every delete marker in
+// its range unless the Reader is a Skipper, and the filters of ScanData read every data record.
 package fsm

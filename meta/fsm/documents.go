@@ -9,10 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Documents are records of the system group that belong to others: users, keys, policies. The group keeps them by
-// collection and name, and says when a collection has changed.
+// Documents are opaque records, such as users, keys and policies, that other packages store in the
+// system group. They are keyed by collection and name, and each collection has a revision that
+// advances on every change.
 
-// documentKey is that of a document; a collection's name has no byte 0.
+// documentKey returns the key of a document. Collection names cannot contain a zero byte.
 func documentKey(collection, name string) []byte {
 	return tableKey(tableDocument, []byte(collection), []byte{0}, []byte(name))
 }
@@ -50,7 +51,7 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 			return nil, err
 		}
 	}
-	for _, d := range c.Changes { // in the command's order, so that every replica writes alike
+	for _, d := range c.Changes { // iterate in command order, not map order, to be deterministic
 		if collections[d.Collection] {
 			delete(collections, d.Collection)
 			if err := a.s.Set(collectionKey(d.Collection), sequenceValue(a.index)); err != nil {
@@ -61,7 +62,7 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 	return &metapb.Result{Revision: a.index}, nil
 }
 
-// checkDocument refuses a change that is malformed, or whose condition does not hold.
+// checkDocument rejects a change that is malformed or whose condition is not met.
 func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 	if err := checkCollection(d.Collection); err != nil {
 		return err

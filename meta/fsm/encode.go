@@ -11,15 +11,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Field numbers of the maps of a manifest.
+// Protobuf field numbers of the map fields in a Manifest.
 const (
 	fieldHeaders  = 9
 	fieldMetadata = 10
 )
 
-// encodeManifest is encode for the largest and most frequent record. The library sorts maps by
-// reflection, which costs more than all the rest of a manifest; so they are taken out and appended
-// by hand, behind the other fields. Any protobuf decoder reads that.
+// encodeManifest is a faster version of encode for manifests, the largest and most common records.
+// The protobuf library sorts maps by reflection, which costs more than encoding all other fields.
+// The maps are therefore encoded by hand and appended after the other fields, which is still valid
+// protobuf.
 func encodeManifest(m *metapb.Manifest) ([]byte, error) {
 	headers, metadata := m.Headers, m.Metadata
 	m.Headers, m.Metadata = nil, nil
@@ -33,8 +34,8 @@ func encodeManifest(m *metapb.Manifest) ([]byte, error) {
 	return appendMap(appendMap(b, fieldHeaders, headers), fieldMetadata, metadata), nil
 }
 
-// encodeVersion is what a manifest is stored as: its own record, and more with the parts that
-// would make one larger than about limit bytes. It sets m.PartRecords.
+// encodeVersion returns the values to store for a manifest: the main record, followed by overflow
+// records for the parts beyond about limit bytes. It sets m.PartRecords.
 func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
 	groups := splitParts(m.Parts, limit)
 	all := m.Parts
@@ -58,7 +59,8 @@ func encodeVersion(m *metapb.Manifest, limit int) (values [][]byte, err error) {
 	return values, nil
 }
 
-// splitParts cuts parts into at least one group of at most limit bytes, or one part.
+// splitParts splits parts into groups of at most limit bytes. A larger part forms its own group.
+// The result has at least one group.
 func splitParts(parts []*metapb.Part, limit int) (groups [][]*metapb.Part) {
 	begin, size := 0, 0
 	if len(parts) > 1 {
@@ -74,8 +76,8 @@ func splitParts(parts []*metapb.Part, limit int) (groups [][]*metapb.Part) {
 	return append(groups, parts[begin:])
 }
 
-// entrySize is the length of a map's entry without its tag and length: both fields have tags of
-// one byte.
+// mapEntrySize returns the encoded size of a map entry, excluding its own tag and length. The key
+// and the value each have a one-byte tag.
 func entrySize(k, v string) int {
 	return 2 + protowire.SizeBytes(len(k)) + protowire.SizeBytes(len(v))
 }
@@ -106,8 +108,8 @@ func appendMap(b []byte, field protowire.Number, m map[string]string) []byte {
 	return b
 }
 
-// decodeManifest is proto.Unmarshal for what encodeManifest writes: the maps at the end are read by
-// hand. Records in another order are left to the library.
+// decodeManifest is a fast equivalent of proto.Unmarshal for the output of encodeManifest. It
+// decodes the trailing maps by hand, and falls back to proto.Unmarshal for any other field order.
 func decodeManifest(b []byte, m *metapb.Manifest) error {
 	head, ok := headLen(b)
 	if !ok {
@@ -117,7 +119,7 @@ func decodeManifest(b []byte, m *metapb.Manifest) error {
 		return err
 	}
 	for rest := b[head:]; len(rest) > 0; {
-		field, _, n := protowire.ConsumeTag(rest) // headLen has seen to it that these succeed
+		field, _, n := protowire.ConsumeTag(rest) // already validated by mapsOffset
 		entry, l := protowire.ConsumeBytes(rest[n:])
 		rest = rest[n+l:]
 		k, v, ok := mapEntry(entry)
@@ -137,7 +139,8 @@ func decodeManifest(b []byte, m *metapb.Manifest) error {
 	return nil
 }
 
-// headLen is where the maps begin; not ok if anything else follows them.
+// mapsOffset returns the offset of the first map field in b. ok is false if b is malformed or
+// another field follows the maps.
 func headLen(b []byte) (head int, ok bool) {
 	inMaps := false
 	for at := 0; at < len(b); {
@@ -162,7 +165,7 @@ func headLen(b []byte) (head int, ok bool) {
 	return head, true
 }
 
-// mapEntry is a key and a value in the form that appendMap writes.
+// parseMapEntry parses a key and value as written by appendMap.
 func mapEntry(b []byte) (k, v string, ok bool) {
 	text := string(b)
 	for want := protowire.Number(1); want <= 2; want++ {

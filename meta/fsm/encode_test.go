@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// fill sets every field of m, also those that a later version adds.
+// setAllFields sets every field of m by reflection, so that new fields are covered automatically.
 func fill(m protoreflect.Message, depth int) {
 	fields := m.Descriptor().Fields()
 	value := func(f protoreflect.FieldDescriptor, fresh func() protoreflect.Value) protoreflect.Value {
@@ -53,7 +53,7 @@ func fill(m protoreflect.Message, depth int) {
 	}
 }
 
-// TestEncodedManifestHasEveryField: what is written by hand says what the library would say.
+// The hand-written encoder must be equivalent to the protobuf library.
 func TestEncodedManifestHasEveryField(t *testing.T) {
 	m := &metapb.Manifest{}
 	fill(m.ProtoReflect(), 0)
@@ -89,7 +89,7 @@ func TestEncodedManifestHasEveryField(t *testing.T) {
 	})
 }
 
-// FuzzDecodeManifest: the decoder by hand agrees with the library.
+// FuzzDecodeManifest checks that the hand-written decoder agrees with the protobuf library.
 func FuzzDecodeManifest(f *testing.F) {
 	full := &metapb.Manifest{}
 	fill(full.ProtoReflect(), 0)
@@ -113,8 +113,8 @@ func FuzzDecodeManifest(f *testing.F) {
 	})
 }
 
-// FuzzDecodeCurrent: the decoder by hand agrees with the library, but that it does not mind text
-// which is not UTF-8.
+// FuzzDecodeCurrent checks that the hand-written decoder agrees with the protobuf library, except
+// that it accepts invalid UTF-8.
 func FuzzDecodeCurrent(f *testing.F) {
 	full := &metapb.Current{}
 	fill(full.ProtoReflect(), 0)
@@ -146,8 +146,7 @@ func FuzzDecodeCurrent(f *testing.F) {
 	})
 }
 
-// TestDecodeCurrentKnowsEveryField: a field added to the message must be added to the decoder, or
-// each LIST takes the slow way.
+// A new field in Current must also be added to decodeCurrent, or every LIST takes the slow path.
 func TestDecodeCurrentKnowsEveryField(t *testing.T) {
 	fields := (&metapb.Current{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// seedCommands are commands of each kind, which also fill a store.
+// seedCommands returns commands of every type. They are also used to populate the seed store.
 func seedCommands() []*metapb.Command {
 	r := &script{group: 1}
 	var out []*metapb.Command
@@ -54,8 +54,8 @@ func seedStore(t failer) *guardStore {
 	return s
 }
 
-// FuzzApply: no command, however wrong, panics, is taken for damage, or writes when it is refused;
-// and the store keeps its invariants.
+// FuzzApply checks that no command panics, is reported as corruption, writes despite being
+// rejected, or breaks the store's invariants.
 func FuzzApply(f *testing.F) {
 	for _, cmd := range seedCommands() {
 		b, err := proto.Marshal(cmd)
@@ -69,7 +69,7 @@ func FuzzApply(f *testing.F) {
 		if proto.Unmarshal(b, cmd) != nil {
 			return
 		}
-		cmd.Needs = 0 // a command of a newer version stops the replica
+		cmd.Needs = 0 // a command from a newer release would stop the replica
 		s := seedStore(t)
 		s.apply(2, 1000, cmd)
 		s.apply(2, 1001, cmd)
@@ -80,7 +80,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// FuzzAnswer: no query panics, writes or is taken for damage, and no page is longer than asked.
+// FuzzAnswer checks that no query panics, writes, is reported as corruption, or exceeds its page
+// limit.
 func FuzzAnswer(f *testing.F) {
 	for _, q := range seedQueries() {
 		b, err := proto.Marshal(q)
@@ -108,8 +109,8 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// FuzzDamagedRecord: a record replaced by other bytes may change answers or be found out, but
-// causes no panic, and no endless loop.
+// FuzzDamagedRecord checks that a corrupt record causes neither a panic nor an infinite loop. It
+// may change results or return ErrCorrupt.
 func FuzzDamagedRecord(f *testing.F) {
 	for i := range 20 {
 		f.Add(uint8(i), []byte{0xff}, uint8(i))
@@ -136,7 +137,8 @@ func FuzzDamagedRecord(f *testing.F) {
 	})
 }
 
-// FuzzKey: what splitKey takes, objectKey makes, and the order of keys is that of their encodings.
+// FuzzKey checks that currentKey and splitKey are inverses and that the encoding preserves key
+// order.
 func FuzzKey(f *testing.F) {
 	f.Add([]byte("a\x00\x01rest"), "a", "a\x00")
 	f.Add([]byte("a\x00\xff\x00\x01"), "\x00\xff", "\x00\x01")

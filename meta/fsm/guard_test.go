@@ -7,9 +7,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// guardStore is a MapStore that holds Apply to the contract of Store: it spoils each slice it gave
-// out at the next call, allows one iterator at a time and no write beside it, and remembers what
-// it was given, to see that nobody writes to that.
+// guardStore is a MapStore that enforces the Store contract. It poisons each returned slice on the
+// next call, allows only one open iterator and no writes while it is open, and checksums the slices
+// passed to it to detect later modification.
 type guardStore struct {
 	*MapStore
 	t      failer
@@ -19,7 +19,7 @@ type guardStore struct {
 	kept   []keptSlice
 }
 
-// failer is what testing.T and rapid.T have in common.
+// failer is the interface common to testing.T and rapid.T.
 type failer interface {
 	Helper()
 	Fatal(args ...any)
@@ -117,14 +117,14 @@ func (i *guardIterator) Value() ([]byte, error) {
 
 func (i *guardIterator) Close() { i.s.open = false; i.s.spoil() }
 
-// apply runs a command with a small batch and checks that a refusal has written nothing, and that
-// no iterator was left open.
+// apply runs a command with the given batch size. It checks that a rejected command wrote nothing
+// and that no iterator was left open.
 func (s *guardStore) apply(batch int, index uint64, cmd *metapb.Command) *metapb.Result {
 	s.t.Helper()
 	s.writes = 0
 	a := applier{s: s, group: 1, index: index, cmd: cmd, batch: batch, record: maxPartBytes}
 	if batch < releaseBatch {
-		a.record = 100 * batch // about as many parts in one record
+		a.record = 100 * batch // roughly batch parts per record
 	}
 	res, err := a.apply()
 	if err != nil {

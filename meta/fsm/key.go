@@ -9,13 +9,13 @@ import (
 	"holdfast/internal/id"
 )
 
-// The tables: the first byte of each key. doc.go draws the rest.
+// The first byte of each key identifies its table. See doc.go for the full key layouts.
 const (
 	tableCurrent    = 'c' // bucket, key → Current
 	tableVersion    = 'v' // bucket, key, inverted sequence → Manifest
 	tableParts      = 'm' // bucket, key, inverted sequence, number → Manifest with parts only
-	tableIndex      = 'i' // bucket, key, version ID → sequence, of versions below the current one
-	tableNull       = 'n' // bucket, key → sequence of the null version, when it is below the current one
+	tableIndex      = 'i' // bucket, key, version ID → sequence of a noncurrent version
+	tableNull       = 'n' // bucket, key → sequence of a noncurrent null version
 	tableUpload     = 'u' // bucket, key, upload ID → Upload
 	tablePart       = 'p' // upload ID, number → Part
 	tableData       = 'd' // data ID → Placement
@@ -42,17 +42,18 @@ const (
 	bucketTableLen  = 1 + id.Size
 )
 
-// Escapes of S3 keys: a byte 0 becomes 0, 255 and the end is 0, 1. So encoded keys sort as the
-// keys themselves do and none is a prefix of another.
+// In an encoded S3 key, a zero byte is escaped as 00 FF and the terminator is 00 01. This preserves
+// the sort order and ensures that no key is a prefix of another.
 const (
 	escapeByte = 0xff
 	endByte    = 0x01
 )
 
-// mark is the value of records that say something by being there.
+// markValue is the value of records whose only information is that they exist.
 var markValue = []byte{1}
 
-// numberedMark says by its number which of several marks it is. 0 is one of a version without numbers.
+// numberedMark returns a mark value that carries n. For 0 it returns the plain mark that older
+// releases write.
 func numberedMark(n uint64) []byte {
 	if n == 0 {
 		return markValue
@@ -60,7 +61,7 @@ func numberedMark(n uint64) []byte {
 	return sequenceValue(n)
 }
 
-// markNumber is the number of a mark, 0 if it has none or is not there.
+// loadMark returns the number stored in a mark, or 0 if the mark is missing or unnumbered.
 func markNumber(r Reader, key []byte, what string) (uint64, error) {
 	b, err := r.Get(key)
 	if err != nil {
@@ -91,16 +92,16 @@ func appendEscaped(dst []byte, key string) []byte {
 	}
 }
 
-// currentKey is the key of an S3 key's Current. Behind its first byte is the middle of all keys
-// about that S3 key.
+// currentKey returns the key of an object's Current record. The object's keys in other tables embed
+// everything after the first byte.
 func currentKey(bucket []byte, key string) []byte {
 	b := make([]byte, 0, 1+len(bucket)+len(key)+2+strings.Count(key, "\x00"))
 	b = append(append(b, tableCurrent), bucket...)
 	return append(appendEscaped(b, key), 0, endByte)
 }
 
-// splitKey takes the S3 key off the front of b, which begins behind the bucket, and returns what
-// follows it. The key aliases b if it has no byte 0.
+// splitKey decodes the S3 key at the start of b and returns it with the remaining bytes. b must
+// start after the bucket ID. The key aliases b unless it contains a zero byte.
 func splitKey(b []byte) (key, rest []byte, ok bool) {
 	i := bytes.IndexByte(b, 0)
 	if i >= 0 && i+1 < len(b) && b[i+1] == endByte {
@@ -124,7 +125,7 @@ func splitKey(b []byte) (key, rest []byte, ok bool) {
 	}
 }
 
-// tableKey puts a table's letter before parts of a key.
+// tableKey concatenates a table byte and the given key components.
 func tableKey(table byte, parts ...[]byte) []byte {
 	n := 1
 	for _, p := range parts {
@@ -137,14 +138,15 @@ func tableKey(table byte, parts ...[]byte) []byte {
 	return b
 }
 
-// versionKey ends in the inverted sequence: the newest version comes first.
+// versionKey returns the key of a manifest. The sequence is inverted so that the newest version
+// sorts first.
 func versionKey(object []byte, sequence uint64) []byte {
 	b := make([]byte, 0, 1+len(object)+sequenceLen)
 	b = append(append(b, tableVersion), object...)
 	return binary.BigEndian.AppendUint64(b, ^sequence)
 }
 
-// partsKey is that of the n-th further record of a version's parts.
+// partsKey returns the key of the nth overflow record of a version's parts.
 func partsKey(object []byte, sequence uint64, n uint32) []byte {
 	b := make([]byte, 0, 1+len(object)+sequenceLen+4)
 	b = append(append(b, tableParts), object...)
@@ -162,7 +164,8 @@ func releaseKey(index uint64, n uint32) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, index), n)
 }
 
-// successor turns b into the smallest key above all that begin with b; nil if there is none.
+// prefixSuccessor returns the smallest key greater than all keys with prefix b, or nil if there is
+// none. It modifies b.
 func successor(b []byte) []byte {
 	for i := len(b) - 1; i >= 0; i-- {
 		if b[i] != 0xff {

@@ -11,8 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestTheLayoutFitsOneMessage: who asks for it gets it as one of 4 MiB, so a drive too many is refused when
-// it is added, in words.
+// The layout is sent in one 4 MiB message, so a drive that would overflow it must be rejected with
+// a clear error when it is added.
 func TestTheLayoutFitsOneMessage(t *testing.T) {
 	s, index := NewMapStore(), uint64(0)
 	path := strings.Repeat("p", maxPathLen)

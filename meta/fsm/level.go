@@ -11,12 +11,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// ErrNewer is in the chain of errors that mean a command has fields which this program does not know. Its replica stops:
-// to leave them out would give it another state than the others have.
+// ErrUnsupportedLevel is wrapped by errors for commands with fields that this release does not
+// know. The replica must stop, because ignoring the fields would make its state diverge.
 var ErrNewer = errors.New("fsm: the command is of a newer version")
 
-// checkNeeds refuses to apply what this program would misread. Nobody sends such a command while a node of an older
-// version is in the cluster, so this is met only by one that was started in spite of that.
+// checkRequiredLevel returns ErrUnsupportedLevel if cmd requires a protocol level that this release
+// does not support. Such commands are not proposed while the cluster has an older node, so this
+// happens only if an older release is started after the level was raised.
 func checkNeeds(cmd *metapb.Command) error {
 	if known := release.Levels().Max; release.Level(cmd.Needs) > known {
 		return fmt.Errorf("%w: it needs protocol level %d, and %s knows levels up to %d; start this node with the newer version",
@@ -25,10 +26,10 @@ func checkNeeds(cmd *metapb.Command) error {
 	return nil
 }
 
-// LevelOf is the active protocol level that a cluster's record says.
+// ClusterLevel returns the active protocol level stored in a cluster record.
 func LevelOf(c *metapb.Cluster) release.Level { return max(release.Level(c.GetLevel()), release.Base) }
 
-// setLevel raises the protocol level, if every node speaks the new one.
+// setLevel raises the cluster's protocol level if every node supports the new level.
 func (a *applier) setLevel(c *metapb.SetLevel) (*metapb.Result, error) {
 	old, err := loadCluster(a.s)
 	if err != nil {
@@ -57,18 +58,20 @@ func (a *applier) setLevel(c *metapb.SetLevel) (*metapb.Result, error) {
 	return a.putLayout([]byte{tableCluster}, rec)
 }
 
-// Counts reports whether a node must speak the level of the cluster. One that an operator removed does not come back,
-// and a front that is gone has a new record at its next start.
+// MustSupportLevel reports whether a node must support the cluster's protocol level. Removed nodes
+// are exempt because they never return, and so are stopped front nodes, which get a new record at
+// their next start.
 func Counts(n *metapb.Node) bool {
 	return !n.Removed && (n.Storage || n.State != metapb.Node_GONE)
 }
 
-// LevelsOf are the protocol levels that a node's record says; none for 0.1.0.
+// NodeLevels returns the protocol levels that a node supports. The range is zero for release 0.1.0.
 func LevelsOf(n *metapb.Node) release.Range {
 	return release.Range{Min: release.Level(n.MinLevel), Max: release.Level(n.MaxLevel)}
 }
 
-// admitVersion refuses a node whose program does not speak the level of the cluster, and notes when its version changed.
+// checkNodeVersion rejects a node that does not support the cluster's protocol level. It also sets
+// rec.ReplacedMs to the time when the node's version last changed.
 func (a *applier) admitVersion(rec, old *metapb.Node, known bool) error {
 	c, err := loadCluster(a.s)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// levels runs commands of the system group.
+// levelFixture applies commands to a system group.
 type levels struct {
 	t     *testing.T
 	s     *guardStore
@@ -28,7 +28,7 @@ func (l *levels) apply(cmd *metapb.Command) *metapb.Result {
 	return res
 }
 
-// node registers a node that speaks levels from low to high.
+// registerNode registers a node that supports protocol levels low through high.
 func (l *levels) node(id byte, version string, low, high uint32, edit func(*metapb.Node)) *metapb.Result {
 	l.t.Helper()
 	n := &metapb.Node{Id: append(make([]byte, 15), id), Name: "n" + string('0'+id), Storage: true, Version: version, MinLevel: low, MaxLevel: high}
@@ -56,7 +56,6 @@ func newLevels(t *testing.T) *levels {
 	return l
 }
 
-// TestLevelWaitsForEveryNode: the cluster's level rises when the last node speaks the new one, and not before.
 func TestLevelWaitsForEveryNode(t *testing.T) {
 	l := newLevels(t)
 	l.node(1, "0.3.0", 1, 2, nil)
@@ -75,7 +74,7 @@ func TestLevelWaitsForEveryNode(t *testing.T) {
 	}
 }
 
-// TestNodeRecordSaysWhenItsVersionChanged: the day after which a level rises by itself counts from there.
+// The one-day delay before the level is raised automatically is measured from ReplacedMs.
 func TestNodeRecordSaysWhenItsVersionChanged(t *testing.T) {
 	l := newLevels(t)
 	replaced := func() int64 {
@@ -100,8 +99,8 @@ func TestNodeRecordSaysWhenItsVersionChanged(t *testing.T) {
 	}
 }
 
-// TestNewerCommandStopsTheReplica: it is neither applied without what is unknown in it nor refused, which other replicas
-// would not do.
+// A command from a newer release must be neither partly applied nor rejected, because either would
+// diverge from the replicas that support it.
 func TestNewerCommandStopsTheReplica(t *testing.T) {
 	l := newLevels(t)
 	before := l.s.writes

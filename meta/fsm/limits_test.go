@@ -12,17 +12,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// meteredStore adds up what a command writes, as Badger does: key, value and some bytes for the
-// version, and a prefix that the replica puts before each key.
+// meteredStore measures a command's writes the way Badger does: key, value and version overhead,
+// plus the prefix that the replica adds to each key.
 type meteredStore struct {
 	*MapStore
 	entries, bytes, value int
 }
 
 const (
-	entryOverhead  = 12 + 12             // Badger's estimate, and the replica's prefix
-	badgerMaxBytes = 16 << 20 * 15 / 100 // of a transaction with memtables of 16 MiB
-	badgerMaxValue = 1 << 20             // larger ones leave the tables
+	entryOverhead  = 12 + 12             // Badger's estimate plus the replica's prefix
+	badgerMaxBytes = 16 << 20 * 15 / 100 // per transaction, with 16 MiB memtables
+	badgerMaxValue = 1 << 20             // larger values go to the value log
 	badgerMaxCount = badgerMaxBytes / 96
 )
 
@@ -34,7 +34,8 @@ func (s *meteredStore) add(k, v []byte) {
 func (s *meteredStore) Set(k, v []byte) error { s.add(k, v); return s.MapStore.Set(k, v) }
 func (s *meteredStore) Delete(k []byte) error { s.add(k, nil); return s.MapStore.Delete(k) }
 
-// fatPart is as large as a part of an honest front gets: sealed, with a SHA-256 and 32 shards.
+// largestPart returns the largest part record that a valid request can produce: encrypted, with a
+// SHA-256 checksum and 32 shards.
 func fatPart(upload byte, number uint32) *metapb.Part {
 	d := binary.BigEndian.AppendUint32(make([]byte, 0, 16), 1)
 	d = append(d, upload, 0, 0, 0, 0, 0, 0, 0)
@@ -46,13 +47,12 @@ func fatPart(upload byte, number uint32) *metapb.Part {
 		p.Placement.Drives = append(p.Placement.Drives, drive(i+1))
 	}
 	p.Placement.Drives[31] = nil
-	p.Size = 1 << 28 // 10,000 of them stay below 5 TiB
+	p.Size = 1 << 28 // keeps 10,000 parts below 5 TiB
 	return p
 }
 
-// TestNoCommandOutgrowsATransaction takes the largest uploads there can be through all that can
-// happen to them. A command whose effects do not fit into one transaction of the store would stop
-// every replica of its group.
+// TestCommandsFitInOneTransaction runs every operation on the largest possible uploads. A command
+// that overflowed a transaction would stop every replica of its group.
 func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	slowtest.Integration(t)
 	s := &meteredStore{MapStore: NewMapStore()}
@@ -71,7 +71,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 			t.Fatal(r, err)
 		}
 		worst = max(worst, s.bytes)
-		// Room is left for what the replica writes itself.
+		// Leave space for the replica's own writes.
 		if s.bytes > badgerMaxBytes-50<<10 || s.entries > badgerMaxCount-100 {
 			t.Fatalf("%T writes %d entries, %d bytes", cmd.Op, s.entries, s.bytes)
 		}
@@ -104,7 +104,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	}
 	upload(1, maxParts, true, 0)
 	upload(2, maxParts, true, 0) // replaces 1
-	share(3, 2, 0, 0)            // takes all over
+	share(3, 2, 0, 0)            // inherits all references
 	share(4, 3, metapb.Versioning_ENABLED, kind.EntityTooLarge)
 	apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{}}}, 0)
 	drain()
@@ -113,7 +113,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	drain()
 	upload(6, maxShared, true, 0)
 	share(7, 6, metapb.Versioning_ENABLED, 0)
-	// The parts named again, and inlined ones besides, as no front does.
+	// List the parts again and add inlined ones, which a real caller never does.
 	more := &metapb.Manifest{VersionId: bytes.Repeat([]byte{8}, 16)}
 	for i := range uint32(maxShared + 25) {
 		p := fatPart(6, i+1)
@@ -126,7 +126,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	for _, v := range []byte{6, 7, 8} {
 		apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{VersionId: bytes.Repeat([]byte{v}, 16)}}}, 0)
 	}
-	// All the garbage acknowledged at once, with a backlog besides.
+	// Acknowledge all garbage in one command while there is a backlog.
 	upload(8, maxParts, true, 0)
 	apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{}}}, 0)
 	ack := &metapb.AckGarbage{}
@@ -142,7 +142,7 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	}
 	apply(&metapb.Command{Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m}}}, 0)
 	apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{}}}, 0)
-	// The closing of a bucket with more uploads than one command aborts.
+	// Close a bucket with more uploads than one command can abort.
 	for i := range closeBatch + 1 {
 		id := []byte(fmt.Sprintf("%016d", i))
 		apply(&metapb.Command{Op: &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: &metapb.Upload{UploadId: id, VersionId: id}}}}, 0)
@@ -161,7 +161,6 @@ func TestNoCommandOutgrowsATransaction(t *testing.T) {
 	t.Logf("the largest command wrote %d bytes of %d, the largest value was %d", worst, badgerMaxBytes, s.value)
 }
 
-// TestOutOfRangeIsRefused: a command beyond the limits gets an answer, not an effect.
 func TestOutOfRangeIsRefused(t *testing.T) {
 	version := bytes.Repeat([]byte{1}, 16)
 	put := func(change func(c *metapb.Command, m *metapb.Manifest)) *metapb.Command {
@@ -234,7 +233,8 @@ func TestOutOfRangeIsRefused(t *testing.T) {
 	}
 }
 
-// TestASettingIsAsLargeAsItsCommandSays: an entry of an earlier version, which named no size, is refused now as it was then.
+// A log entry from an older release carries no limit, and must be rejected exactly as that release
+// rejected it.
 func TestASettingIsAsLargeAsItsCommandSays(t *testing.T) {
 	s := NewMapStore()
 	id := append([]byte("b"), make([]byte, 15)...)

@@ -57,7 +57,7 @@ func listObjects(r Reader, bucket []byte, q *metapb.ListObjects) (*metapb.Answer
 	return p.answer(), nil
 }
 
-// listed is an entry with its record; they are made listSlab at a time.
+// listEntry holds an entry and its record. They are allocated in slabs of listSlabSize.
 type listed struct {
 	entry   metapb.Entry
 	current metapb.Current
@@ -65,7 +65,7 @@ type listed struct {
 
 const listSlab = 128
 
-// listUploads lists unfinished uploads by key, then by upload ID.
+// listUploads lists incomplete uploads, ordered by key and then by upload ID.
 func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer, error) {
 	var tail []byte
 	if len(q.UploadAfter) > 0 {

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// naiveList is the listing as S3 describes it: all keys, one after the other.
+// naiveList is a reference implementation of S3 listing that examines every key.
 func naiveList(keys []string, prefix, delimiter, after string, afterPrefix bool) (out []string) {
 	for _, k := range keys {
 		if !strings.HasPrefix(k, prefix) || after != "" && k <= after || after != "" && afterPrefix && strings.HasPrefix(k, after) {
@@ -49,8 +49,8 @@ func drawText(t *rapid.T, label string) string {
 	return rapid.StringOfN(rapid.RuneFrom(listAlphabet), 0, 2, -1).Draw(t, label)
 }
 
-// TestListEqualsTheNaiveListing pages through random keys with random prefixes, delimiters, page
-// sizes and starts: each page must be the next piece of the naive listing, and truncated exact.
+// TestListMatchesNaiveListing pages through random keys with random prefixes, delimiters, page
+// sizes and start keys. Each page and its truncated flag must match naiveList.
 func TestListEqualsTheNaiveListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newGuard(t)
@@ -72,7 +72,7 @@ func TestListEqualsTheNaiveListing(t *testing.T) {
 		live := drawKeys(t, "live", 15)
 		for _, k := range live {
 			do(testBucket[0], k, "put")
-			do(testBucket[0]+1, k, "put") // a neighbour that must not be seen
+			do(testBucket[0]+1, k, "put") // an adjacent bucket that must not be listed
 			do(testBucket[0]-1, k, "put")
 		}
 		for _, k := range drawKeys(t, "hidden", 0) {
@@ -112,7 +112,8 @@ func TestListEqualsTheNaiveListing(t *testing.T) {
 	})
 }
 
-// TestListUploadsEqualsTheNaiveListing does the same for uploads, of which a key can have many.
+// TestListUploadsMatchesNaiveListing is the equivalent test for uploads, where a key can have many
+// entries.
 func TestListUploadsEqualsTheNaiveListing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newGuard(t)
@@ -176,7 +177,7 @@ func TestListUploadsEqualsTheNaiveListing(t *testing.T) {
 	})
 }
 
-// countingReader counts what a query touches.
+// countingReader counts the store accesses of a query.
 type countingReader struct {
 	*MapStore
 	gets, steps int
@@ -195,7 +196,7 @@ type countingIterator struct {
 func (i *countingIterator) Seek(key []byte) { i.r.steps++; i.Iterator.Seek(key) }
 func (i *countingIterator) Next()           { i.r.steps++; i.Iterator.Next() }
 
-// TestListSkipsCommonPrefixesBySeeking: the cost of a page follows the page, not the keys.
+// The cost of a page must depend on its size, not on the number of keys.
 func TestListSkipsCommonPrefixesBySeeking(t *testing.T) {
 	s := &countingReader{MapStore: NewMapStore()}
 	for i := range 3000 {
@@ -214,8 +215,7 @@ func TestListSkipsCommonPrefixesBySeeking(t *testing.T) {
 	}
 }
 
-// TestCostDoesNotFollowTheNumberOfVersions: with a thousand versions under it, a key's operations
-// touch as many records as with two.
+// Operations on a key with a thousand versions must read as many records as with a few.
 func TestCostDoesNotFollowTheNumberOfVersions(t *testing.T) {
 	s := &countingReader{MapStore: NewMapStore()}
 	index := uint64(0)
@@ -255,7 +255,7 @@ func TestCostDoesNotFollowTheNumberOfVersions(t *testing.T) {
 	}
 }
 
-// TestPagesHaveLimits: no page is longer than allowed, and an empty one is not truncated.
+// A limit of zero returns an empty page that is not truncated, and an oversized prefix is rejected.
 func TestPagesHaveLimits(t *testing.T) {
 	s := NewMapStore()
 	list := func(q *metapb.ListObjects) *metapb.Answer {

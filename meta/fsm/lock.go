@@ -9,20 +9,21 @@ import (
 
 var errLocked error = &refusal{kind.AccessDenied, "Access Denied because object protected by object lock."}
 
-// Object lock is judged here, where no race can come between the judgement and the change. Whatever is not
-// understood protects: a mode that a later version may have written counts as compliance.
+// Object lock is enforced in the state machine, so that the check and the change are atomic. An
+// unknown retention mode, which a newer release may have written, is treated as compliance mode.
 
-// lockable reports whether a version is one that the lock's rules have to look at.
+// hasLock reports whether a version has a legal hold or a retention, even an expired one.
 func lockable(m *metapb.Manifest) bool {
 	return m.LegalHold || m.GetRetention().GetMode() != metapb.Retention_NONE
 }
 
-// retained reports whether a retention holds at a time (Unix milliseconds).
+// isRetentionActive reports whether r is in effect at nowMs, in Unix milliseconds.
 func retained(r *metapb.Retention, nowMs int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && nowMs < r.UntilMs
 }
 
-// mayRemove refuses to remove a version that is protected. bypass lifts governance, nothing else.
+// checkUnlocked returns errLocked if the version is protected from deletion. bypass overrides
+// governance retention only.
 func mayRemove(m *metapb.Manifest, nowMs int64, bypass bool) error {
 	switch {
 	case m.LegalHold:
@@ -33,7 +34,8 @@ func mayRemove(m *metapb.Manifest, nowMs int64, bypass bool) error {
 	return nil
 }
 
-// mayRetain refuses a retention that protects less than the one that holds. Governance gives way to bypass.
+// checkRetentionChange returns errLocked if next would shorten an active retention or change its
+// mode. bypass allows this for governance retention.
 func mayRetain(old, next *metapb.Retention, nowMs int64, bypass bool) error {
 	switch {
 	case !retained(old, nowMs):
@@ -46,7 +48,8 @@ func mayRetain(old, next *metapb.Retention, nowMs int64, bypass bool) error {
 	return nil
 }
 
-// removable reads a version whose Current says that it may be protected, and refuses to remove it if it is.
+// checkRemovable returns errLocked if the version is protected from deletion. It reads the manifest
+// only if c.Locked is set.
 func (a *applier) removable(c *metapb.Current, bypass bool) error {
 	if !c.Locked {
 		return nil
@@ -58,7 +61,8 @@ func (a *applier) removable(c *metapb.Current, bypass bool) error {
 	return mayRemove(m, a.cmd.NowMs, bypass)
 }
 
-// replaceable refuses a new null version in place of a protected one.
+// checkNullReplaceable returns errLocked if the key has a protected null version, which a new null
+// version would replace.
 func (a *applier) replaceable(cur *metapb.Current) error {
 	if cur == nil {
 		return nil
@@ -77,7 +81,8 @@ func (a *applier) replaceable(cur *metapb.Current) error {
 	return mayRemove(m, a.cmd.NowMs, false)
 }
 
-// joined is a change by another cluster as it may be applied here: its locks are judged by the command's clock and by those of the version.
+// mergeReplicatedLocks returns c adjusted so that an update replicated from another cluster weakens
+// the version's active locks no more than c.Locks allows. Other updates are returned unchanged.
 func joined(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.UpdateVersion {
 	if !c.Replica || c.Locks == metapb.Locks_REPLACE {
 		return c
@@ -93,7 +98,8 @@ func joined(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) *metapb.Up
 	return c
 }
 
-// stricter is a retention that protects as both do: the stricter mode until the later date. nil is none.
+// stricterRetention combines two retentions into one with the stricter mode and the later date. A
+// nil retention means none.
 func stricter(a, b *metapb.Retention) *metapb.Retention {
 	switch {
 	case a.GetMode() == metapb.Retention_NONE:

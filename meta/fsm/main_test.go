@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestMain sets how hard the property tests look; -rapid.checks and -rapid.steps say otherwise.
+// TestMain sets the default effort of the property tests. Override it with -rapid.checks and
+// -rapid.steps.
 func TestMain(m *testing.M) {
 	for name, value := range map[string]string{"rapid.checks": "300", "rapid.steps": "60", "rapid.nofailfile": "true"} {
 		if f := flag.Lookup(name); f != nil {

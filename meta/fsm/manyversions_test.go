@@ -7,7 +7,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// counted counts what is asked of a store.
+// accessCountingStore counts all calls to a store and its iterators.
 type counted struct {
 	*MapStore
 	n int
@@ -29,8 +29,6 @@ type countedIterator struct {
 func (i *countedIterator) Seek(k []byte) { *i.n++; i.Iterator.Seek(k) }
 func (i *countedIterator) Next()         { *i.n++; i.Iterator.Next() }
 
-// TestAKeyWithManyVersionsCostsWhatOneWithFewCosts: no operation reads or writes more for the versions that it is not
-// about, however many there are.
 func TestAKeyWithManyVersionsCostsWhatOneWithFewCosts(t *testing.T) {
 	few, many := costs(t, 20), costs(t, 20_000)
 	for op, n := range few {
@@ -40,7 +38,7 @@ func TestAKeyWithManyVersionsCostsWhatOneWithFewCosts(t *testing.T) {
 	}
 }
 
-// meter counts how often the store is asked by each operation on a key.
+// costMeter records the number of store accesses of each operation on a key.
 type meter struct {
 	t     *testing.T
 	s     *counted
@@ -79,10 +77,10 @@ func (m *meter) put(i int) {
 		Versioning: metapb.Versioning_ENABLED, Manifest: &metapb.Manifest{VersionId: numbered(i), Etag: "e"}}}})
 }
 
-// numbered is an ID.
+// numberedID returns a 16-byte ID that encodes i.
 func numbered(i int) []byte { return binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i)) }
 
-// costs is what each operation costs on a key with n versions.
+// costsWithVersions returns the store accesses of each operation on a key with n versions.
 func costs(t *testing.T, n int) map[string]int {
 	t.Helper()
 	m := newMeter(t)

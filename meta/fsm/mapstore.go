@@ -6,29 +6,29 @@ import (
 	"strings"
 )
 
-// MapStore is a Store in memory, for tests. It keeps the slices that it is given. It is not safe
-// for concurrent use.
+// MapStore is an in-memory Store for tests. It retains the slices passed to it, and is not safe for
+// concurrent use.
 type MapStore struct {
-	Deleted // for those who Note what they apply
+	Deleted // empty unless the caller passes applied commands to Observe
 
 	values map[string][]byte
-	// chunks hold the keys in order, none is empty.
+	// chunks holds the keys in sorted order. No chunk is empty.
 	chunks [][]string
 }
 
-// chunkLen bounds what an insertion moves.
+// maxChunkLen limits the number of keys that an insertion has to move.
 const chunkLen = 512
 
-// NewMapStore makes an empty store.
+// NewMapStore returns an empty store.
 func NewMapStore() *MapStore { return &MapStore{values: map[string][]byte{}} }
 
-// Len is the number of records.
+// Len returns the number of records.
 func (s *MapStore) Len() int { return len(s.values) }
 
 // Get implements Reader.
 func (s *MapStore) Get(key []byte) ([]byte, error) { return s.values[string(key)], nil }
 
-// place is the chunk and the index in it where key is or would be.
+// search returns the chunk and index at which key is stored or would be inserted.
 func (s *MapStore) place(key string) (chunk, at int, found bool) {
 	chunk = sort.Search(len(s.chunks), func(i int) bool { c := s.chunks[i]; return c[len(c)-1] >= key })
 	if chunk == len(s.chunks) {
@@ -47,7 +47,7 @@ func (s *MapStore) Set(key, value []byte) error {
 	k := string(key)
 	s.values[k] = value
 	c, at, _ := s.place(k)
-	if c == len(s.chunks) { // above all others
+	if c == len(s.chunks) { // greater than all existing keys
 		if c == 0 {
 			s.chunks = append(s.chunks, []string{k})
 			return nil

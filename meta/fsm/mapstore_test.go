@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestMapStoreIsOrdered holds MapStore against a map that is sorted for each look.
+// TestMapStoreIsOrdered compares MapStore with a plain map whose keys are sorted on demand.
 func TestMapStoreIsOrdered(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, want := NewMapStore(), map[string]string{}

@@ -8,18 +8,18 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// model is what a group should be, said in the plainest way: lists, searched from the front.
-// Data without a user is garbage at once; there is no backlog.
+// model is a simple reference implementation of a group, based on linear searches. It has no
+// backlog, so unreferenced data becomes garbage immediately.
 type model struct {
 	keys    map[string][]*modelVersion // newest first
 	uploads map[string]*modelUpload    // by upload ID
 	closed  bool
-	turn    uint64              // of who closed it
+	turn    uint64              // turn that closed the bucket
 	data    map[string][]string // drives
 	garbage map[string]bool
 	queue   map[string]uint64 // marks
-	index   uint64            // of the command
-	deleted map[string]uint64 // by name: key and ID of versions that were deleted, with their sequences
+	index   uint64            // index of the current command
+	deleted map[string]uint64 // sequences of deleted versions, by clientID
 	modelOutboxes
 }
 
@@ -30,7 +30,7 @@ type modelVersion struct {
 	sequence     uint64
 }
 
-// name is what a client calls a version.
+// clientID returns the key and version ID as a client would specify them.
 func (v *modelVersion) name(key string) string {
 	if v.null {
 		return key + "|null"
@@ -271,7 +271,7 @@ func (m *model) put(key string, c *metapb.PutVersion) kind.Kind {
 	return 0
 }
 
-// fill gives a version from another store its data.
+// fill attaches data to an imported version.
 func (m *model) fill(key string, data *metapb.Manifest) kind.Kind {
 	v := m.byID(key, data.VersionId)
 	if v == nil {

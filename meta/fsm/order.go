@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// maxNewer bounds how many versions of a key may be newer than a replica that arrives.
+	// maxNewerVersions is the maximum number of versions of a key that may be newer than an
+	// incoming replicated version.
 	maxNewer = 10_000
-	// maxLifted bounds what one command moves and stores together, in bytes: all that it writes is one transaction. A single version may
-	// be larger, and is moved or stored alone then.
+	// maxRewriteBytes limits the total bytes that one command moves and stores, so that it fits in
+	// one transaction. A larger version is moved or stored by a command that does nothing else.
 	maxLifted = 1 << 20
 )
 
-// arrange stores w.m where its order says. cur is the newest version of the key.
+// addVersion stores w.m at the position in the key's history that o selects. cur is the key's
+// current version.
 func (a *applier) arrange(cur *metapb.Current, w *write, v metapb.Versioning, o metapb.Order) error {
 	m := w.m
 	switch {
@@ -30,12 +32,12 @@ func (a *applier) arrange(cur *metapb.Current, w *write, v metapb.Versioning, o 
 	return a.place(cur, w, v)
 }
 
-// later reports whether a version comes after m by time and ID.
+// isNewerThan reports whether the given version is newer than m, comparing time and then ID.
 func later(modifiedMs int64, version []byte, m *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(modifiedMs, m.ModifiedMs), bytes.Compare(version, m.VersionId)) > 0
 }
 
-// insert stores w.m below the newest version.
+// insertNoncurrent inserts w.m among the older versions of the key, ordered by time.
 func (a *applier) insert(cur *metapb.Current, w *write) error {
 	m := w.m
 	newer, err := a.newer(m)
@@ -45,7 +47,7 @@ func (a *applier) insert(cur *metapb.Current, w *write) error {
 	if err := a.afford(m.Size); err != nil {
 		return err
 	}
-	values, err := encodeVersion(m, a.record) // a refusal comes before the first change
+	values, err := encodeVersion(m, a.record) // reject an oversized manifest before the first write
 	if err != nil {
 		return err
 	}
@@ -76,7 +78,8 @@ func (a *applier) insert(cur *metapb.Current, w *write) error {
 	return save(a.s, a.current, cur)
 }
 
-// newer are the sequences of the versions that come after m, newest first, and that of the one before it, 0 if there is none.
+// newerSequences returns the sequences of the versions newer than m, newest first. The last element
+// is the sequence of the next older version, or 0 if there is none.
 func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()
@@ -105,9 +108,12 @@ func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 	return append(all, 0), nil
 }
 
-// gap is a free sequence between the last two of newer, for a version of size bytes. If there is none, the versions above it move up until
-// there is one: between two commands on a key there may be none on others, but above the newest version there is always room. Where that is
-// too much for one command, it is refused as Unavailable, and the next attempt goes on from there.
+// allocateSequence returns an unused sequence between the last two elements of newer, for a version
+// of size bytes. If those two are consecutive, it shifts the newer versions up by one. The sequence
+// above the current version is always free.
+//
+// If the shift is too large for one command, it returns Unavailable, and a retry continues where
+// this command stopped.
 func (a *applier) gap(cur *metapb.Current, newer []uint64, size int) (uint64, error) {
 	last := len(newer) - 2
 	if newer[last]-newer[last+1] > 1 {
@@ -134,10 +140,12 @@ func (a *applier) gap(cur *metapb.Current, newer []uint64, size int) (uint64, er
 	return 0, refuse(kind.Unavailable, "there is no room yet among the versions of the key: say it again")
 }
 
-// record is a key with its value, and the key that it moves to.
+// movedRecord is a value with its old and new keys.
 type record struct{ from, to, value []byte }
 
-// lift gives a version the next sequence, which is free. It returns how many bytes that takes; 0 if it is too much beside moved.
+// incrementSequence moves a version to the next sequence, which must be unused, and returns the
+// number of bytes written. If that plus moved would exceed maxRewriteBytes, it does nothing and
+// returns 0, unless moved is 0.
 func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size int, err error) {
 	m, err := loadManifestRecord(a.s, a.object, sequence)
 	if err != nil {
@@ -161,7 +169,7 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 		records = append(records, record{from, partsKey(a.object, m.Sequence, n), bytes.Clone(more)})
 	}
 	for _, r := range records {
-		size += 4*len(r.from) + len(r.value) // with the indexes
+		size += 4*len(r.from) + len(r.value) // includes the index records
 	}
 	if moved > 0 && moved+size > maxLifted {
 		return 0, nil
@@ -175,7 +183,7 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 		}
 	}
 	if sequence == cur.Sequence {
-		cur.Sequence = m.Sequence // the caller saves it
+		cur.Sequence = m.Sequence // saved by the caller
 		return size, nil
 	}
 	return size, a.bury(currentOf(m, false))

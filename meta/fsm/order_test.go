@@ -17,7 +17,7 @@ import (
 type site struct {
 	s     *MapStore
 	index uint64
-	out   []*metapb.Command // changes that the other has not got yet
+	out   []*metapb.Command // changes that the other site has not received yet
 }
 
 func (c *site) apply(t *rapid.T, cmd *metapb.Command) {
@@ -41,7 +41,7 @@ func (c *site) history(t *rapid.T) (all []string) {
 			t.Fatalf("version %d of %d is the latest", i, len(a.Entries))
 		}
 		all = append(all, string(e.Current.VersionId)+e.Current.Etag)
-		// A page may begin behind any of them.
+		// A page can start after any version.
 		rest, err := Answer(c.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{KeyAfter: "k", SequenceAfter: e.Current.Sequence, Limit: 1000}}})
 		if err != nil || len(rest.Entries) != len(a.Entries)-i-1 || slices.ContainsFunc(rest.Entries, func(e *metapb.Entry) bool { return e.Latest }) {
 			t.Fatalf("behind version %d of %d: %v, %v", i, len(a.Entries), rest, err)
@@ -50,8 +50,8 @@ func (c *site) history(t *rapid.T) (all []string) {
 	return all
 }
 
-// TestSitesAgreeOnOrder: two clusters that write to one key and get each other's versions late, in their order, end up with the same
-// versions in the same order, whatever their clocks say.
+// Two clusters write to the same key and receive each other's versions late but in order. They must
+// end up with the same version order, regardless of clock skew.
 func TestSitesAgreeOnOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sites := []*site{{s: NewMapStore()}, {s: NewMapStore()}}
@@ -94,7 +94,7 @@ func TestSitesAgreeOnOrder(t *testing.T) {
 	})
 }
 
-// receive takes the next n changes of the other site, with the times that they got there.
+// receive applies the next n changes from the other site, with the timestamps assigned there.
 func (c *site) receive(t *rapid.T, from *site, n int) {
 	t.Helper()
 	for ; n > 0 && len(from.out) > 0; n-- {
@@ -118,8 +118,8 @@ func (c *site) receive(t *rapid.T, from *site, n int) {
 	}
 }
 
-// TestAPlaceThatAnotherKeyHasToo: a replica that arrives late may get the place of another key's newest version. A page that begins at that key
-// takes neither for the other.
+// A replicated version that arrives late can get the same sequence as the latest version of another
+// key. A page that starts at that other key must not confuse the two.
 func TestAPlaceThatAnotherKeyHasToo(t *testing.T) {
 	s, index := NewMapStore(), uint64(0)
 	put := func(key string, ms int64, order metapb.Order) {
@@ -147,8 +147,8 @@ func TestAPlaceThatAnotherKeyHasToo(t *testing.T) {
 	}
 }
 
-// TestReplicaFindsRoomStepByStep: below very many versions without room between them, one command moves a part of them, and the same
-// command says when it has to come again.
+// Inserting a version below many consecutive sequences takes several commands. Each shifts some of
+// the versions and returns Unavailable until the insert succeeds.
 func TestReplicaFindsRoomStepByStep(t *testing.T) {
 	s, index := &meteredStore{MapStore: NewMapStore()}, uint64(0)
 	put := func(n int, ms int64, order metapb.Order) kind.Kind {

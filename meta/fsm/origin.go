@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// checkOrigin checks a version whose data is still at another store.
+// checkOrigin validates the manifest of an imported version whose data is still in the source
+// store.
 func checkOrigin(m *metapb.Manifest) error {
 	o := m.Origin
 	switch {
@@ -23,7 +24,7 @@ func checkOrigin(m *metapb.Manifest) error {
 	return nil
 }
 
-// fillVersion stores the data of a version that is here with an origin.
+// fillVersion stores the data of an imported version that so far has only an origin.
 func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
 	w := write{m: &metapb.Manifest{
@@ -44,7 +45,8 @@ func (a *applier) fillVersion(cur *metapb.Current, c *metapb.PutVersion) (*metap
 	return &metapb.Result{Manifest: rec}, nil
 }
 
-// filled answers a command that was proposed twice.
+// findFilledVersion detects a retried fill. It returns a result if the version already has the data
+// of m, and nil otherwise.
 func (a *applier) filled(cur *metapb.Current, m *metapb.Manifest) (*metapb.Result, error) {
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
 	if err != nil || !ok {
@@ -58,8 +60,9 @@ func (a *applier) filled(cur *metapb.Current, m *metapb.Manifest) (*metapb.Resul
 	return &metapb.Result{Manifest: old}, nil
 }
 
-// fill puts w.m in the place of the same version, whose data was at another store until now. What clients may change of a
-// version without its data stays as it is. It returns the new record.
+// fillManifest replaces an imported version's manifest with w.m, which has the data, and returns
+// the new manifest. It preserves the attributes that clients can change independently of the data,
+// such as tags and locks.
 func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) {
 	m := w.m
 	sequence, ok, err := findVersion(a.s, a.object, cur, m.VersionId)
@@ -81,7 +84,8 @@ func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) 
 	}
 	m.Sequence, m.NullVersion, m.ModifiedMs, m.Owner, m.Writer = old.Sequence, old.NullVersion, old.ModifiedMs, old.Owner, old.Writer
 	m.Tags, m.Retention, m.LegalHold, m.HoldReleased, m.Acl, m.Replication = old.Tags, old.Retention, old.LegalHold, old.HoldReleased, old.Acl, old.Replication
-	if a.cmd.Needs >= uint32(release.Replication) { // replicas of 0.2.0 forget these, and get no such command
+	// 0.2.0 drops these fields, but never receives commands of this level
+	if a.cmd.Needs >= uint32(release.Replication) {
 		m.ChangedMs, m.Stores, m.ReplicationError = old.ChangedMs, old.Stores, old.ReplicationError
 	}
 	if err := checkDetails(m); err != nil {

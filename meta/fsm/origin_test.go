@@ -10,8 +10,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestFilledVersionsKeepTheirLastChange: an older change from another cluster does not undo it, and the stores that have the version are known.
-// Replicas of 0.2.0 forget both, so commands for them still do.
+// A filled version keeps its change time, so that older replicated updates are ignored, and its
+// list of replication targets. Release 0.2.0 drops both, so commands at its protocol level must
+// too.
 func TestFilledVersionsKeepTheirLastChange(t *testing.T) {
 	for level, kept := range map[release.Level]bool{release.Sources: false, release.Replication: true} {
 		s, index := newGuard(t), uint64(0)

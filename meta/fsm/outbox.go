@@ -13,25 +13,28 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// An outbox is the queue of events of one bucket for one target. The command that changes an object also writes the event, so
-// that neither exists without the other. The group's leader delivers the events and acknowledges them.
+// An outbox is the queue of events from one bucket to one target. The command that changes an
+// object also writes the event, so the two are atomic. The group's leader delivers the events and
+// acknowledges them.
 
 const (
-	maxSubscribers = 8         // targets of one command
-	maxEventSource = 2 << 10   // bytes of an EventSource
-	maxRuleLen     = 1 << 10   // bytes of a rule's ID: 255 characters
-	maxPosted      = 1000      // events of one PostEvents
-	maxPostedBytes = 1 << 20   // the same in bytes
-	maxAcked       = 4000      // events that one AckEvents removes
-	maxAckedBoxes  = 1000      // outboxes that one AckEvents names
-	maxStates      = 100       // targets in one AckEvents
-	maxTargetError = 1 << 10   // bytes of the reason of a failure
-	maxKeep        = 1_000_000 // events that an outbox may hold, whatever the command says
-	maxEventPage   = 1 << 20   // bytes of events in one answer
-	// leastShare: however many outboxes share what a group may hold, each has this part of its own bound.
+	maxSubscribers = 8         // targets per command
+	maxEventSource = 2 << 10   // bytes in an EventSource
+	maxRuleLen     = 1 << 10   // bytes in a rule ID of 255 characters
+	maxPosted      = 1000      // events per PostEvents
+	maxPostedBytes = 1 << 20   // bytes per PostEvents
+	maxAcked       = 4000      // events removed per AckEvents
+	maxAckedBoxes  = 1000      // outboxes per AckEvents
+	maxStates      = 100       // targets per AckEvents
+	maxTargetError = 1 << 10   // bytes in a target's error message
+	maxKeep        = 1_000_000 // events per outbox, even if the command allows more
+	maxEventPage   = 1 << 20   // bytes of events per response
+	// minShareDivisor guarantees each outbox 1/minShareDivisor of its own limit, however many
+	// outboxes share the group's capacity.
 	leastShare = 256
-	// positionShift makes the positions of an outbox that was empty begin above all earlier ones: no command posts more
-	// events than 1 << positionShift. So a late AckEvents never removes newer events.
+	// positionShift derives the first position of a previously empty outbox from the log index. No
+	// command posts more than 1 << positionShift events, so positions always increase and a late
+	// AckEvents never removes newer events.
 	positionShift = 12
 )
 
@@ -52,7 +55,8 @@ func checkTarget(target string) error {
 	return nil
 }
 
-// checkOutgoing comes before the first write: after that a command cannot be refused.
+// checkOutgoing validates a command's event subscribers. It must run before the first write, after
+// which the command can no longer be rejected.
 func checkOutgoing(o *metapb.Outgoing) error {
 	if o == nil {
 		return nil
@@ -74,7 +78,7 @@ func checkOutgoing(o *metapb.Outgoing) error {
 	return nil
 }
 
-// announce writes the events of a command that has stored, changed or removed the version m.
+// emitEvents writes the events for a command that has stored, updated or deleted version m.
 func (a *applier) announce(m *metapb.Manifest, markerMade bool) error {
 	o := a.cmd.Outgoing
 	for _, s := range o.GetSubscribers() {
@@ -92,7 +96,7 @@ func (a *applier) announce(m *metapb.Manifest, markerMade bool) error {
 	return nil
 }
 
-// postEvents adds events that belong to no change of an object.
+// postEvents adds events that are not caused by an object change.
 func (a *applier) postEvents(c *metapb.PostEvents) (*metapb.Result, error) {
 	if err := checkTarget(c.Target); err != nil {
 		return nil, err
@@ -110,7 +114,8 @@ func (a *applier) postEvents(c *metapb.PostEvents) (*metapb.Result, error) {
 	return &metapb.Result{}, a.post(c.Target, c.Keep, c.KeepAll, events...)
 }
 
-// post appends events to an outbox. Where there is no room, the oldest are dropped and counted.
+// appendEvents appends events to an outbox. If the outbox is full, its oldest events are dropped
+// and counted.
 func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Event) error {
 	if len(events) == 0 {
 		return nil
@@ -141,7 +146,7 @@ func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Ev
 	}
 	most := uint64(min(max(keep, 1), maxKeep))
 	room := min(most, max(uint64(keepAll)/max(used, 1), most/leastShare, 1))
-	// A bound that has become lower is reached step by step: a command has a bounded number of writes.
+	// If the limit was lowered, shrink the outbox gradually to limit the writes per command.
 	for n := 0; n <= len(events) && box.Next-box.First > room; n++ {
 		if err := a.s.Delete(eventKey(a.cmd.Bucket, target, box.First)); err != nil {
 			return err
@@ -153,7 +158,7 @@ func (a *applier) post(target string, keep, keepAll uint32, events ...*metapb.Ev
 	return a.saveOutbox(a.cmd.Bucket, target, box)
 }
 
-// ackEvents removes the oldest events of outboxes.
+// ackEvents removes acknowledged events from the front of their outboxes.
 func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 	if len(c.Acked) > maxAckedBoxes || len(c.States) > maxStates {
 		return nil, refuse(kind.InvalidArgument, "events: more than %d outboxes or %d targets in one command", maxAckedBoxes, maxStates)
@@ -213,7 +218,7 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 	return &metapb.Result{}, a.saveStates(c.States)
 }
 
-// saveStates notes how targets do.
+// saveTargetStates records the latest delivery success and failure of each target.
 func (a *applier) saveStates(states []*metapb.TargetState) error {
 	for _, s := range states {
 		key := tableKey(tableTarget, []byte(s.Target))
@@ -249,7 +254,8 @@ func loadOutbox(r Reader, bucket []byte, target string) (*metapb.Outbox, error) 
 	return box, nil
 }
 
-// saveOutbox writes the record of an outbox. One that is empty and has dropped nothing has none.
+// saveOutbox writes an outbox record, or deletes it if the outbox is empty and has no dropped
+// events.
 func (a *applier) saveOutbox(bucket []byte, target string, box *metapb.Outbox) error {
 	if box.First == box.Next && box.Dropped == 0 {
 		return a.s.Delete(outboxKey(bucket, target))
@@ -257,7 +263,7 @@ func (a *applier) saveOutbox(bucket []byte, target string, box *metapb.Outbox) e
 	return save(a.s, outboxKey(bucket, target), box)
 }
 
-// countOutboxes is the number of outboxes of the group that have events. They share what a group may hold.
+// countOutboxes returns the number of nonempty outboxes, which share the group's event capacity.
 func countOutboxes(r Reader) (uint64, error) {
 	b, err := r.Get([]byte{tableEventCount})
 	switch {

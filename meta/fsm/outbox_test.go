@@ -12,20 +12,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The bounds of outboxes in random tests: low, so that events are dropped often.
+// Outbox limits for the randomized tests. They are low so that events are often dropped.
 const (
 	testKeep    = 3
 	testKeepAll = 5
 )
 
-// modelOutboxes are the outboxes of one bucket by target.
+// modelOutboxes holds the outboxes of one bucket, by target.
 type modelOutboxes struct {
 	cmd     *metapb.Command
 	events  map[string][]string // oldest first
 	dropped map[string]uint64
 }
 
-// announce says what the command tells about a version.
+// emitEvents records the current command's events for a version.
 func (m *model) announce(version []byte, marker bool) {
 	for _, s := range m.cmd.GetOutgoing().GetSubscribers() {
 		if s.Marker != marker {
@@ -59,7 +59,7 @@ func (m *model) ack(c *metapb.AckEvents) {
 	}
 }
 
-// outgoing makes one command in two tell somebody.
+// drawOutgoing returns random subscribers for about half of the commands.
 func (x *machine) outgoing(t *rapid.T) *metapb.Outgoing {
 	o := &metapb.Outgoing{Keep: testKeep, KeepAll: testKeepAll, Source: &metapb.EventSource{Bucket: "b"}}
 	for _, target := range []string{"hook", "queue"} {
@@ -77,12 +77,13 @@ func (x *machine) outgoing(t *rapid.T) *metapb.Outgoing {
 	return o
 }
 
-// outbox reads all events of a target.
+// readOutbox returns all events for a target.
 func (x *machine) outbox(t *rapid.T, target string) *metapb.Answer {
 	return x.ask(t, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{Bucket: testBucket, Target: target, Limit: 100}}})
 }
 
-// ack acknowledges some events of an outbox, then the same ones again: late acknowledgements must not remove newer events.
+// ack acknowledges some events twice, to check that a late acknowledgment does not remove newer
+// events.
 func (x *machine) ack(t *rapid.T) {
 	target := rapid.SampledFrom([]string{"hook", "queue"}).Draw(t, "target")
 	n := uint64(rapid.IntRange(0, testKeep).Draw(t, "acked"))
@@ -99,7 +100,7 @@ func (x *machine) ack(t *rapid.T) {
 	x.m.ack(&metapb.AckEvents{Acked: []*metapb.Acked{{Target: target, Next: n, Dropped: d.Dropped}}})
 }
 
-// compareEvents holds the outboxes against the model.
+// compareEvents compares the outboxes with the model.
 func (x *machine) compareEvents(t *rapid.T) {
 	for _, target := range []string{"hook", "queue"} {
 		a := x.outbox(t, target)
@@ -114,7 +115,7 @@ func (x *machine) compareEvents(t *rapid.T) {
 	}
 }
 
-// sameEvent compares without the version ID where the event has none: null versions have none.
+// sameEvent compares two events, ignoring the version ID for null versions, whose events have none.
 func sameEvent(got, want string) bool {
 	g, w := strings.Split(got, " "), strings.Split(want, " ")
 	if len(g) == len(w) && g[len(g)-2] == "" {
@@ -123,7 +124,7 @@ func sameEvent(got, want string) bool {
 	return slices.Equal(g, w)
 }
 
-// checkEvents holds the events against the records that count them.
+// checkEvents verifies that the outbox records match the stored events.
 func (c *census) checkEvents(t failer) {
 	t.Helper()
 	for name, events := range c.events {
@@ -142,7 +143,7 @@ func (c *census) checkEvents(t failer) {
 	}
 }
 
-// How the scripts write outboxes down.
+// The following functions format outboxes for the script tests.
 
 func describeOutbox(b *metapb.Outbox) string {
 	out := fmt.Sprintf("outbox %s of %s: %d events", b.Target, cmp.Or(b.BucketName, "-"), b.Next-b.First)
@@ -159,7 +160,7 @@ func describeEvent(e *metapb.Event) string {
 	return fmt.Sprintf("%d.%d %s %s %s size=%d t=%d rule=%s", e.Position>>positionShift, e.Position&(1<<positionShift-1), e.Name, e.Key, nameOf(e.VersionId), e.Size, e.TimeMs, e.Rule)
 }
 
-// outgoing is what tell=target,target and keep=n say.
+// outgoing parses the options tell=target,target and keep=n.
 func (w words) outgoing(op string) *metapb.Outgoing {
 	if w.opts["tell"] == "" {
 		return nil
@@ -171,7 +172,7 @@ func (w words) outgoing(op string) *metapb.Outgoing {
 	return o
 }
 
-// eventCommand is a command on outboxes.
+// eventCommand parses an outbox command. It returns nil for other names.
 func (r *script) eventCommand(name string, w words) *metapb.Command {
 	switch name {
 	case "post":
@@ -206,7 +207,7 @@ func eventQuery(name string, w words) *metapb.Query {
 	return nil
 }
 
-// fatOutgoing is as large as one gets.
+// largestOutgoing returns an Outgoing of the maximum size.
 func fatOutgoing() *metapb.Outgoing {
 	o := &metapb.Outgoing{Keep: 3, KeepAll: 3, Source: &metapb.EventSource{RequestId: strings.Repeat("o", maxEventSource-10)}}
 	for n := range maxSubscribers {
@@ -216,7 +217,7 @@ func fatOutgoing() *metapb.Outgoing {
 	return o
 }
 
-// TestEventCommandsFitIntoATransaction: a larger one would stop every replica of its group.
+// A command that overflowed a transaction would stop every replica of its group.
 func TestEventCommandsFitIntoATransaction(t *testing.T) {
 	s := &meteredStore{MapStore: NewMapStore()}
 	target := strings.Repeat("t", maxNameLen)

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// listOutboxes answers with a page of outboxes.
+// listOutboxes returns a page of outboxes.
 func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 	if len(q.AfterBucket) != 0 && len(q.AfterBucket) != id.Size {
 		return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
@@ -71,18 +71,19 @@ func listTargets(r Reader) (all []*metapb.TargetState, err error) {
 	return all, err
 }
 
-// Posted is a record that a command has written about an event.
+// EventRecord is the raw key and value of an event that a command has written.
 type Posted struct{ Key, Value []byte }
 
-// IsEvent reports whether a key is that of an event.
+// IsEventKey reports whether key is the key of an event record.
 func IsEvent(key []byte) bool { return len(key) > 0 && key[0] == tableEvent }
 
-// CountsEvents reports whether a key is that of a record which each event changes.
+// IsOutboxCounterKey reports whether key belongs to an outbox record or the outbox count. These
+// records are rewritten as events are added.
 func CountsEvents(key []byte) bool {
 	return len(key) > 0 && (key[0] == tableOutbox || key[0] == tableEventCount)
 }
 
-// Event decodes the record: the event, with the outbox that it is in.
+// Event decodes the record and returns the event with the bucket and target of its outbox.
 func (p Posted) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
 	end := len(p.Key) - sequenceLen - 1
 	if !IsEvent(p.Key) || end <= bucketTableLen {
@@ -96,10 +97,10 @@ func (p Posted) Event() (bucket id.Bucket, target string, e *metapb.Event, err e
 	return bucket, string(p.Key[bucketTableLen:end]), e, nil
 }
 
-// First reports whether an outbox was empty before an event came.
+// IsFirstEvent reports whether e was appended to an empty outbox.
 func First(e *metapb.Event) bool { return e.Position == e.Sequence<<positionShift }
 
-// readOutbox answers with events from a position on, or from the oldest one.
+// readOutbox returns a page of events, starting at q.From or the oldest event, whichever is later.
 func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 	if err := checkTarget(q.Target); err != nil {
 		return nil, err

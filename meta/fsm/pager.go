@@ -7,37 +7,37 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Skipper is implemented by a Reader that remembers where pages have found nothing to list. It forgets a range when a
-// key in there is written.
+// Skipper is implemented by a Reader that caches key ranges with nothing to list. It must
+// invalidate a range when a key in that range is written.
 type Skipper interface {
-	// Skip returns the end of a range [key, to) with nothing to list, nil if none is known. there says that to itself is
-	// the key of something to list.
+	// Skip returns the end of a cached empty range [key, to), or nil if there is none. listable
+	// reports whether to is itself the key of a listable record.
 	Skip(key []byte) (to []byte, there bool)
-	// Skippable records a range.
+	// MarkSkippable caches that [from, to) has nothing to list.
 	Skippable(from, to []byte, there bool)
 }
 
-// pager walks the S3 keys of a bucket in a table and folds those that share a delimiter after the
-// prefix into one common prefix. Its cost follows the page: what lies under a common prefix is
-// skipped by a seek, or without one where a page before has found what follows.
+// pager iterates over a bucket's S3 keys in one table and groups them into common prefixes by the
+// delimiter. Its cost is proportional to the page size, because it seeks past the keys under a
+// common prefix. If the Skipper knows the next key, even the seek is avoided.
 type pager struct {
 	it        Iterator
-	all       []byte // what the keys in the store begin with
-	base      int    // bytes before the S3 key in a key of the store
+	all       []byte // prefix of all store keys in the listing
+	base      int    // offset of the S3 key within a store key
 	prefix    string
 	delimiter []byte
 	limit     int
 	entries   []*metapb.Entry
 	truncated bool
 
-	known  Skipper // nil: nothing is remembered
-	empty  []byte  // nothing to list has been found from here on
-	sought bool    // by a seek
-	hidden int     // keys that were passed since
+	known  Skipper // nil if the Reader caches no ranges
+	empty  []byte  // start of the current range with nothing to list
+	sought bool    // whether that range started with a seek
+	hidden int     // number of keys skipped in that range
 	ended  bool
 }
 
-// leastHidden is how many keys in a row with nothing to list are worth remembering.
+// minHiddenRun is the minimum number of consecutive unlisted keys that is worth caching.
 const leastHidden = 32
 
 func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, limit uint32) (*pager, error) {
@@ -51,8 +51,9 @@ func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, lim
 	return p, nil
 }
 
-// start is where a page after an entry begins: behind the key and its tail in the store (all
-// tails if nil), or behind all keys that begin with it. nil means that nothing can follow.
+// pageStartKey returns the store key at which the page following after starts, or nil if no key can
+// follow. If afterPrefix is set, the page starts after all keys with that prefix. Otherwise it
+// starts after the key's record with suffix tail, or after all its records if tail is nil.
 func start(table byte, bucket []byte, prefix, after string, afterPrefix bool, tail []byte) []byte {
 	first := appendEscaped(tableKey(table, bucket), prefix)
 	b := tableKey(table, bucket)
@@ -72,8 +73,8 @@ func start(table byte, bucket []byte, prefix, after string, afterPrefix bool, ta
 	return b
 }
 
-// seek moves to the first key at or behind at that may have to be listed by itself. Common prefixes before it are added,
-// if they are known.
+// seek moves to the first key at or after from that may need to be listed individually. It adds any
+// cached common prefixes that it passes to the page.
 func (p *pager) seek(at []byte) {
 	for p.empty, p.hidden = at, 0; at != nil; p.empty = at {
 		to, there := p.skip(at)
@@ -105,7 +106,7 @@ func (p *pager) seek(at []byte) {
 	p.ended = true
 }
 
-// more reports whether the pager stands on a key and the page goes on.
+// hasMore reports whether the iterator is positioned on a key and the page is not yet complete.
 func (p *pager) more() bool {
 	if p.ended || p.truncated {
 		return false
@@ -126,7 +127,8 @@ func (p *pager) skip(at []byte) (to []byte, there bool) {
 	return p.known.Skip(at)
 }
 
-// learn records what lies before to. It is worth it if it spares a seek for each common prefix, or many keys.
+// recordEmptyRange caches the empty range that ends at to, if that would save a seek per common
+// prefix or a scan over many keys.
 func (p *pager) learn(to []byte, there bool) {
 	if p.known != nil && (p.sought && len(p.delimiter) > 0 || p.hidden >= leastHidden) {
 		p.known.Skippable(p.empty, to, there)
@@ -134,7 +136,7 @@ func (p *pager) learn(to []byte, there bool) {
 	p.sought, p.hidden = false, 0
 }
 
-// hide passes a key with nothing to list.
+// skipHidden advances past a key that is not listed, such as a delete marker.
 func (p *pager) hide() {
 	if p.hidden == 0 && !p.sought {
 		p.empty = bytes.Clone(p.it.Key())
@@ -148,19 +150,20 @@ func (p *pager) hide() {
 	p.it.Next()
 }
 
-// room reports whether the key that the pager stands on, which is to be listed, fits into the page.
+// admitKey marks the current key as listable and reports whether it fits in the page.
 func (p *pager) room() bool {
 	p.learn(p.it.Key(), true)
 	return !p.full()
 }
 
-// full reports, before an entry is added, that there is no room for it.
+// checkFull reports whether the page is full, and if so marks it as truncated. Call it before
+// adding an entry.
 func (p *pager) full() bool {
 	p.truncated = len(p.entries) >= p.limit
 	return p.truncated
 }
 
-// common is the common prefix that a key belongs to, "" if there is none.
+// commonPrefix returns the common prefix that key belongs to, or "" if there is none.
 func (p *pager) common(key []byte) string {
 	if len(p.delimiter) == 0 || len(key) < len(p.prefix) {
 		return ""
@@ -172,13 +175,14 @@ func (p *pager) common(key []byte) string {
 	return string(key[:len(p.prefix)+i+len(p.delimiter)])
 }
 
-// add takes a common prefix into the page, and returns the first key behind all that belong to it.
+// addCommonPrefix adds a common prefix to the page and returns the first store key after it.
 func (p *pager) add(common string) []byte {
 	p.entries = append(p.entries, &metapb.Entry{Key: common, CommonPrefix: true})
 	return successor(appendEscaped(bytes.Clone(p.all[:p.base]), common))
 }
 
-// fold adds the common prefix that the key belongs to, if there is one, and moves behind it.
+// foldIntoPrefix adds key's common prefix to the page and seeks past it. It returns false if key
+// has no common prefix.
 func (p *pager) fold(key []byte) (folded bool) {
 	common := p.common(key)
 	if common != "" {
@@ -191,7 +195,7 @@ func (p *pager) answer() *metapb.Answer {
 	return &metapb.Answer{Entries: p.entries, Truncated: p.truncated}
 }
 
-// key is the S3 key under the iterator and what follows it.
+// currentKey returns the S3 key at the iterator's position and the rest of the store key.
 func (p *pager) key() (key, rest []byte, err error) {
 	k := p.it.Key()
 	if len(k) >= p.base {

@@ -12,7 +12,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// skipStore remembers every range until a key in it, or its end, is written.
+// skipStore is a Skipper that caches each range until a key in it, or its end key, is written.
 type skipStore struct {
 	*MapStore
 	ranges []skipRange
@@ -62,8 +62,8 @@ type skipIterator struct {
 func (i *skipIterator) Seek(key []byte) { i.s.steps++; i.Iterator.Seek(key) }
 func (i *skipIterator) Next()           { i.s.steps++; i.Iterator.Next() }
 
-// TestPagesAreTheSameWithAMemory asks a store that remembers what pages have found, and the same without a memory, while
-// keys come, go, and are hidden by delete markers.
+// TestSkipperDoesNotChangeListings compares listings with and without a Skipper while keys are
+// created, deleted and hidden by delete markers.
 func TestPagesAreTheSameWithAMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := &skipStore{MapStore: NewMapStore()}
@@ -109,7 +109,7 @@ func TestPagesAreTheSameWithAMemory(t *testing.T) {
 	})
 }
 
-// TestAPageIsWalkedOnce: the second time neither delete markers nor common prefixes cost steps.
+// The second listing must not iterate over delete markers or common prefixes.
 func TestAPageIsWalkedOnce(t *testing.T) {
 	s := &skipStore{MapStore: NewMapStore()}
 	index := uint64(0)

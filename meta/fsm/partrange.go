@@ -9,19 +9,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Who reads a few bytes of an object with thousands of parts needs those parts that have them. Of the others, only
-// their sizes matter, and how many there are.
+// A ranged read of an object with thousands of parts needs full details only for the parts that
+// overlap the range. For the other parts, the number and size are enough.
 
-// maxNarrow is the longest range, in plaintext bytes, that is answered so. For very long ones a front asks for
-// fewer placements than it needs, and then looks up the others by their data IDs.
+// maxNarrowRange is the longest range, in plaintext bytes, that gets this optimization. For very
+// long ranges the caller requests only some placements, and needs the data IDs of the other parts
+// to look them up later.
 const maxNarrow = 1 << 30
 
-// narrow reports whether a query is for a range of an object. HEAD asks for the first byte and tells about all parts.
+// isNarrowRange reports whether q is a ranged read of at most maxNarrowRange bytes. It excludes
+// HEAD, which requests the first byte but needs the details of all parts.
 func narrow(q *metapb.GetVersion) bool {
 	return q.PlaceTo > 1 && q.PlaceTo > q.PlaceFrom && q.PlaceTo-q.PlaceFrom <= maxNarrow
 }
 
-// loadRange is loadManifest for who reads the plaintext bytes [from, to): parts outside have numbers and sizes alone.
+// loadManifestRange is like loadManifest, but parts outside the plaintext range [from, to) have
+// only their number and size.
 func loadRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Manifest, error) {
 	b, err := manifestRecord(r, object, sequence)
 	if err != nil {
@@ -49,23 +52,24 @@ func loadRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Mani
 	return m, nil
 }
 
-// partsIn collects the parts of a manifest, those in [from, to) whole.
+// partCollector collects the parts of a manifest, fully decoding only those that overlap [from,
+// to).
 type partsIn struct {
 	from, to uint64
-	end      uint64 // of those that were added
+	end      uint64 // end offset of the parts added so far
 	all      []*metapb.Part
-	room     []metapb.Part // they are made partSlab at a time
+	room     []metapb.Part // allocated up to partSlabSize at a time
 }
 
 const (
 	partSlab = 64
 
-	fieldParts      = 7 // of a manifest
-	fieldPartNumber = 1 // of a part
+	fieldParts      = 7 // field number in Manifest
+	fieldPartNumber = 1 // field numbers in Part
 	fieldPartSize   = 2
 )
 
-// take adds the parts of a record, and returns what else is in it.
+// extractParts adds the parts in an encoded manifest and returns its remaining fields.
 func (p *partsIn) take(b []byte) (rest []byte, err error) {
 	for len(b) > 0 {
 		field, wire, n := protowire.ConsumeTag(b)

@@ -9,7 +9,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// multipart is a store with an object of n parts of 10 bytes, and the query for a range of it.
+// newMultipartStore returns a store with an object of n 10-byte parts, and a function that queries
+// a range of it.
 func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *metapb.Manifest) {
 	t.Helper()
 	s = NewMapStore()
@@ -18,7 +19,8 @@ func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *me
 		t.Helper()
 		index++
 		c.NowMs, c.Bucket, c.Key = 1, numbered(1), "key"
-		a := applier{s: s, group: 1, index: index, cmd: c, batch: releaseBatch, record: 8 << 10} // several records of parts
+		// forces several overflow records
+		a := applier{s: s, group: 1, index: index, cmd: c, batch: releaseBatch, record: 8 << 10}
 		if r, err := a.apply(); err != nil || r.Kind != 0 {
 			t.Fatal(r, err)
 		}
@@ -43,7 +45,7 @@ func multipart(t *testing.T, n int) (s *MapStore, read func(from, to uint64) *me
 	}
 }
 
-// TestARangeComesWithItsPartsAlone: whole where the range is, and elsewhere with what tells where that is.
+// Parts that overlap the range are complete. The others have only a number and a size.
 func TestARangeComesWithItsPartsAlone(t *testing.T) {
 	const parts = 500
 	_, read := multipart(t, parts)
@@ -70,7 +72,7 @@ func TestARangeComesWithItsPartsAlone(t *testing.T) {
 	}
 }
 
-// TestARangeCostsNoMoreWithManyParts: memory is allotted for the parts that are read.
+// Allocations must depend on the parts that are read, not on the total number of parts.
 func TestARangeCostsNoMoreWithManyParts(t *testing.T) {
 	cost := func(parts int) (allocations float64, bytes int) {
 		_, read := multipart(t, parts)

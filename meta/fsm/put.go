@@ -62,25 +62,26 @@ func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 		return nil, err
 	}
 	if w.inlined && (cur == nil || cur.Inlined) {
-		return &metapb.Result{Manifest: rec}, nil // the hot path does not ask for a backlog
+		return &metapb.Result{Manifest: rec}, nil // hot path: skip the backlog check
 	}
 	_, err = a.workOff()
 	return &metapb.Result{Manifest: rec}, err
 }
 
-// write is a version about to be stored and what happens to data with it.
+// versionWrite is a version to be stored, with its changes to data references.
 type write struct {
 	m        *metapb.Manifest
-	add      []*metapb.Part // of the command, with placements: data to be recorded
-	lend     [][]byte       // data IDs that get one more reference
-	keepData bool           // the version that m replaces hands its references over
-	inlined  bool           // no part has a data record; set by place
+	add      []*metapb.Part // parts from the command, with placements, that need data records
+	lend     [][]byte       // data IDs that gain a reference
+	keepData bool           // m inherits the references of the version it replaces
+	inlined  bool           // no part has a data record; set by putCurrent
 }
 
-// stored answers a command whose version is there already: it was proposed twice.
+// findRetriedVersion detects a retried command. It returns a result if the version already exists,
+// and nil otherwise.
 func (a *applier) stored(cur *metapb.Current, version []byte, v metapb.Versioning) (*metapb.Result, error) {
 	if cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
-		return nil, nil // versions below a null version were there before it, this one would be it
+		return nil, nil // the version would be the current null version, not an older one
 	}
 	sequence, ok, err := findVersion(a.s, a.object, cur, version)
 	if err != nil || !ok {
@@ -128,7 +129,7 @@ func checkManifest(m *metapb.Manifest) error {
 	return checkDetails(m)
 }
 
-// checkDetails bounds what a manifest holds besides its parts.
+// checkMetadataSize limits the size of a manifest, excluding its parts.
 func checkDetails(m *metapb.Manifest) error {
 	size := detailsSize(m.Headers) + detailsSize(m.Metadata) + len(m.Tags) + proto.Size(m.Envelope) + proto.Size(m.Checksum) + len(m.Acl) + len(m.Owner) + len(m.Replication)
 	if size > maxDetails {
@@ -164,8 +165,8 @@ func checkPart(p *metapb.Part) error {
 	return nil
 }
 
-// takeData checks the data of new parts and takes the placements out of the manifest. The parts
-// of the command stay as they are.
+// collectNewData validates the data of new parts, adds them to w.newParts, and strips their
+// placements from the manifest. It does not modify the command's parts.
 func (a *applier) takeData(w *write) error {
 	ids := dataOf(w.m)
 	if len(ids) == 0 {
@@ -193,8 +194,9 @@ func (a *applier) takeData(w *write) error {
 	return nil
 }
 
-// storedParts are parts as they are stored: without placements, which have records of their own,
-// and without a stream ID that is the data ID. (10,000 parts of a sealed object must fit.)
+// storedParts returns parts in their stored form. It omits placements, which have their own
+// records, and stream IDs that equal the data ID, so that the 10,000 parts of an encrypted object
+// fit within maxManifest.
 func storedParts(parts []*metapb.Part) []*metapb.Part {
 	out := make([]*metapb.Part, len(parts))
 	for i, p := range parts {
@@ -217,7 +219,7 @@ func storedPart(p *metapb.Part) *metapb.Part {
 	}
 }
 
-// restore undoes what storedPart did to the stream ID.
+// restoreStreamIDs fills in the stream IDs that storedPart omitted.
 func restore(parts ...*metapb.Part) {
 	for _, p := range parts {
 		if len(p.StreamId) == 0 && len(p.DataId) > 0 {
@@ -226,9 +228,9 @@ func restore(parts ...*metapb.Part) {
 	}
 }
 
-// share gives the manifest the data of a version of the key that is there already. The command
-// may leave the parts out, or name all of them again. If the lender is the version which is
-// replaced, its references pass over as they are, whatever their number.
+// shareData makes the new manifest reference the data of an existing version of the same key. The
+// command must either omit the parts or list all of them. If the new version replaces the source,
+// it inherits the source's references, and maxSharedParts does not apply.
 func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) error {
 	sequence, ok, err := findVersion(a.s, a.object, cur, c.ShareFrom)
 	if err != nil {
@@ -251,7 +253,8 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 	if len(w.m.Parts) > 0 && !slices.EqualFunc(dataOf(w.m), ids, bytes.Equal) {
 		return refuse(kind.Conflict, "the parts are not those of the version whose data was to be shared")
 	}
-	// Not the command's: with others among them it would write more than a transaction takes.
+	// Use the source's parts. The command's list could have extra parts that overflow the
+	// transaction.
 	w.m.Parts, w.m.Size = storedParts(lender.Parts), lender.Size
 	if lender.NullVersion && c.Versioning != metapb.Versioning_ENABLED {
 		w.keepData = true
@@ -260,7 +263,7 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 	if len(ids) > maxShared {
 		return refuse(kind.EntityTooLarge, "a version of more than %d parts cannot lend its data", maxShared)
 	}
-	for _, dataID := range ids { // see dropRef: another reference to nothing would stop the group
+	for _, dataID := range ids { // addRef on missing data would stop the group; see dropRef
 		there, err := has(a.s, dataKey(dataID), "data record")
 		if err != nil {
 			return err

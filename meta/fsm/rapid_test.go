@@ -15,7 +15,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// machine drives two replicas and the model with the same random commands.
+// machine applies the same random commands to two replicas and the model.
 type machine struct {
 	a, b    *guardStore
 	m       *model
@@ -24,7 +24,7 @@ type machine struct {
 	nextLow byte
 	mode    metapb.Versioning
 	history []*metapb.Command
-	ids     [][]byte // version IDs ever used
+	ids     [][]byte // all version IDs used so far
 	batch   int
 }
 
@@ -42,7 +42,7 @@ func (x *machine) newID() []byte {
 	}
 	b := make([]byte, 16)
 	b[15], b[14] = x.nextLow, x.next
-	b[0] = 0xee // no group's data
+	b[0] = 0xee // not a valid data ID in any group
 	return b
 }
 
@@ -68,7 +68,7 @@ func (x *machine) part(t *rapid.T, number uint32) *metapb.Part {
 	}
 	p.DataId = x.newData()
 	if rapid.Bool().Draw(t, "stream is data ID") {
-		p.StreamId = p.DataId // as sealed data on shards has it
+		p.StreamId = p.DataId // as for encrypted data stored in shards
 	}
 	p.Placement = &metapb.Placement{Layout: &metapb.Layout{K: 2, M: 1, BlockLen: 8, Length: 9}, Refs: 9}
 	missing := rapid.IntRange(0, 8).Draw(t, "missing")
@@ -119,7 +119,7 @@ func (x *machine) condition(t *rapid.T) *metapb.Condition {
 	return c
 }
 
-// anyID is a version ID that was used, with a liking for the latest.
+// drawVersionID returns one of the most recently used version IDs.
 func (x *machine) anyID(t *rapid.T) []byte {
 	if len(x.ids) == 0 {
 		return x.newID()
@@ -137,7 +137,7 @@ func (x *machine) versioning(t *rapid.T) metapb.Versioning {
 			x.mode = metapb.Versioning_SUSPENDED
 		}
 	case 2:
-		return metapb.Versioning_UNVERSIONED // a front that is behind
+		return metapb.Versioning_UNVERSIONED // a node with stale bucket settings
 	}
 	return x.mode
 }
@@ -179,7 +179,8 @@ func (x *machine) run(t *rapid.T, key string, op any) kind.Kind {
 	return x.propose(t, cmd)
 }
 
-// propose applies a command to both replicas, one of which gets it over the wire, and the model.
+// propose applies a command to the model and both replicas. The second replica gets a copy that was
+// marshaled and unmarshaled.
 func (x *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
 	x.index++
 	before := proto.Clone(cmd)
@@ -284,7 +285,7 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 			}
 			cmd := x.history[rapid.IntRange(max(0, len(x.history)-20), len(x.history)-1).Draw(t, "which")]
 			if cmd.GetSwapDrives() != nil || cmd.GetAckGarbage() != nil || cmd.GetCreateUpload() != nil {
-				return // out of the promise: see doc.go
+				return // not safe to retry; see doc.go
 			}
 			x.propose(t, cmd)
 		},
@@ -292,7 +293,7 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// putAway stores a version whose data is at another store.
+// putImported stores a version whose data is still in the source store.
 func (x *machine) putAway(t *rapid.T, key string) {
 	m := x.manifest(t)
 	m.Parts, m.Envelope, m.Origin = nil, nil, &metapb.Origin{Source: "old", Version: "v", Customer: rapid.Bool().Draw(t, "customer")}
@@ -302,13 +303,13 @@ func (x *machine) putAway(t *rapid.T, key string) {
 	}
 }
 
-// fill sends the data of a version, often of one that is waiting for it.
+// fill sends data for a version, usually an imported one that has none yet.
 func (x *machine) fill(t *rapid.T) {
 	m := x.manifest(t)
 	k := rapid.SampledFrom(testKeys).Draw(t, "key")
 	if away := x.m.find(k, func(v *modelVersion) bool { return !v.marker && v.m.Origin != nil }); away != nil && rapid.IntRange(0, 5).Draw(t, "other") > 0 {
 		m.VersionId = []byte(away.id)
-		if len(m.Parts) > 0 && away.m.Size > 0 { // all of it in the last part
+		if len(m.Parts) > 0 && away.m.Size > 0 { // put the whole size in the last part
 			for _, p := range m.Parts {
 				p.Size = 0
 			}
@@ -346,7 +347,7 @@ func (x *machine) complete(t *rapid.T) {
 	}
 	c := &metapb.CompleteUpload{UploadId: id, VersionId: u.u.VersionId, Etag: "whole", Condition: x.condition(t), Versioning: x.versioning(t),
 		MinPartSize: uint64(rapid.SampledFrom([]int{0, 0, 2}).Draw(t, "min"))}
-	if v := x.m.byID(u.key, u.u.VersionId); v != nil { // the upload brings the data of a version that is here
+	if v := x.m.byID(u.key, u.u.VersionId); v != nil { // the upload fills an imported version
 		c.Fill, c.Condition = true, nil
 	}
 	for n := uint32(1); n <= 6; n++ {
@@ -403,7 +404,7 @@ func (x *machine) repair(t *rapid.T) {
 	}
 }
 
-// drain works the backlog off.
+// drainBacklog proposes commands until the backlog is empty.
 func (x *machine) drain(t *rapid.T) {
 	for {
 		n, err := backlog(x.a)
@@ -447,7 +448,7 @@ func (x *machine) ask(t *rapid.T, q *metapb.Query) *metapb.Answer {
 	return a
 }
 
-// compareKey asks for every version of a key in each way.
+// compareKey queries every version of a key in every supported way and compares it with the model.
 func (x *machine) compareKey(t *rapid.T, key string) {
 	get := func(v *modelVersion, missing kind.Kind, g *metapb.GetVersion) {
 		a := x.ask(t, &metapb.Query{Bucket: testBucket, Key: key, Op: &metapb.Query_GetVersion{GetVersion: g}})
@@ -466,7 +467,8 @@ func (x *machine) compareKey(t *rapid.T, key string) {
 	get(x.m.find(key, isNull), kind.NoSuchVersion, &metapb.GetVersion{NullVersion: true})
 	for i, id := range x.ids {
 		get(x.m.byID(key, id), kind.NoSuchVersion, &metapb.GetVersion{VersionId: id})
-		if v := x.m.byID(key, id); i >= len(x.ids)-12 && (v == nil || !v.null) { // no client knows the ID of a null version
+		// clients never see the ID of a null version
+		if v := x.m.byID(key, id); i >= len(x.ids)-12 && (v == nil || !v.null) {
 			x.listBehind(t, key, &modelVersion{id: string(id)})
 		}
 	}
@@ -492,7 +494,7 @@ func (x *machine) compareManifest(t *rapid.T, got, want *metapb.Manifest) {
 	}
 }
 
-// compareData holds what is stored of data, garbage, the queue and uploads against the model.
+// compareData compares the stored data, garbage, repair queue and uploads with the model.
 func (x *machine) compareData(t *rapid.T, c *census) {
 	if len(c.data) != len(x.m.data) || len(c.garbage) != len(x.m.garbage) || len(c.repair) != len(x.m.queue) || len(c.uploads) != len(x.m.uploads) || (len(c.closed) > 0) != x.m.closed {
 		t.Fatalf("stored data %d garbage %d queue %d uploads %d, expected %d %d %d %d", len(c.data), len(c.garbage), len(c.repair), len(c.uploads),

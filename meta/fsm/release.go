@@ -12,12 +12,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A version or an upload can have 10,000 parts; dropping all of their data in one command would
-// not fit into one transaction of the store, and would hold up the group. So what is more than
-// releaseBatch is written down in Release records, and later commands work those off one batch
-// each, oldest first. Until then the references count.
+// A version or upload can have 10,000 parts. Dropping all their references in one command would
+// exceed the transaction size and stall the group. Larger sets than releaseBatch are therefore
+// stored in a backlog of Release records, and later commands each process one batch, oldest first.
+// The references stay counted until then.
 
-// release drops one reference of each data ID, now if there are few.
+// releaseData drops one reference to each data ID. If there is more than one batch, it adds them to
+// the backlog instead.
 func (a *applier) release(dataIDs [][]byte) error {
 	if len(dataIDs) <= a.batch {
 		for _, dataID := range dataIDs {
@@ -35,7 +36,7 @@ func (a *applier) release(dataIDs [][]byte) error {
 	return nil
 }
 
-// postpone puts a record on the backlog.
+// addToBacklog appends a Release record to the backlog.
 func (a *applier) postpone(r *metapb.Release) error {
 	if err := save(a.s, releaseKey(a.index, a.releases), r); err != nil {
 		return err
@@ -48,8 +49,8 @@ func (a *applier) postpone(r *metapb.Release) error {
 	return a.setBacklog(n + 1)
 }
 
-// backlog is the number of Release records. It has a record of its own because looking for the
-// first of them would cost every command an iterator.
+// loadBacklogLen returns the number of Release records. The count is stored so that commands do not
+// need to open an iterator to check for a backlog.
 func backlog(r Reader) (uint64, error) {
 	b, err := r.Get([]byte{tableBacklog})
 	if err != nil {
@@ -71,7 +72,7 @@ func (a *applier) setBacklog(n uint64) error {
 	return a.s.Set([]byte{tableBacklog}, sequenceValue(n))
 }
 
-// workOff drops one batch of references from the backlog and reports whether more are left.
+// processBacklog drops one batch of references from the backlog and reports whether more remain.
 func (a *applier) workOff() (more bool, err error) {
 	n, err := backlog(a.s)
 	if err != nil || n == 0 {
@@ -118,8 +119,8 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	return slices.Clone(it.Key()), r, nil
 }
 
-// dropParts removes up to releaseBatch part records of an upload that is over, and the data of
-// those that are not kept. It reports whether none are left.
+// dropParts deletes up to releaseBatch part records of a completed or aborted upload, and releases
+// the data of parts not in the bitmap kept. It reports whether all parts have been deleted.
 func (a *applier) dropParts(upload, kept []byte) (done bool, err error) {
 	parts, more, err := readParts(a.s, upload, 0, a.batch)
 	if err != nil {

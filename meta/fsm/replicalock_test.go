@@ -9,7 +9,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestReplicasKeepLocks: another cluster makes locks stricter, and weakens only what it may.
+// A replicated update can always tighten a lock, but can weaken it only as its Locks mode allows.
 func TestReplicasKeepLocks(t *testing.T) {
 	const now = 1 << 40
 	lock := func(mode metapb.Retention_Mode, until int64, hold bool) *metapb.Manifest {
@@ -56,7 +56,6 @@ func TestReplicasKeepLocks(t *testing.T) {
 	}
 }
 
-// TestTimeOfVersionsIsNoClock: a version from the future does not end a retention.
 func TestTimeOfVersionsIsNoClock(t *testing.T) {
 	const now, future = 1 << 40, 1 << 42
 	s := NewMapStore()

@@ -11,16 +11,18 @@ import (
 )
 
 const (
-	// maxStores bounds the replication targets of a version: a bucket has at most that many rules.
+	// maxStores is the maximum number of replication targets per version. It equals the maximum
+	// number of rules per bucket.
 	maxStores = 1000
-	// replicationCompleted is S3's status of a version that has arrived.
+	// replicationCompleted is the S3 replication status of a version that has been replicated.
 	replicationCompleted = "COMPLETED"
 )
 
-// maxNoted bounds the versions of one NoteReplicated.
+// maxStatusUpdates is the maximum number of versions in one NoteReplicated command.
 const maxNoted = 1000
 
-// noteReplicated stores the status of many versions at once: a command for each costs more than the replication itself.
+// noteReplicated stores the replication status of a batch of versions. One command per version
+// would cost more than the replication itself.
 func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, error) {
 	if len(c.Noted) > maxNoted || proto.Size(c) > maxPostedBytes {
 		return nil, refuse(kind.InvalidArgument, "replication: more than %d versions or %d bytes in one command", maxNoted, maxPostedBytes)
@@ -44,15 +46,16 @@ func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, erro
 		a.current = currentKey(a.cmd.Bucket, n.Key)
 		a.object = a.current[1:]
 		_, err := a.updateVersion(n.Update)
-		if refused := new(refusal); err != nil && !errors.As(err, &refused) { // a version that is gone is refused, which changes nothing
+		// ignore rejections, for example of deleted versions
+		if refused := new(refusal); err != nil && !errors.As(err, &refused) {
 			return nil, err
 		}
 	}
 	return &metapb.Result{Done: uint32(len(c.Noted))}, nil
 }
 
-// replicated notes how the replication of a version went. One that goes to several stores is replicated when all have it, and its replication
-// has failed as soon as one cannot take it.
+// setReplicationStatus records a replication outcome in m. With several targets, the status becomes
+// completed once all of them have the version, and failed as soon as one of them fails.
 func replicated(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	done := *c.Replication == replicationCompleted
 	if c.Store != "" {

@@ -7,7 +7,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestReplicationIsCompletedWhenAllStoresHaveIt, and failed while one of them cannot take the version.
+// The status is COMPLETED once all targets have the version, and FAILED while any target fails.
 func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
 	both, one := []string{"a", "b"}, []string{"a"}
 	m := &metapb.Manifest{Replication: "PENDING"}
@@ -17,12 +17,12 @@ func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
 		want          string
 	}{
 		{"a", "COMPLETED", both, "PENDING"},
-		{"a", "COMPLETED", both, "PENDING"}, // it is sent twice
+		{"a", "COMPLETED", both, "PENDING"}, // duplicate update
 		{"b", "FAILED", both, "FAILED"},
 		{"a", "COMPLETED", both, "FAILED"},
 		{"b", "COMPLETED", both, "COMPLETED"},
 		{"a", "FAILED", both, "FAILED"},
-		{"a", "COMPLETED", one, "COMPLETED"}, // the rule for b is gone
+		{"a", "COMPLETED", one, "COMPLETED"}, // the rule for b was deleted
 	} {
 		replicated(m, &metapb.UpdateVersion{Replication: &step.status, Store: step.store, Stores: step.stores})
 		if m.Replication != step.want {
@@ -34,7 +34,7 @@ func TestReplicationIsCompletedWhenAllStoresHaveIt(t *testing.T) {
 	}
 }
 
-// TestManyStatusesFitIntoTransactions: what does not fit is left for the next command, and versions that are gone are passed over.
+// Updates that do not fit are left for the next command, and deleted versions are skipped.
 func TestManyStatusesFitIntoTransactions(t *testing.T) {
 	s, index := &meteredStore{MapStore: NewMapStore()}, uint64(0)
 	apply := func(cmd *metapb.Command) *metapb.Result {

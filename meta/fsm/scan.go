@@ -13,8 +13,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// scan walks a table in order of keys behind after, until visit has taken limit records, and
-// reports whether there are more that it would take. visit gets the key without the table.
+// scanTable calls visit for each record with the given prefix and a key greater than after, in key
+// order, until visit has accepted limit records. It then continues with fits set to false, to
+// report whether another record would be accepted. Keys are passed without the table byte.
 func scan(r Reader, table byte, prefix, after []byte, limit uint32, visit func(key, value []byte, room bool) (took bool, err error)) (more bool, err error) {
 	if limit == 0 {
 		limit = defaultScan
@@ -48,8 +49,9 @@ func scan(r Reader, table byte, prefix, after []byte, limit uint32, visit func(k
 	return false, nil
 }
 
-// getData answers for each data ID in order; without a placement for data that this group does not know. Data that no
-// version and no upload uses any more has one until its shards are deleted, and tells since when: it may still be read.
+// getData returns one record per data ID, in order. Unknown IDs have no placement. Unreferenced
+// data may still be in use by a read, so it keeps its placement until its shards are deleted, and
+// SinceMs is the time when it became garbage.
 func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 	if len(q.DataIds) > maxIDs {
 		return nil, refuse(kind.InvalidArgument, "more than %d data IDs in one query", maxIDs)
@@ -73,11 +75,12 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 	return a, nil
 }
 
-// errLooked ends a scan that has looked at as many records as its query allows.
+// errScanLimit stops a scan that has examined the maximum number of records for its query.
 var errLooked = errors.New("fsm: looked at enough records")
 
-// scanData walks the data records, all or those with a shard on a drive or with a missing shard.
-// The filters look at every record: without a bound, their cost follows the group, not the page.
+// scanData lists data records, optionally only those with a shard on a given drive or with a
+// missing shard. The filters examine every record, so unless q.Look is set, the cost depends on the
+// size of the group and not of the page.
 func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
@@ -93,7 +96,7 @@ func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 			}
 			looked, last = looked+1, append(last[:0], key...)
 		}
-		// A cheap look first: a record without these bytes does not name the drive.
+		// Avoid decoding records that do not contain the drive ID at all.
 		if len(q.OnDrive) > 0 && !bytes.Contains(value, q.OnDrive) {
 			return false, nil
 		}
@@ -118,7 +121,7 @@ func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	return a, err
 }
 
-// scanGarbage walks the garbage.
+// scanGarbage returns a page of garbage records.
 func scanGarbage(r Reader, q *metapb.ScanGarbage) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
@@ -136,7 +139,7 @@ func scanGarbage(r Reader, q *metapb.ScanGarbage) (*metapb.Answer, error) {
 	return a, err
 }
 
-// scanRepair walks the repair queue.
+// scanRepair returns a page of the repair queue.
 func scanRepair(r Reader, q *metapb.ScanRepair) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
 	var err error
@@ -175,7 +178,7 @@ func listBuckets(r Reader, q *metapb.ListBuckets) (*metapb.Answer, error) {
 		if err := proto.Unmarshal(value, b); err != nil {
 			return false, damaged("bucket", err)
 		}
-		b.Documents = nil // a page of buckets is one message
+		b.Documents = nil // omitted so that a page fits in one message
 		a.Buckets = append(a.Buckets, b)
 		return true, nil
 	})

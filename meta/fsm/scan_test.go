@@ -8,12 +8,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// dataNumbered is a data ID of group 1.
+// numberedDataID returns a data ID in group 1 that encodes i.
 func dataNumbered(i int) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 16), 0, 0, 0, 1, 0, 0, 0, 0), uint64(i))
 }
 
-// storeWithData has n data records with shards on two drives; every tenth has one on drive 3, too.
+// storeWithData returns a store with n data records, each with shards on drives 1 and 2. Every
+// tenth also has a shard on drive 3.
 func storeWithData(t *testing.T, n int) *counted {
 	t.Helper()
 	s := &counted{MapStore: NewMapStore()}
@@ -31,8 +32,8 @@ func storeWithData(t *testing.T, n int) *counted {
 	return s
 }
 
-// TestScanDataLooksAtNoMoreThanItMay: a page costs what it may look at, however many records there are, and the pages
-// together have what one without a bound has.
+// Each page examines at most Look records, and the pages together return the same records as an
+// unlimited scan.
 func TestScanDataLooksAtNoMoreThanItMay(t *testing.T) {
 	s := storeWithData(t, 1000)
 	for _, row := range []struct {
@@ -47,7 +48,7 @@ func TestScanDataLooksAtNoMoreThanItMay(t *testing.T) {
 			if err != nil || a.Kind != 0 || asked > 2000 {
 				t.Fatalf("%+v: %v, %v after %d pages", row, a, err, asked)
 			}
-			if s.n > int(row.look)+2 { // open and seek, and one step for each record
+			if s.n > int(row.look)+2 { // Iterate, Seek, and one step per record
 				t.Errorf("%+v: a page asks the store %d times", row, s.n)
 			}
 			for _, d := range a.Data {
@@ -68,7 +69,7 @@ func TestScanDataLooksAtNoMoreThanItMay(t *testing.T) {
 	}
 }
 
-// TestScanDataWithoutABoundLooksAtEverything: nodes of 0.1.0 and 0.2.0 take an empty answer for "no record names the drive".
+// Releases 0.1.0 and 0.2.0 interpret an empty response to mean that no record references the drive.
 func TestScanDataWithoutABoundLooksAtEverything(t *testing.T) {
 	s := storeWithData(t, 1000)
 	q := &metapb.ScanData{OnDrive: numbered(3), Limit: 1, After: dataNumbered(989)}

@@ -20,10 +20,10 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the scripts answer into testdata/script")
 
-// TestScripts runs testdata/script/*.txt. A block is lines of commands, "----", what they answer,
-// and an empty line. Identifiers are short names, padded with zeros; each command has the next
-// index, and its time is that many seconds. Run with -rewrite to accept what comes out, and read
-// the diff.
+// TestScripts runs testdata/script/*.txt. Each block consists of commands, a "----" line, the
+// expected output, and a blank line. IDs are short names padded with zeros. Each command gets the
+// next log index, and its time is that index in seconds. Run with -rewrite to update the expected
+// output, then review the diff.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	if err != nil || len(files) < 5 {
@@ -70,7 +70,7 @@ func (r *script) runFile(text string) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
-		if line == "----" { // what follows is what the last run answered
+		if line == "----" { // skip the expected output
 			for i+1 < len(lines) && lines[i+1] != "" {
 				i++
 			}
@@ -94,7 +94,7 @@ func (r *script) runFile(text string) string {
 	return out.String()
 }
 
-// words is a line: the command, its plain arguments and its name=value ones.
+// scriptArgs holds the positional arguments and name=value options of a script line.
 type words struct {
 	args []string
 	opts map[string]string
@@ -166,7 +166,7 @@ func (w words) mode() metapb.Versioning {
 	return metapb.Versioning_UNVERSIONED
 }
 
-// retention is what lock=mode:seconds says, nil without.
+// retention parses the option lock=mode:seconds. It returns nil if the option is absent.
 func (w words) retention() *metapb.Retention {
 	mode, until, ok := strings.Cut(w.opts["lock"], ":")
 	if !ok {
@@ -185,7 +185,8 @@ func (w words) condition() *metapb.Condition {
 		IfModifiedMs: w.num("if-modified"), IfSize: w.num("if-size")}
 }
 
-// part is what data=name:size[:drives] or inline=text says; drives are letters, - is none.
+// parsePart parses the option data=name:size[:drives] or inline=text. Each drive is a letter, or -
+// for a missing shard.
 func (r *script) part(number uint32, w words) *metapb.Part {
 	p := &metapb.Part{Number: number, Etag: w.opt("etag"), StreamId: named(w.opt("stream")), ModifiedMs: int64(r.index+1) * 1000}
 	if text, ok := w.opts["inline"]; ok {

@@ -35,7 +35,7 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 	}
 	b.ObjectLock, b.Versioning, b.Revision = lock, versioning, a.index
 	largest := maxDocument
-	if c.MaxDocument > 0 { // said by the command, so that all replicas judge alike whatever their versions
+	if c.MaxDocument > 0 { // the command carries the limit so that replicas of all releases agree
 		largest = int(c.MaxDocument)
 	}
 	for name, value := range c.Documents {

@@ -9,45 +9,45 @@ import (
 	"holdfast/internal/kind"
 )
 
-// ErrDamaged is in the chain of errors that mean stored bytes are not what Apply once wrote. A
-// replica that sees it must stop and be rebuilt from its peers.
+// ErrCorrupt is wrapped by errors for stored records that differ from what Apply wrote. A replica
+// that encounters it must stop and be rebuilt from its peers.
 var ErrDamaged = errors.New("fsm: damaged record")
 
-// Reader is an ordered map at one point in time. Keys are relative to the group.
+// Reader is a point-in-time view of an ordered key-value store. Keys are relative to the group.
 type Reader interface {
-	// Get returns the value of key, nil if there is none. It is valid until the next call on the
-	// store and is never written to. No stored value is empty.
+	// Get returns the value of key, or nil if it does not exist. Stored values are never empty. The
+	// value is valid until the next call on the store and must not be modified.
 	Get(key []byte) ([]byte, error)
-	// Iterate opens an iterator over the keys that begin with prefix, in ascending order of bytes.
-	// It stands nowhere before its first Seek. At most one is open at a time, nothing is written while
-	// it is open, and it sees what was written before it was opened.
+	// Iterate returns an iterator over the keys with the given prefix, in ascending byte order.
+	// Call Seek before using it. Only one iterator may be open at a time, and no writes are allowed
+	// while it is open. It sees all earlier writes.
 	Iterate(prefix []byte) Iterator
 }
 
-// Iterator walks keys with a common prefix.
+// Iterator iterates over keys with a common prefix.
 type Iterator interface {
-	// Seek moves to the first key at or after key, which begins with the iterator's prefix or is
-	// above all that do. It only ever moves forward.
+	// Seek moves forward to the first key at or after key. key must either have the iterator's
+	// prefix or be greater than all keys with that prefix. Seek never moves backward.
 	Seek(key []byte)
 	Next()
 	Valid() bool
-	// Key and Value are valid until the iterator moves and are never written to.
+	// Key and Value return slices that are valid until the iterator moves and must not be modified.
 	Key() []byte
 	Value() ([]byte, error)
 	Close()
 }
 
-// Store is what Apply changes: a Reader that sees its own writes. It keeps the slices given to
-// Set and Delete until it is committed; Apply does not touch them again.
+// Store is a writable Reader that sees its own writes. It may retain the slices passed to Set and
+// Delete until it is committed, and Apply does not modify them afterward.
 type Store interface {
 	Reader
 	Set(key, value []byte) error
 	Delete(key []byte) error
 }
 
-// refusal is a command's or a query's answer other than success. It is an error only within this
-// package: whatever else is an error stops the replica, and an error of the store must never be
-// taken for an answer, even if it carries a kind.
+// rejection is an unsuccessful outcome of a command or query. It is an error only inside this
+// package: Apply and Answer convert it to a response, whereas any other error stops the replica. It
+// is a separate type so that a store error with a kind is never mistaken for a response.
 type refusal struct {
 	kind    kind.Kind
 	message string
@@ -66,7 +66,7 @@ func damaged(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrDamaged, what, err)
 }
 
-// load reads a record into m and reports whether it is there.
+// loadRecord reads a record into m and reports whether it exists.
 func load(r Reader, key []byte, what string, m proto.Message) (bool, error) {
 	b, err := r.Get(key)
 	if err != nil {
@@ -81,7 +81,7 @@ func load(r Reader, key []byte, what string, m proto.Message) (bool, error) {
 	return true, nil
 }
 
-// has reports whether a record is there.
+// hasRecord reports whether a record exists.
 func has(r Reader, key []byte, what string) (bool, error) {
 	b, err := r.Get(key)
 	if err != nil {
@@ -90,7 +90,7 @@ func has(r Reader, key []byte, what string) (bool, error) {
 	return b != nil, nil
 }
 
-// encode is the stored form of m: the same bytes on every replica, whatever the order of maps.
+// encode marshals m deterministically, so that every replica stores the same bytes.
 func encode(m proto.Message) ([]byte, error) {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -99,7 +99,7 @@ func encode(m proto.Message) ([]byte, error) {
 	return b, nil
 }
 
-// save writes a record.
+// saveRecord encodes m and stores it under key.
 func save(s Store, key []byte, m proto.Message) error {
 	b, err := encode(m)
 	if err != nil {

@@ -2,22 +2,22 @@ package fsm
 
 import "math"
 
-// Tally remembers how many buckets there are, so that a new one does not cost a walk through all of them.
+// BucketCounter caches the number of buckets, so that creating a bucket does not scan the table.
 //
-// It is memory of one replica, not part of the state: a replica without it counts the table and gets the same number. The
-// zero value is ready. Not for concurrent use.
+// The count is local to one replica and is not replicated. A replica without it scans the table and
+// gets the same number. The zero value is ready to use. It is not safe for concurrent use.
 type Tally struct {
 	known bool
 	n     int
 }
 
-// Tallying is implemented by a Store that has a Tally. It calls Note before each write, and forgets the Tally when writes are
-// taken back.
+// BucketCountingStore is implemented by a Store that has a BucketCounter. The store must call
+// BeforeWrite before each write, and reset the counter when writes are rolled back.
 type Tallying interface {
 	BucketTally() *Tally
 }
 
-// Note takes in that a key is about to be set, or deleted.
+// BeforeWrite updates the count for a key that is about to be set or deleted.
 func (t *Tally) Note(r Reader, key []byte, deletes bool) error {
 	if !t.known || len(key) == 0 || key[0] != tableBucket {
 		return nil
@@ -34,7 +34,7 @@ func (t *Tally) Note(r Reader, key []byte, deletes bool) error {
 	return err
 }
 
-// countBuckets is how many buckets there are.
+// countBuckets returns the number of buckets.
 func countBuckets(s Store) (int, error) {
 	var t *Tally
 	if keeper, ok := s.(Tallying); ok {

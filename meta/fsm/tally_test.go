@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// tallyStore is a store that keeps a Tally, as a replica does, and counts the steps of iterators.
+// bucketCountStore maintains a BucketCounter, as a replica does, and counts iterator steps.
 type tallyStore struct {
 	*MapStore
 	tally Tally
@@ -44,8 +44,8 @@ type steppedIterator struct {
 
 func (i *steppedIterator) Next() { i.s.steps++; i.Iterator.Next() }
 
-// TestBucketsAreCountedOnce: a replica that remembers how many buckets there are answers as one that counts them each time,
-// also when it forgets in between, and walks through them once.
+// A store with a BucketCounter must return the same results as one without, and scan the buckets
+// only once after each reset.
 func TestBucketsAreCountedOnce(t *testing.T) {
 	const limit = 40
 	kept, plain := &tallyStore{MapStore: NewMapStore()}, NewMapStore()

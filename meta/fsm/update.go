@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// updateVersion changes tags, locks or ACL of a version in place.
+// updateVersion changes the tags, locks or ACL of a version in place.
 func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error) {
 	if err := checkUpdate(c); err != nil {
 		return nil, err
@@ -32,7 +32,8 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	if err != nil {
 		return nil, err
 	}
-	if m.DeleteMarker && (c.Replication == nil || m.Replication == "") { // nothing else of it can change
+	// only the replication status of a marker can change
+	if m.DeleteMarker && (c.Replication == nil || m.Replication == "") {
 		if len(c.VersionId) == 0 && !c.NullVersion {
 			return nil, errNoSuchKey
 		}
@@ -70,8 +71,8 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	return &metapb.Result{Found: true, Manifest: m}, a.announce(m, false)
 }
 
-// newerChange reports whether a change from another cluster is later than what is here. Where two are of the same time, their content
-// decides, so that both clusters end up with the same.
+// isNewerUpdate reports whether an update replicated from another cluster is newer than the local
+// state. Ties are broken by content, so that both clusters converge.
 func newerChange(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
 	hold := func(on bool) int {
 		if on {
@@ -105,7 +106,8 @@ func update(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	}
 	if c.LegalHold != nil {
 		m.LegalHold = *c.LegalHold
-		m.HoldReleased = c.HoldReleased || m.HoldReleased && c.Locks == metapb.Locks_REPLACE // another cluster tells all of it
+		// a replicated update carries the complete state
+		m.HoldReleased = c.HoldReleased || m.HoldReleased && c.Locks == metapb.Locks_REPLACE
 	}
 	if c.Acl != nil {
 		m.Acl = c.Acl
@@ -113,12 +115,13 @@ func update(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	if c.Replication != nil {
 		replicated(m, c)
 	}
-	if c.ChangedMs > 0 { // of two changes at the same time here, the later one counts elsewhere as well
+	if c.ChangedMs > 0 { // keep the time strictly increasing, so that other clusters apply updates in order
 		m.ChangedMs = max(c.ChangedMs, m.ChangedMs+1)
 	}
 }
 
-// selectVersion is the sequence of a version of a key: by its ID, the null version, or the current one.
+// selectVersion returns the sequence of the null version if null is set, of the given version ID if
+// there is one, and otherwise of the current version.
 func selectVersion(r Reader, object []byte, cur *metapb.Current, version []byte, null bool) (uint64, error) {
 	sequence, found, err := uint64(0), false, error(nil)
 	switch {

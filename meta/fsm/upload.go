@@ -30,7 +30,7 @@ func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 		return nil, err
 	}
 	key := uploadKey(a.object, u.UploadId)
-	if c.Keep { // 0.2.0 says so
+	if c.Keep { // set by release 0.2.0
 		if there, err := has(a.s, key, "upload"); there || err != nil {
 			return &metapb.Result{}, err
 		}
@@ -38,7 +38,7 @@ func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 	return &metapb.Result{}, save(a.s, key, u)
 }
 
-// checkUpload refuses an upload that is not there.
+// checkUploadExists returns errNoSuchUpload if the upload does not exist.
 func (a *applier) checkUpload(upload []byte) error {
 	if len(upload) != id.Size {
 		return errNoSuchUpload
@@ -50,7 +50,8 @@ func (a *applier) checkUpload(upload []byte) error {
 	return err
 }
 
-// putPart stores an attempt of a part. It replaces the attempt before it, whose data is released.
+// putPart stores an uploaded part. It replaces any earlier part with the same number and releases
+// that part's data.
 func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 	p := c.Part
 	if err := checkPart(p); err != nil {
@@ -69,7 +70,7 @@ func (a *applier) putPart(c *metapb.PutPart) (*metapb.Result, error) {
 		return nil, err
 	}
 	if replaces && sameAttempt(old, p) {
-		return &metapb.Result{}, nil // proposed twice
+		return &metapb.Result{}, nil // retried command
 	}
 	if len(p.DataId) > 0 {
 		if err := a.checkNewData(p); err != nil {
@@ -98,8 +99,8 @@ func sameAttempt(old, p *metapb.Part) bool {
 	return bytes.Equal(old.StreamId, p.StreamId) && bytes.Equal(old.Inline, p.Inline) && old.Etag == p.Etag
 }
 
-// abortUpload ends an upload. Its parts go at once if they are few. It works on a closed bucket
-// too: it only ever removes.
+// abortUpload aborts an upload. A small upload's parts are deleted immediately, and a large one's
+// through the backlog. It only deletes records, so it is allowed on a closed bucket.
 func (a *applier) abortUpload(c *metapb.AbortUpload) (*metapb.Result, error) {
 	if err := a.checkUpload(c.UploadId); err != nil {
 		return nil, err
@@ -124,8 +125,8 @@ func loadPart(r Reader, key []byte, p *metapb.Part) (bool, error) {
 	return ok, err
 }
 
-// readParts reads up to limit stored parts of an upload with numbers above after, ascending, and
-// whether there are more.
+// readParts returns up to limit parts of an upload with numbers greater than after, in ascending
+// order, and reports whether there are more.
 func readParts(r Reader, upload []byte, after uint32, limit int) (parts []*metapb.Part, more bool, err error) {
 	it := r.Iterate(tableKey(tablePart, upload))
 	defer it.Close()

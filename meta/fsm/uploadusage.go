@@ -9,9 +9,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// getUploadUsage returns the usage record of a bucket and the size of the parts in one page of its
-// incomplete uploads. A page ends after defaultScan uploads, or with the upload that brings it to
-// maxPage parts. The size is not stored anywhere, so it includes uploads of any release.
+// getUploadUsage returns a bucket's usage record and the total size of the parts in one page of its
+// incomplete uploads. A page ends after defaultScanLimit uploads, or once it has maxPage parts. The
+// size is computed on demand, so it includes uploads created by any release.
 func getUploadUsage(r Reader, bucket []byte, q *metapb.UploadScan) (*metapb.Answer, error) {
 	usage, err := loadUsage(r, bucket)
 	if err != nil {

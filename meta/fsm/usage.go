@@ -7,16 +7,17 @@ import (
 
 var errQuota error = &refusal{kind.QuotaExceeded, "The bucket's quota does not allow this request."}
 
-// delta is what a command does to the usage of its bucket.
+// usageDelta is a command's change to the usage of its bucket.
 type delta struct{ objects, versions, markers, bytes int64 }
 
-// addTo changes a record of usage.
+// addTo applies the delta to u.
 func (d *delta) addTo(u *metapb.Usage) {
 	u.Objects, u.Versions = add(u.Objects, d.objects), add(u.Versions, d.versions)
 	u.DeleteMarkers, u.Bytes = add(u.DeleteMarkers, d.markers), add(u.Bytes, d.bytes)
 }
 
-// note changes the usage of the bucket, and of the version's writer if one is known.
+// updateUsage applies change to the bucket's usage, and to the writer's usage if the version has a
+// writer.
 func (a *applier) note(c *metapb.Current, change func(*delta)) {
 	change(&a.used)
 	if c.Writer != "" {
@@ -24,7 +25,7 @@ func (a *applier) note(c *metapb.Current, change func(*delta)) {
 	}
 }
 
-// count notes that a version comes (1) or goes (-1).
+// countVersion accounts for a version being added (sign 1) or removed (sign -1).
 func (a *applier) count(c *metapb.Current, sign int64) {
 	a.note(c, func(d *delta) {
 		if c.DeleteMarker {
@@ -36,7 +37,8 @@ func (a *applier) count(c *metapb.Current, sign int64) {
 	})
 }
 
-// shift notes that the key's current version was cur and now is next; nil: none.
+// countCurrentChange updates the object count when a key's current version changes from cur to
+// next. Either may be nil.
 func (a *applier) shift(cur, next *metapb.Current) {
 	if cur != nil && !cur.DeleteMarker {
 		a.note(cur, func(d *delta) { d.objects-- })
@@ -54,7 +56,7 @@ func loadUsage(r Reader, bucket []byte) (*metapb.Usage, error) {
 	return u, err
 }
 
-// usageNow is the bucket's usage before this command.
+// initialUsage returns the bucket's usage before this command.
 func (a *applier) usageNow() (u *metapb.Usage, err error) {
 	if a.usage == nil {
 		a.usage, err = loadUsage(a.s, a.cmd.Bucket)
@@ -62,7 +64,8 @@ func (a *applier) usageNow() (u *metapb.Usage, err error) {
 	return a.usage, err
 }
 
-// saveUsage ends a command. Nothing is read or written when nothing has changed.
+// saveUsage stores the bucket's usage at the end of a command. It does not access the store if the
+// usage is unchanged.
 func (a *applier) saveUsage() error {
 	if a.used == (delta{}) {
 		return nil
@@ -75,7 +78,8 @@ func (a *applier) saveUsage() error {
 	return a.putUsage(u)
 }
 
-// add stays at 0 rather than wrap: a number that was wrong must not stop a group.
+// addClamped returns n+by, clamped at 0, so that an inaccurate counter cannot wrap around or stop
+// the group.
 func add(n uint64, by int64) uint64 {
 	if by < 0 && uint64(-by) > n {
 		return 0
@@ -83,13 +87,13 @@ func add(n uint64, by int64) uint64 {
 	return n + uint64(by)
 }
 
-// putUsage writes a record; that of an empty bucket without a quota is none.
+// putUsage writes the usage record, or deletes it if the bucket is empty and has no quota.
 func (a *applier) putUsage(u *metapb.Usage) error {
 	return saveUnlessEmpty(a.s, usageKey(a.cmd.Bucket), u)
 }
 
-// afford refuses a version that the group's share of the bucket's quota has no room for. Bytes of what it takes the
-// place of count until it is gone: as on other servers, to replace needs room for both.
+// checkQuota returns errQuota if adding bytes would exceed this group's share of the bucket's
+// quota. As on other S3 servers, an overwrite needs space for both the old and the new version.
 func (a *applier) afford(bytes uint64) error {
 	if bytes == 0 {
 		return nil
@@ -104,7 +108,7 @@ func (a *applier) afford(bytes uint64) error {
 	return nil
 }
 
-// grantQuota changes the group's share.
+// grantQuota changes this group's share of the bucket's quota.
 func (a *applier) grantQuota(c *metapb.GrantQuota) (*metapb.Result, error) {
 	u, err := loadUsage(a.s, a.cmd.Bucket)
 	if err != nil {
@@ -121,7 +125,7 @@ func (a *applier) grantQuota(c *metapb.GrantQuota) (*metapb.Result, error) {
 		u.Limited, u.GrantedBytes, u.QuotaRevision = true, u.Bytes+c.AddBytes, c.QuotaRevision
 	case !u.Limited || c.QuotaRevision > u.QuotaRevision:
 		return nil, refuse(kind.Conflict, "the group has no share of this quota yet")
-	case c.Start: // said twice
+	case c.Start: // retried command
 	default:
 		u.GrantedBytes = min(u.GrantedBytes+c.AddBytes, maxQuota)
 	}

@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// loadCurrent is the record of a key's newest version, nil if the key has no version.
+// loadCurrent returns the record of a key's current version, or nil if the key has no versions.
 func loadCurrent(r Reader, key []byte) (*metapb.Current, error) {
 	b, err := r.Get(key)
 	if err != nil {
@@ -27,7 +27,7 @@ func loadCurrent(r Reader, key []byte) (*metapb.Current, error) {
 	return c, nil
 }
 
-// loadManifest reads a version that another record names, with all its parts.
+// loadManifest reads a version with all its parts. The version must exist.
 func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, error) {
 	m, err := loadManifestRecord(r, object, sequence)
 	if err != nil {
@@ -48,7 +48,7 @@ func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, e
 	return m, nil
 }
 
-// loadManifestRecord is loadManifest without the parts in records of their own.
+// loadManifestRecord is like loadManifest, but does not read the parts in overflow records.
 func loadManifestRecord(r Reader, object []byte, sequence uint64) (*metapb.Manifest, error) {
 	b, err := manifestRecord(r, object, sequence)
 	if err != nil {
@@ -86,7 +86,8 @@ func loadSequence(r Reader, key []byte, what string) (uint64, bool, error) {
 	return binary.BigEndian.Uint64(b), true, nil
 }
 
-// findVersion is the sequence of a version of a key whose current version is cur.
+// findVersion returns the sequence of a version ID and reports whether it exists. cur is the key's
+// current version.
 func findVersion(r Reader, object []byte, cur *metapb.Current, version []byte) (uint64, bool, error) {
 	switch {
 	case cur == nil:
@@ -99,7 +100,7 @@ func findVersion(r Reader, object []byte, cur *metapb.Current, version []byte) (
 	return loadSequence(r, tableKey(tableIndex, object, version), "version index")
 }
 
-// findNull is the sequence of the null version.
+// findNullVersion returns the sequence of the key's null version and reports whether it exists.
 func findNull(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error) {
 	switch {
 	case cur == nil:
@@ -112,7 +113,7 @@ func findNull(r Reader, object []byte, cur *metapb.Current) (uint64, bool, error
 	return loadSequence(r, tableKey(tableNull, object), "null version")
 }
 
-// currentOf is the compact record of a manifest.
+// currentFromManifest returns the Current record that summarizes m.
 func currentOf(m *metapb.Manifest, older bool) *metapb.Current {
 	inlined := m.PartRecords == 0
 	for _, p := range m.Parts {
@@ -129,7 +130,7 @@ func currentOf(m *metapb.Manifest, older bool) *metapb.Current {
 	}
 }
 
-// briefManifest is what a Current knows of its manifest.
+// manifestFromCurrent returns a partial manifest built from the fields of c.
 func briefManifest(c *metapb.Current) *metapb.Manifest {
 	return &metapb.Manifest{
 		VersionId: c.VersionId, NullVersion: c.NullVersion, DeleteMarker: c.DeleteMarker, Size: c.Size, Etag: c.Etag,
@@ -137,7 +138,7 @@ func briefManifest(c *metapb.Current) *metapb.Manifest {
 	}
 }
 
-// dataOf lists the data IDs of a manifest's parts.
+// manifestDataIDs returns the data IDs of a manifest's parts.
 func dataOf(m *metapb.Manifest) [][]byte {
 	ids := make([][]byte, 0, len(m.Parts))
 	for _, p := range m.Parts {
@@ -148,10 +149,9 @@ func dataOf(m *metapb.Manifest) [][]byte {
 	return ids
 }
 
-// place stores w.m as the newest version of the key, whose newest was cur. In a bucket without
-// versioning, or with suspended versioning, it takes the place of the null version, whose data is
-// released. New references are counted before old ones are dropped. A refusal comes before the
-// first change.
+// putCurrent stores w.m as the key's current version in place of cur. If versioning is off or
+// suspended, it replaces the null version and releases its data. New references are added before
+// old ones are dropped, and any rejection occurs before the first write.
 func (a *applier) place(cur *metapb.Current, w *write, v metapb.Versioning) error {
 	m := w.m
 	m.Sequence = a.index
@@ -185,7 +185,7 @@ func (a *applier) place(cur *metapb.Current, w *write, v metapb.Versioning) erro
 	return save(a.s, a.current, c)
 }
 
-// refer counts the references that a version brings.
+// addReferences records the data references of a new version.
 func (a *applier) refer(w *write) error {
 	for _, p := range w.add {
 		if err := a.addData(p.DataId, p.Placement); err != nil {
@@ -200,7 +200,7 @@ func (a *applier) refer(w *write) error {
 	return nil
 }
 
-// setVersion writes the records of a version, as encodeVersion made them.
+// writeVersionRecords stores the values returned by encodeVersion.
 func (a *applier) setVersion(sequence uint64, values [][]byte) error {
 	if err := a.s.Set(versionKey(a.object, sequence), values[0]); err != nil {
 		return err
@@ -213,8 +213,8 @@ func (a *applier) setVersion(sequence uint64, values [][]byte) error {
 	return nil
 }
 
-// yield makes room for a new current version, null or not, and reports whether versions are left
-// below it.
+// displaceCurrent prepares for a new current version by removing cur or making it noncurrent. If
+// null is set, it removes the existing null version. It reports whether older versions remain.
 func (a *applier) yield(cur *metapb.Current, null, keepData bool) (older bool, err error) {
 	if cur == nil {
 		return false, nil
@@ -230,7 +230,7 @@ func (a *applier) yield(cur *metapb.Current, null, keepData bool) (older bool, e
 	return true, a.bury(cur)
 }
 
-// bury writes the records that a version needs once it is not the current one.
+// indexNoncurrent writes the index records for a version that is no longer current.
 func (a *applier) bury(c *metapb.Current) error {
 	if err := a.s.Set(tableKey(tableIndex, a.object, c.VersionId), sequenceValue(c.Sequence)); err != nil {
 		return err
@@ -241,7 +241,8 @@ func (a *applier) bury(c *metapb.Current) error {
 	return a.s.Set(tableKey(tableNull, a.object), sequenceValue(c.Sequence))
 }
 
-// exhume removes them: m is about to become the current version or to go.
+// unindexNoncurrent deletes the index records of a version that is about to become current or be
+// deleted.
 func (a *applier) exhume(m *metapb.Manifest) error {
 	if err := a.s.Delete(tableKey(tableIndex, a.object, m.VersionId)); err != nil {
 		return err
@@ -252,8 +253,8 @@ func (a *applier) exhume(m *metapb.Manifest) error {
 	return a.s.Delete(tableKey(tableNull, a.object))
 }
 
-// dropVersion removes the records of a version, and the references of its parts unless they live
-// on in another.
+// dropVersion deletes the records of a version. It also releases the version's data unless keepData
+// is set.
 func (a *applier) dropVersion(c *metapb.Current, keepData bool) error {
 	a.count(c, -1)
 	if !c.Inlined {
@@ -275,7 +276,7 @@ func (a *applier) dropVersion(c *metapb.Current, keepData bool) error {
 	return a.s.Delete(versionKey(a.object, c.Sequence))
 }
 
-// dropBuriedNull removes the null version below cur, which is not null, if there is one.
+// dropNoncurrentNull deletes the key's null version, if any. cur must not be the null version.
 func (a *applier) dropBuriedNull(cur *metapb.Current, keepData bool) error {
 	sequence, ok, err := findNull(a.s, a.object, cur)
 	if err != nil || !ok {
@@ -291,12 +292,12 @@ func (a *applier) dropBuriedNull(cur *metapb.Current, keepData bool) error {
 	return a.dropVersion(currentOf(m, false), keepData)
 }
 
-// below reads the newest version under a sequence, nil if there is none, and whether there are
-// others under that. skip is a sequence to look past, 0 for none.
+// nextOlderVersion returns the newest version older than sequence, or nil if there is none, and
+// reports whether even older versions exist. It ignores the version with sequence skip, if nonzero.
 func (a *applier) below(sequence, skip uint64) (next *metapb.Manifest, more bool, err error) {
 	it := a.s.Iterate(tableKey(tableVersion, a.object))
 	defer it.Close()
-	// One past the key of sequence; sequences begin at 1, so that it does not wrap.
+	// Start just after the given sequence. Sequences start at 1, so this cannot underflow.
 	for it.Seek(versionKey(a.object, sequence-1)); it.Valid(); it.Next() {
 		key := it.Key()
 		if len(key) != 1+len(a.object)+sequenceLen {

@@ -9,14 +9,15 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// listVersions lists versions and delete markers by key, newest first: the order of their records.
+// listVersions lists versions and delete markers in storage order: by key, then newest first.
 func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answer, error) {
 	if q.SequenceAfter > 0 && (q.KeyAfter == "" || q.AfterPrefix) {
 		return nil, refuse(kind.InvalidArgument, "a place among the versions of a key needs the key")
 	}
-	// The first version of a key is its newest, but where the page begins among the versions of a key. There the
-	// newest may follow all the same: the ones before it may have been deleted since the last page.
-	var newest uint64 // of that key: another one may have a version at the same place
+	// The first version listed for a key is its latest, unless the page starts in the middle of
+	// that key's versions. Even then it may be the latest, if the newer versions were deleted since
+	// the previous page.
+	var newest uint64 // applies to KeyAfter only; another key may use the same sequence
 	var tail []byte
 	if q.SequenceAfter > 0 {
 		key := currentKey(bucket, q.KeyAfter)
@@ -25,7 +26,7 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 			return nil, err
 		}
 		newest = cur.GetSequence()
-		// A replica that came since the last page may have moved the versions up.
+		// A replicated version inserted since the previous page may have shifted the sequences.
 		after, there, err := findVersion(r, key[1:], cur, q.VersionAfter)
 		if err != nil {
 			return nil, err

@@ -7,13 +7,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// written is what a command does to the usage of one writer of its bucket.
+// writerDelta is a command's change to the usage of one writer in its bucket.
 type written struct {
 	writer string
 	delta
 }
 
-// by is the change for a writer. A command concerns few: those of the versions that come and go.
+// deltaForWriter returns the pending usage change for writer, adding one if needed. A linear search
+// is enough because a command affects few writers.
 func (a *applier) by(writer string) *delta {
 	for i := range a.writers {
 		if a.writers[i].writer == writer {
@@ -28,7 +29,8 @@ func writerKey(bucket []byte, writer string) []byte {
 	return tableKey(tableWriter, bucket, []byte(writer))
 }
 
-// saveWriters ends a command. A writer of whom nothing is left has no record.
+// saveWriterUsage stores per-writer usage at the end of a command. It deletes the records of
+// writers whose usage is zero.
 func (a *applier) saveWriters() error {
 	for i := range a.writers {
 		w := &a.writers[i]
@@ -54,7 +56,7 @@ func saveUnlessEmpty(s Store, key []byte, u *metapb.Usage) error {
 	return save(s, key, u)
 }
 
-// getUsage answers with what a bucket has here, and with how much of it is whose.
+// getUsage returns a bucket's usage in this group, optionally broken down by writer.
 func getUsage(r Reader, bucket []byte, q *metapb.GetUsage) (*metapb.Answer, error) {
 	if q.Uploads != nil {
 		return getUploadUsage(r, bucket, q.Uploads)

@@ -16,7 +16,7 @@ func cpuSeconds() float64 {
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
 }
 
-// spread runs n operations on clients goroutines.
+// runConcurrently runs n operations on the given number of goroutines.
 func spread(n, clients int, f func(client, i int)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -30,8 +30,8 @@ func spread(n, clients int, f func(client, i int)) {
 	wg.Wait()
 }
 
-// BenchmarkCluster has clients at each of three nodes, which hold 16 groups on drives in memory and
-// talk over loopback by TLS: two of three requests go to another node.
+// BenchmarkCluster runs clients on each of three nodes, which hold 16 groups on in-memory drives
+// and communicate over loopback TLS. Two out of three requests go to another node.
 func BenchmarkCluster(b *testing.B) {
 	c := newCluster(b, setup{storage: 3, factor: 3, groups: 16, edit: func(c *cluster) { c.plain = true }})
 	c.ready(c.nodes[0])
@@ -68,7 +68,8 @@ func BenchmarkCluster(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleCluster reports what three quiet nodes with 64 groups cost, in percent of a core.
+// BenchmarkIdleCluster reports the CPU usage of three idle nodes with 64 groups, in percent of a
+// core.
 func BenchmarkIdleCluster(b *testing.B) {
 	c := newCluster(b, setup{storage: 3, factor: 3, groups: 64, edit: func(c *cluster) { c.plain = true }})
 	c.ready(c.nodes[0])

@@ -12,29 +12,36 @@ import (
 	"holdfast/meta/replica"
 )
 
-// op is what a request wants. The numbers are wire format; 5 and 8 are taken.
+// op identifies the type of a request. The values are part of the wire format; 5 and 8 are
+// reserved.
 type op uint8
 
 const (
-	opPropose op = 1 // payload: an encoded command; answer: Result
-	opAsk     op = 2 // payload: an encoded Query; answer: Answer
-	opOutcome op = 3 // payload: index u64, term u64, after u64, request ID; answer: 0 not known, 1 never took effect, 2 and the Result
-	opHints   op = 4 // no payload; answer: rows of hint u8 (0 none, 1 heard of, 2 leads), drive 16, term u64, committed u64, by group
-	opMove    op = 6 // payload: from 16, to 16
-	opStatus  op = 7 // answer: JSON
-	// opProposeIn is opPropose to the leader of one term. payload: term u64, an encoded command
+	opPropose op = 1 // payload: an encoded command; response: Result
+	opAsk     op = 2 // payload: an encoded Query; response: Answer
+	// payload: index u64, term u64, after u64, request ID; response: 0 (unknown), 1 (never
+	// applied), or 2 followed by the Result
+	opOutcome op = 3
+	// no payload; response, for each group: hint u8 (0 none, 1 follower, 2 leader), drive 16, term
+	// u64, committed u64
+	opHints  op = 4
+	opMove   op = 6 // payload: from 16, to 16
+	opStatus op = 7 // response: JSON
+	// opProposeIn is like opPropose, but valid only in one term. payload: term u64, an encoded
+	// command
 	opProposeIn op = 9
 	opDismiss   op = 10 // payload: raft ID u64, drive 16
-	opGoOn      op = 11 // payload: the drive that speaks for the lost ones 16, the lost drives 16 each
+	opGoOn      op = 11 // payload: the surviving drive 16, then the lost drives, 16 each
 )
 
-// again reports whether a request may be sent to two nodes without harm.
+// isIdempotent reports whether a request can safely be resent to another node.
 func (o op) again() bool { return o != opPropose && o != opProposeIn && o != opMove }
 
-// traceable reports whether another node can tell what became of a request that is lost.
+// isRecoverable reports whether a lost request can be retried, or its outcome determined, on
+// another node.
 func (o op) traceable() bool { return o.again() || o == opProposeIn }
 
-// request is one item of a frame from a caller.
+// request is one item in a frame sent by a peerClient.
 type request struct {
 	number  uint64
 	op      op
@@ -43,7 +50,7 @@ type request struct {
 	payload []byte
 }
 
-// requestOverhead is what a request takes in a frame besides its payload, in bytes.
+// requestOverhead is the encoded size of a request without its payload, in bytes.
 const requestOverhead = 8 + 1 + 4 + 4 + 4
 
 func (r *request) append(buf []byte) []byte {
@@ -55,7 +62,7 @@ func (r *request) append(buf []byte) []byte {
 	return append(buf, r.payload...)
 }
 
-// decodeRequests calls visit for each request; payloads are parts of the frame.
+// decodeRequests calls visit for each request in frame. Payloads alias the frame.
 func decodeRequests(frame []byte, visit func(r request)) error {
 	d, err := openFrame(frame)
 	if err != nil {
@@ -74,29 +81,30 @@ func decodeRequests(frame []byte, visit func(r request)) error {
 	return nil
 }
 
-// status is how a request ended. The numbers are wire format.
+// status is the outcome of a request. The values are part of the wire format.
 type status uint8
 
 const (
 	statusOK         status = 0
-	statusNotLeader  status = 1 // payload: the drive that leads, if known; nothing happened
-	statusOverloaded status = 2 // nothing happened
-	statusUnknown    status = 3 // payload: index u64, term u64, after u64; it may have happened
-	statusError      status = 4 // payload: kind u16, a sentence
-	statusAlive      status = 5 // no answer: all requests up to this number have come in
+	statusNotLeader  status = 1 // payload: the leader's drive, if known; the request had no effect
+	statusOverloaded status = 2 // the request had no effect
+	statusUnknown    status = 3 // payload: index u64, term u64, after u64; the request may have taken effect
+	statusError      status = 4 // payload: kind u16, error message
+	statusAlive      status = 5 // keepalive, not a response: all requests up to this number were received
 )
 
 const (
-	// flagFull says that the drives of the answer's group are full.
+	// flagFull indicates that the group's drives are full.
 	flagFull = 1
-	// flagLed says that who answers leads the group; the answer has its post.
+	// flagLeader indicates that the responder leads the group, and that the response includes its
+	// leaderState.
 	flagLed = 2
 )
 
-// post is a leadership of a group: its term, and an index that is committed. Zero: not known.
+// leaderState holds a leader's term and a committed index. The zero value means unknown.
 type post struct{ term, committed uint64 }
 
-// answer is one item of a frame to a caller.
+// response is one item in a frame sent to a peerClient.
 type answer struct {
 	number  uint64
 	status  status
@@ -126,7 +134,7 @@ func (a *answer) append(buf []byte) []byte {
 	return append(buf, a.payload...)
 }
 
-// decodeAnswers calls visit for each answer; payloads are parts of the frame.
+// decodeResponses calls visit for each response in frame. Payloads alias the frame.
 func decodeAnswers(frame []byte, visit func(a answer)) error {
 	d, err := openFrame(frame)
 	if err != nil {
@@ -149,7 +157,7 @@ func decodeAnswers(frame []byte, visit func(a answer)) error {
 	return nil
 }
 
-// err is what a status means to who asked.
+// err converts the response's status to an error, or nil on success.
 func (a *answer) err() error {
 	switch a.status {
 	case statusOK:
@@ -164,7 +172,7 @@ func (a *answer) err() error {
 	case statusError:
 		d := decode(a.payload)
 		k := kind.Kind(d.Uint16())
-		if k == kind.NotLeader { // means that nothing happened, which has a status of its own
+		if k == kind.NotLeader { // only statusNotLeader may claim that the request had no effect
 			k = kind.Unknown
 		}
 		return kind.New(k, "%s", d.Rest())
@@ -172,7 +180,7 @@ func (a *answer) err() error {
 	return fmt.Errorf("wire: answer of status %d", a.status)
 }
 
-// maxSentence bounds an error's text on the wire, in bytes.
+// maxErrorLen is the maximum length of an error message on the wire, in bytes.
 const maxSentence = 1 << 10
 
 func errorPayload(err error) []byte {
@@ -180,7 +188,7 @@ func errorPayload(err error) []byte {
 	return append(binary.LittleEndian.AppendUint16(nil, uint16(kind.Of(err))), text...)
 }
 
-// unknownPayload says how to find a command of which the outcome is not known.
+// encodeUnknown encodes the fields needed to look up a command with an unknown outcome.
 func unknownPayload(u *replica.UnknownError) []byte {
 	buf := make([]byte, 0, 3*8+len(u.Request))
 	for _, v := range [...]uint64{u.Index, u.Term, u.After} {
@@ -204,19 +212,19 @@ func appendPost(buf []byte, p post) []byte {
 
 func (d *decoder) post() post { return post{d.Uint64(), d.Uint64()} }
 
-// hint says what a node knows about who leads a group.
+// hint is a node's view of who leads a group.
 type hint struct {
 	known hintKind
 	drive id.Drive
-	led   post // of hintLeads
+	led   post // set only for hintLeader
 }
 
 type hintKind uint8
 
 const (
 	hintNone  hintKind = 0
-	hintHeard hintKind = 1 // a replica there follows the one on the drive
-	hintLeads hintKind = 2 // the drive is there, and leads
+	hintHeard hintKind = 1 // the node has a replica that follows the leader on drive
+	hintLeads hintKind = 2 // the node holds drive, which is the leader
 )
 
 const hintBytes = 1 + id.Size + 8 + 8

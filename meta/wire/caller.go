@@ -13,16 +13,18 @@ import (
 	"holdfast/meta/replica"
 )
 
-// How a request may end without an answer.
+// Errors for requests that end without a response.
 var (
-	// errNotSent: it never left; nothing happened.
+	// errNotSent means that the request was never sent and had no effect.
 	errNotSent = errors.New("wire: the node was not reached")
-	// errLost: it left, and the stream broke or the node kept silent: it may have happened.
+	// errLost means that the request was sent, but the stream broke or the node stopped responding.
+	// The request may have taken effect.
 	errLost = errors.New("wire: the node did not answer")
 )
 
-// caller sends requests to one node over one stream, and pairs the answers with them. Requests that
-// come together go out together: whoever finds nobody writing writes for all.
+// peerClient sends requests to one node over a single stream and matches responses to them.
+// Concurrent requests are batched: the first goroutine to find the stream idle writes all queued
+// requests.
 type caller struct {
 	address string
 	cfg     *Config
@@ -31,18 +33,18 @@ type caller struct {
 	open    func(ctx context.Context) (callStream, error)
 
 	mu      sync.Mutex
-	stream  *openCalls // nil: none
+	stream  *openCalls // nil if not connected
 	opening bool
-	queue   []*call // not sent
+	queue   []*call // requests not yet sent
 	pending map[uint64]*call
 	number  uint64
-	watched bool      // the watchdog will look
-	owed    time.Time // since when the node has owed something, or had been heard of
+	watched bool      // a watchdog timer is pending
+	owed    time.Time // time of the last frame received, or of the first request after being idle
 	silent  bool
-	// A node may be heard and not hear: what left is to be acknowledged.
-	newest  uint64    // number of the newest request that left
-	heard   uint64    // and that the node has told of
-	unheard time.Time // since when that has not grown although there is more; zero: there is not
+	// In a one-way partition a node can send but not receive, so requests must be acknowledged.
+	newest  uint64    // highest request number sent
+	heard   uint64    // highest request number acknowledged
+	unheard time.Time // when lastAcked stopped advancing; zero if it equals lastSent
 }
 
 type callStream interface {
@@ -50,20 +52,20 @@ type callStream interface {
 	Recv() ([]byte, error)
 }
 
-// openCalls is a stream in use.
+// activeStream is an open request stream.
 type openCalls struct {
 	callStream
 	cancel context.CancelFunc
-	// Guarded by the caller's mu: whether somebody writes, and since when the frame.
+	// Whether a write is in progress, and when its frame was started. Guarded by peerClient.mu.
 	writing bool
 	began   time.Time
 }
 
-// call is a request under way.
+// call is a request in flight.
 type call struct {
 	request
-	sent bool       // left the queue: it may have happened
-	done chan reply // has room for it
+	sent bool       // taken from the queue, so it may take effect
+	done chan reply // buffered, so that sending never blocks
 }
 
 type reply struct {
@@ -71,7 +73,7 @@ type reply struct {
 	err error
 }
 
-// routerCounts is shared by the callers of a Router.
+// routerCounts holds counters shared by all peerClients of a Router.
 type routerCounts struct {
 	requests, frames  atomic.Uint64 // sent
 	searches, unknown atomic.Uint64
@@ -89,15 +91,17 @@ func newCaller(life context.Context, cfg *Config, counts *routerCounts, address 
 	return c
 }
 
-// hung reports whether the node has owed answers for so long that others should be asked. What could
-// not be taken back is withheld from it earlier: a node that is well is heard of often enough.
+// isHung reports whether the node has been unresponsive for so long that a request of type o should
+// go elsewhere. Requests that are not idempotent are diverted after half the timeout, which a
+// healthy node's keepalives never reach.
 func (c *caller) hung(o op) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.silent || !o.again() && len(c.pending) > 0 && c.quiet() >= c.cfg.Silence/2
 }
 
-// quiet is how long the node has said nothing, or nothing that shows that it hears. The caller holds mu.
+// silenceDuration returns how long the node has sent nothing or has failed to acknowledge requests,
+// whichever is longer. c.mu must be held.
 func (c *caller) quiet() time.Duration {
 	quiet := time.Since(c.owed)
 	if !c.unheard.IsZero() {
@@ -106,7 +110,7 @@ func (c *caller) quiet() time.Duration {
 	return quiet
 }
 
-// hears notes that the node has got all requests up to a number. The caller holds mu.
+// recordAck records that the node has received all requests up to number. c.mu must be held.
 func (c *caller) hears(number uint64) {
 	switch {
 	case number <= c.heard:
@@ -117,7 +121,8 @@ func (c *caller) hears(number uint64) {
 	}
 }
 
-// do sends a request and waits for its answer. Without one the error is, or wraps, errNotSent or errLost.
+// do sends a request and waits for the response. If none arrives, the error wraps errNotSent or
+// errLost.
 func (c *caller) do(ctx context.Context, r request) (answer, error) {
 	r.timeout = maxTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -165,13 +170,14 @@ func (c *caller) enqueue(k *call) error {
 	s.writing = true
 	c.mu.Unlock()
 	if mine {
-		runtime.Gosched() // others who are about to ask go along
+		runtime.Gosched() // let concurrent requests join this frame
 		c.write(s)
 	}
 	return nil
 }
 
-// abandon forgets a request whose caller has gone, and says whether it may have happened.
+// abandon removes a canceled request. It returns errLost if the request was sent, and errNotSent
+// otherwise.
 func (c *caller) abandon(k *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -182,7 +188,7 @@ func (c *caller) abandon(k *call) error {
 	return errNotSent
 }
 
-// connect opens the stream, and writes what has gathered.
+// connect opens the stream and writes the queued requests.
 func (c *caller) connect() {
 	ctx, cancel := context.WithCancel(c.life)
 	watch := time.AfterFunc(c.cfg.stall, cancel)
@@ -203,10 +209,11 @@ func (c *caller) connect() {
 	c.write(o)
 }
 
-// maxShift is how many frames a request's own goroutine writes for others before another takes over.
+// maxInlineFrames is the number of frames that a goroutine writes before it hands the work to a new
+// one, so that its own request is not delayed.
 const maxShift = 4
 
-// write sends what is queued. The caller has set writing.
+// write sends the queued requests. The caller must have set s.writing.
 func (c *caller) write(s *openCalls) {
 	var frame []byte
 	for shift := 0; ; shift++ {
@@ -232,8 +239,8 @@ func (c *caller) write(s *openCalls) {
 	}
 }
 
-// next takes a frame's worth of requests off the queue. None means that there is nothing more to
-// write: writing is over.
+// nextBatch dequeues up to one frame of requests. If there are none, it clears s.writing and
+// returns nil.
 func (c *caller) next(s *openCalls) []*call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,7 +251,7 @@ func (c *caller) next(s *openCalls) []*call {
 	size, n := 0, 0
 	for ; n < len(c.queue) && (size == 0 || size+len(c.queue[n].payload) <= frameTarget); n++ {
 		k := c.queue[n]
-		if c.pending[k.number] != k { // abandoned: its caller was told that it never left
+		if c.pending[k.number] != k { // abandoned with errNotSent, so it must not be sent
 			continue
 		}
 		size += len(k.payload) + requestOverhead
@@ -268,7 +275,7 @@ func (c *caller) next(s *openCalls) []*call {
 	return calls
 }
 
-// receive hands out answers until the stream ends.
+// receive delivers responses until the stream fails.
 func (c *caller) receive(s *openCalls) {
 	for {
 		frame, err := s.Recv()
@@ -282,7 +289,8 @@ func (c *caller) receive(s *openCalls) {
 	}
 }
 
-// deliver pairs the answers of a frame with their requests. An empty frame says that the node lives.
+// deliver matches the responses in a frame to their requests. Any frame, even an empty one, shows
+// that the node is alive.
 func (c *caller) deliver(frame []byte) error {
 	var answers []answer
 	err := decodeAnswers(frame, func(a answer) {
@@ -310,7 +318,8 @@ func (c *caller) deliver(frame []byte) error {
 	return err
 }
 
-// broke ends a stream and what was under way on it; nil stands for one that could not be opened.
+// failStream closes a stream and fails all pending requests. s is nil if the stream could not be
+// opened.
 func (c *caller) broke(s *openCalls, err error) {
 	if s != nil {
 		s.cancel()
@@ -327,7 +336,7 @@ func (c *caller) broke(s *openCalls, err error) {
 	c.queue = nil
 }
 
-// fail ends a request. The caller holds mu.
+// fail completes a request with an error. c.mu must be held.
 func (c *caller) fail(k *call, err error) {
 	delete(c.pending, k.number)
 	ended := errNotSent
@@ -337,7 +346,7 @@ func (c *caller) fail(k *call, err error) {
 	k.done <- reply{err: fmt.Errorf("%w: %s: %w", ended, c.address, err)}
 }
 
-// watch arms the watchdog. The caller holds mu.
+// armWatchdog starts the watchdog timer unless it is already pending. c.mu must be held.
 func (c *caller) watch() {
 	if !c.watched {
 		c.watched = true
@@ -347,9 +356,10 @@ func (c *caller) watch() {
 
 var errSilent = errors.New("it is silent")
 
-// look is the watchdog: of a node that keeps silent, or does not hear, first what can be asked elsewhere
-// or traced is given up, then the rest, and the stream. A stream that takes nothing goes at once: who writes
-// to it is somebody who waits for an answer.
+// runWatchdog checks for an unresponsive node. After SilenceTimeout it fails the requests that can
+// be recovered on another node. After AbandonTimeout it fails the rest and closes the stream. If a
+// write is blocked, it closes the stream at SilenceTimeout, because the writing goroutine is itself
+// waiting for a response.
 func (c *caller) look() {
 	c.mu.Lock()
 	c.watched = false
@@ -382,7 +392,8 @@ func (c *caller) look() {
 	}
 }
 
-// giveUp fails what can be asked elsewhere or traced, or all. The caller holds mu.
+// failPending fails the requests that are unsent or recoverable, or every request if all is set.
+// c.mu must be held.
 func (c *caller) giveUp(all bool) {
 	for _, k := range c.pending {
 		if all || !k.sent || k.op.traceable() {
@@ -391,7 +402,7 @@ func (c *caller) giveUp(all bool) {
 	}
 }
 
-// close ends everything.
+// close closes the stream and fails all pending requests with err.
 func (c *caller) close(err error) {
 	c.mu.Lock()
 	s := c.stream
@@ -399,7 +410,7 @@ func (c *caller) close(err error) {
 	c.broke(s, err)
 }
 
-// idle reports whether nothing is under way.
+// isIdle reports whether no requests are pending.
 func (c *caller) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

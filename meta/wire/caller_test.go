@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// fakePeer is a node at the other end of a caller.
+// fakePeer is the remote end of a peerClient's stream.
 type fakePeer struct {
 	ctx    context.Context
-	answer func(r request) *answer // nil: none
-	slow   chan struct{}           // nil, or Send waits for it
+	answer func(r request) *answer // returns nil to send no response
+	slow   chan struct{}           // if not nil, Send blocks on it
 
 	mu    sync.Mutex
 	seen  []request
@@ -86,7 +86,7 @@ func TestRequestsThatComeTogetherGoTogether(t *testing.T) {
 				}
 			})
 		}
-		synctest.Wait() // the first is being written
+		synctest.Wait() // the first request is being written
 		for range 3 {
 			gate <- struct{}{}
 		}
@@ -103,7 +103,7 @@ func TestAbandonedRequestsThatHadNotLeftNeverLeave(t *testing.T) {
 		gate := make(chan struct{}, 10)
 		c, peers := testCaller(t, func(p *fakePeer) { p.slow = gate })
 		go func() { _, _ = c.do(t.Context(), request{op: opPropose, group: 1}) }()
-		synctest.Wait() // it is being written, and holds up what comes after
+		synctest.Wait() // the first request is being written and blocks later ones
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if _, err := c.do(ctx, request{op: opPropose, group: 2}); !errors.Is(err, errNotSent) || errors.Is(err, errLost) {
@@ -137,11 +137,11 @@ func TestSilentNodesAreGivenUp(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		synctest.Wait() // the watchdog ends the stream after the requests
+		synctest.Wait() // the watchdog closes the stream after failing the requests
 		if !c.hung(opAsk) || (*peers)[0].ctx.Err() == nil {
 			t.Error("the stream of a silent node is kept")
 		}
-		// Once it is heard of it is well.
+		// Any received frame marks the node as healthy again.
 		c.cfg.Silence = time.Second
 		go func() { _, _ = c.do(t.Context(), request{op: opHints}) }()
 		synctest.Wait()
@@ -176,7 +176,7 @@ func TestBusyNodesAreWaitedFor(t *testing.T) {
 	})
 }
 
-// alive is what a node says that has heard its caller up to a number.
+// keepaliveFrame returns a keepalive that acknowledges all requests up to number.
 func alive(number uint64) []byte {
 	a := answer{status: statusAlive, number: number}
 	return a.append([]byte{version})
@@ -185,10 +185,10 @@ func alive(number uint64) []byte {
 func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, peers := testCaller(t, func(p *fakePeer) { p.answer = func(request) *answer { return nil } })
-		go func() { _, _ = c.do(t.Context(), request{op: opMove}) }() // takes long
+		go func() { _, _ = c.do(t.Context(), request{op: opMove}) }() // a long-running request
 		synctest.Wait()
 		over := make(chan struct{})
-		go func() { // it goes on saying that it works on the first, and hears of no other
+		go func() { // keep acknowledging the first request, but no later ones
 			tick := time.NewTicker(pulse)
 			defer tick.Stop()
 			for {
@@ -213,7 +213,7 @@ func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 			if !c.hung(opAsk) {
 				t.Error("a node that does not hear is not taken for hung")
 			}
-			(*peers)[0].out <- alive(c.number) // it does again
+			(*peers)[0].out <- alive(c.number) // the node receives requests again
 			synctest.Wait()
 			if c.hung(opPropose) {
 				t.Error("a node that hears again is taken for hung")
@@ -227,7 +227,7 @@ func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		(*peers)[0].out <- alive(c.number - 1) // of two it hears one
+		(*peers)[0].out <- alive(c.number - 1) // acknowledge only one of the two
 		if err := errors.Join(<-failed, <-failed); !errors.Is(err, errLost) || time.Since(start) > c.cfg.Silence*3/2 {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
@@ -262,7 +262,7 @@ func TestBrokenStreamsFailWhatWasUnderWayAndAreMadeAnew(t *testing.T) {
 		c, peers := testCaller(t, func(p *fakePeer) {
 			p.answer = func(r request) *answer {
 				if r.op == opPropose {
-					p.out <- []byte{99} // a frame of another version
+					p.out <- []byte{99} // a frame with an unknown version
 					return nil
 				}
 				return &answer{}

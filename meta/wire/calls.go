@@ -11,12 +11,12 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// calls serves a caller: each request by a goroutine of its own, answers as they come, in frames of
-// as many as are ready.
+// handleCalls serves a request channel. Each request runs in its own goroutine, and responses are
+// batched into frames as they become ready.
 func (s *Service) calls(ctx context.Context, c *rpc.Channel) error {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &answerer{out: c, cancel: cancel, max: s.cfg.maxCalls}
-	defer w.working.Wait() // nobody may write after the handler has returned
+	defer w.working.Wait() // no writes are allowed after the handler returns
 	defer w.end()
 	in := frames{c}
 	for {
@@ -30,7 +30,7 @@ func (s *Service) calls(ctx context.Context, c *rpc.Channel) error {
 	}
 }
 
-// take starts a request.
+// startRequest serves r in a new goroutine, or rejects it if too many requests are in flight.
 func (s *Service) take(ctx context.Context, w *answerer, r request) {
 	if !w.begin() {
 		w.refuse(answer{number: r.number, group: r.group, status: statusOverloaded})
@@ -40,34 +40,34 @@ func (s *Service) take(ctx context.Context, w *answerer, r request) {
 	w.working.Go(func() { w.finish(ctx, s.serve(ctx, &r)) })
 }
 
-// answerer writes the answers to one caller. Whoever has an answer and finds nobody writing writes
-// for all.
+// responder writes responses to one peer. The first goroutine to find the stream idle writes all
+// queued responses.
 type answerer struct {
 	out     interface{ Send(frame []byte) error }
 	cancel  context.CancelFunc
 	max     int
 	working sync.WaitGroup
-	came    atomic.Uint64 // the number of the newest request
+	came    atomic.Uint64 // number of the latest request
 
 	mu      sync.Mutex
-	busy    int // requests under way, or answered and not yet written
+	busy    int // requests running, or finished but not yet written
 	queue   []queuedAnswer
 	writing bool
 	over    bool
 	wrote   time.Time
-	pulsing *time.Timer // nil: nothing is under way
+	pulsing *time.Timer // nil if no requests are in flight
 }
 
 type queuedAnswer struct {
 	answer
-	counted bool // by begin
+	counted bool // included in inFlight
 }
 
-// pulse is how long a caller that is owed answers hears nothing from a node that is well: a fraction
-// of Config.silence.
+// keepaliveInterval is how often a node signals that it is still working on requests. It must be a
+// fraction of Config.SilenceTimeout.
 const pulse = 250 * time.Millisecond
 
-// begin counts a request in, unless there are too many.
+// admit counts a new request as in flight. It returns false if the limit has been reached.
 func (w *answerer) begin() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -82,7 +82,7 @@ func (w *answerer) begin() bool {
 	return true
 }
 
-// beat tells a caller that has waited for a while that this node lives, and how far it has heard it.
+// sendKeepalive sends the number of the last received request, unless a frame was written recently.
 func (w *answerer) beat() {
 	defer w.working.Done()
 	w.mu.Lock()
@@ -101,8 +101,8 @@ func (w *answerer) beat() {
 	}
 }
 
-// finish answers a request that begin counted. One that was cut short because the channel ends has no answer: the caller
-// would take it for what became of its command.
+// finish sends the response to an admitted request. If the channel is closing, it sends nothing,
+// because the peer would mistake the cancellation error for the outcome of its command.
 func (w *answerer) finish(ctx context.Context, a answer) {
 	if ctx.Err() != nil {
 		w.end()
@@ -111,7 +111,7 @@ func (w *answerer) finish(ctx context.Context, a answer) {
 	w.enqueue(queuedAnswer{a, true})
 }
 
-// refuse answers one that it did not.
+// reject sends the response to a request that was not admitted.
 func (w *answerer) refuse(a answer) { w.enqueue(queuedAnswer{a, false}) }
 
 func (w *answerer) enqueue(a queuedAnswer) {
@@ -121,16 +121,16 @@ func (w *answerer) enqueue(a queuedAnswer) {
 	w.writing = w.writing || mine
 	flooded := len(w.queue) > 4*w.max
 	w.mu.Unlock()
-	if flooded { // it asks and does not listen
+	if flooded { // the peer sends requests but does not read responses
 		w.end()
 	} else if mine {
-		runtime.Gosched() // others who are about to answer go along
+		runtime.Gosched() // let concurrent responses join this frame
 		w.write(false)
 	}
 }
 
-// write sends what is queued, and a frame without answers if there is nothing and one is wanted. The
-// caller has set writing.
+// write sends the queued responses. If there are none and keepalive is set, it sends a keepalive.
+// The caller must have set w.writing.
 func (w *answerer) write(empty bool) {
 	var frame []byte
 	for {
@@ -153,7 +153,8 @@ func (w *answerer) write(empty bool) {
 	}
 }
 
-// next takes a frame's worth of answers off the queue. If there is nothing more, writing is over.
+// nextBatch dequeues up to one frame of responses. If there is nothing to send, it clears w.writing
+// and returns false.
 func (w *answerer) next(empty bool) (answers []queuedAnswer, more bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -177,7 +178,7 @@ func (w *answerer) next(empty bool) (answers []queuedAnswer, more bool) {
 	return answers, true
 }
 
-// end gives up on the caller: nobody waits for answers any more.
+// shutdown stops sending responses and cancels all requests in flight.
 func (w *answerer) end() {
 	w.mu.Lock()
 	w.over = true

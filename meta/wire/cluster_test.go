@@ -21,13 +21,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// cluster is some nodes in one process, each with one drive in memory, and fronts without; each way
-// between two of them leads through a proxy.
+// cluster is an in-process cluster of storage nodes, each with one in-memory drive, and front
+// nodes. Every link between two nodes goes through a proxy.
 type cluster struct {
 	t     testing.TB
 	cfg   replica.Config // without drives and transport
 	wire  wire.Config    // without dialer and peers
-	plain bool           // no proxies
+	plain bool           // connect nodes directly
 
 	mu      sync.Mutex
 	nodes   []*node // storage nodes first
@@ -41,19 +41,19 @@ type node struct {
 	c         *cluster
 	i         int
 	id        id.Node
-	drive     *replicatest.Drive // nil: a front
+	drive     *replicatest.Drive // nil for a front node
 	rpc       *rpctest.Node
 	host      *replica.Host
 	transport *wire.Transport
 	router    *wire.Router
 	client    *client.Client
-	received  atomic.Int64 // snapshots
+	received  atomic.Int64 // number of snapshots received
 	full      atomic.Bool
 	down      bool
-	listens   string // guarded by the cluster's mu
+	listens   string // guarded by cluster.mu
 }
 
-// countingHost counts snapshots, and may say that its drives are full.
+// countingHost counts received snapshots and can report its drives as full.
 type countingHost struct {
 	*replica.Host
 	n *node
@@ -116,7 +116,7 @@ func (c *cluster) ready(n *node) {
 	}
 }
 
-// start brings a node up, with what its drive holds.
+// start starts a node from the state on its drive.
 func (n *node) start() {
 	t := n.c.t
 	n.rpc = rpctest.New(t, func(cfg *rpc.Config) {
@@ -159,7 +159,7 @@ func (n *node) start() {
 	n.c.served(n)
 }
 
-// served leads the ways to a node to where it listens now.
+// updateProxies points the proxies for n at its current listen address.
 func (c *cluster) served(n *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -180,7 +180,7 @@ func (c *cluster) served(n *node) {
 	c.changed = make(chan struct{})
 }
 
-// stop ends a node as a process ends that is killed, but for its drive, which loses nothing.
+// stop stops a node abruptly, but without losing data on its drive.
 func (n *node) stop() {
 	if n.down {
 		return
@@ -193,19 +193,19 @@ func (n *node) stop() {
 	n.rpc.Pool.Close()
 }
 
-// sever makes the way from one node to another lose everything, or not any more.
+// setLinkCut starts or stops dropping all traffic from one node to another.
 func (c *cluster) sever(from, to int, on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.proxies[[2]int{from, to}].mute[0].Store(on) // its own calls
-	c.proxies[[2]int{to, from}].mute[1].Store(on) // its answers
+	c.proxies[[2]int{from, to}].mute[0].Store(on) // requests
+	c.proxies[[2]int{to, from}].mute[1].Store(on) // responses
 	if !on {
 		c.proxies[[2]int{from, to}].reset()
 		c.proxies[[2]int{to, from}].reset()
 	}
 }
 
-// peers is the directory of a node.
+// peers implements wire.Peers for a test node.
 type peers struct{ n *node }
 
 func (p peers) address(to *node) (string, bool) {
@@ -250,7 +250,8 @@ func (p peers) Changed() <-chan struct{} {
 	return p.n.c.changed
 }
 
-// leaderOf waits until a node that is up and not among not leads a group, and returns its number.
+// waitForLeader waits until a running node that is not excluded leads the group, and returns its
+// index.
 func (c *cluster) leaderOf(group uint32, not ...int) int {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -294,7 +295,7 @@ func (n *node) wants(group uint32, key, value string) {
 	}
 }
 
-// testLogger logs to the test, until it is over.
+// testLogger returns a logger that writes to the test log until the test finishes.
 func testLogger(t testing.TB) *slog.Logger {
 	w := &testWriter{t: t}
 	t.Cleanup(func() { w.mu.Lock(); w.t = nil; w.mu.Unlock() })
@@ -315,7 +316,7 @@ func (w *testWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// simulated runs a test with a fake clock and a network in memory; see rpctest.Bubble.
+// runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
 func simulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)

@@ -9,33 +9,33 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// Dialer opens channels and streams to nodes; *rpc.Pool is one.
+// Dialer opens channels and streams to nodes. It is implemented by *rpc.Pool.
 type Dialer interface {
 	Stream(ctx context.Context, address, method string) (*rpc.Stream, error)
 	Channel(ctx context.Context, address, method string) (*rpc.Channel, error)
 }
 
-// Config says how groups' traffic travels. Transport and Router take the same.
+// Config configures a Transport or a Router.
 type Config struct {
-	// Dialer opens the channels, and the streams of snapshots.
+	// Dialer opens channels and snapshot streams.
 	Dialer Dialer
-	// Peers says where drives are.
+	// Peers maps drives to nodes.
 	Peers Peers
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default they are discarded.
 	Logger *slog.Logger
 
-	// stall is how long a node may take nothing of a stream before it is cut. Default 5 s.
+	// stallTimeout is how long opening or writing to a stream may block. The default is 5 s.
 	stall time.Duration
-	// Silence is how long a node that owes answers may say nothing before it is taken for hung, and
-	// what can be asked elsewhere is. Default 1 s, four times what a busy node is silent.
+	// SilenceTimeout is how long a node with pending requests may be silent before it is considered
+	// hung and recoverable requests go elsewhere. The default is 1 s, or four keepalive intervals.
 	Silence time.Duration
-	// Patience is how long what nobody else can be asked about waits for a hung node, and how long
-	// the stream to it is kept. Default 2.5 s.
+	// AbandonTimeout is how long a node may be silent before its remaining requests fail and its
+	// stream is closed. The default is 2.5 s.
 	Patience time.Duration
-	// maxCalls bounds the requests under way to one node. Default 4096.
+	// maxCalls is the maximum number of requests in flight to one node. The default is 4096.
 	maxCalls int
-	// LonelyEvery is how often replicas here that hear nothing have it looked up whether they left their groups.
-	// Default 10 s.
+	// IsolationCheckInterval is how often the Router checks whether isolated local replicas have
+	// been removed from their groups. The default is 10 s.
 	LonelyEvery time.Duration
 }
 
@@ -61,20 +61,20 @@ func fill[T int | time.Duration](field *T, value T) {
 }
 
 const (
-	// queueMessages and queueBytes bound what waits for one node, in messages and bytes of entries; the oldest are dropped. It is what raft
-	// has under way to a node's drives, and no more.
+	// maxQueuedMessages and maxQueuedBytes limit the send queue for one node, which drops its
+	// oldest messages when full. They match the most that Raft keeps in flight to a node's drives.
 	queueMessages, queueBytes = 16 << 10, 32 << 20
-	// snapshotStall is how long a snapshot may make no progress.
+	// snapshotStallTimeout is how long a snapshot transfer may go without progress.
 	snapshotStall = 30 * time.Second
-	// firstPause and lastPause bound the wait between attempts to open a stream.
+	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
-	// maxTimeout is the longest time that a request may take: a replica's move.
+	// maxTimeout is the maximum duration of a request. It is long enough to move a replica.
 	maxTimeout = time.Hour
-	// idleLane is when a stream that carries nothing is given up: its node is gone, most likely.
+	// queueIdleTimeout is how long an unused stream stays open. By then its node is probably gone.
 	idleLane = 10 * time.Minute
-	// logEvery is the distance between two log lines about the same node, and maxMuffled the number
-	// of nodes that are told apart.
+	// logInterval is the minimum time between log messages about the same node, and
+	// maxLogLimiterKeys is the maximum number of nodes tracked.
 	logEvery   = time.Minute
 	maxMuffled = 1024
 )

@@ -9,24 +9,24 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Control messages travel as Raft messages of two types that Raft itself never sends to another node. Every protocol level
-// that nodes of this version speak has them so, and a node of another version must understand them:
+// Control messages travel as Raft messages of two types that Raft itself never sends between nodes.
+// All supported protocol levels use this encoding, so it must stay compatible with other releases:
 //
 //	LeadershipOffer    MsgTransferLeader
 //	LeadershipDecline  MsgTransferLeader with reject
-//	StateRequest       MsgTransferLeader with reject, context: '='; to 0.2 a LeadershipDecline, which is right as well
+//	StateRequest       MsgTransferLeader with reject, context: '='; 0.2 safely reads it as a LeadershipDecline
 //	ReplicaLost        MsgUnreachable
 //	SpareRequest       MsgUnreachable, context: drive 16
 //	SpareReply         MsgUnreachable, context: drive 16 | '=' | reason
 
 const (
-	// spareSign separates a drive from the reason in the context of a SpareReply.
+	// spareSeparator separates the drive from the reason in the context of a SpareReply.
 	spareSign = '='
-	// stateSign tells a StateRequest from a LeadershipDecline.
+	// stateRequestMarker distinguishes a StateRequest from a LeadershipDecline.
 	stateSign = '='
 )
 
-// controlToRaft makes the Raft message that a control message travels as.
+// controlToRaft encodes a control message as a Raft message.
 func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	m := &pb.Message{From: new(c.From), To: new(c.To)}
 	switch c.Kind {
@@ -48,7 +48,7 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	return m, nil
 }
 
-// controlFromRaft returns the control message that m stands for; nil if m is one of Raft's own.
+// controlFromRaft decodes the control message in m. It returns nil for an ordinary Raft message.
 func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 	c := &replica.Control{From: m.GetFrom(), To: m.GetTo()}
 	switch text := m.GetContext(); m.GetType() {

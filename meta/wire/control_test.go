@@ -11,7 +11,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// TestControlMessagesKeepTheirWireFormat: nodes of other versions send and expect them as these Raft messages.
+// Other releases depend on this exact encoding of control messages.
 func TestControlMessagesKeepTheirWireFormat(t *testing.T) {
 	drive := id.Drive{7, 8, 9}
 	message := func(kind pb.MessageType, reject bool, context string) *pb.Message {

@@ -5,12 +5,12 @@ import (
 	"holdfast/internal/id"
 )
 
-// decoder reads the fields of messages.
+// decoder reads the fields of a frame or payload.
 type decoder struct{ fields.Reader }
 
 func decode(b []byte) decoder { return decoder{fields.Reader{Buf: b}} }
 
-// openFrame checks the size and the version of a frame.
+// openFrame checks the size and version of a frame and returns a decoder for its contents.
 func openFrame(frame []byte) (decoder, error) {
 	if len(frame) == 0 || len(frame) > maxFrame || frame[0] != version {
 		return decoder{}, errFrame

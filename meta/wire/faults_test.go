@@ -12,8 +12,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// within retries f until it succeeds, and logs how long that took. In simulated time it also
-// limits the duration of each attempt and of the recovery.
+// eventually retries f until it succeeds, and logs how long that took. In simulated time it also
+// applies tight limits to each attempt and to the total.
 func within(t testing.TB, what string, f func() error) {
 	t.Helper()
 	attemptLimit, bound := 2*time.Minute, 2*time.Minute
@@ -33,7 +33,7 @@ func within(t testing.TB, what string, f func() error) {
 		if time.Since(start) > bound {
 			t.Fatalf("%s: %v after %v", what, err, time.Since(start))
 		}
-		time.Sleep(time.Millisecond) // a fake clock stands still while anything runs
+		time.Sleep(time.Millisecond) // the fake clock advances only while all goroutines are blocked
 	}
 	t.Logf("%s: after %v", what, time.Since(start).Round(time.Millisecond))
 }
@@ -61,7 +61,8 @@ func TestGroupsGoOnWhenTheirLeaderIsKilled(t *testing.T) {
 	c.waitApplied(c.nodes[old], 1)
 }
 
-// waitApplied waits until a node's replica has all that the leader has committed.
+// waitApplied waits until a node's replica has caught up with the leader, and checks that their
+// states match.
 func (c *cluster) waitApplied(n *node, group uint32) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -80,7 +81,7 @@ func (c *cluster) waitApplied(n *node, group uint32) {
 	c.t.Fatalf("node %d does not catch up in group %d", n.i, group)
 }
 
-// isolate cuts all ways of a node, in one or both directions.
+// isolate cuts or restores all outgoing or incoming links of a node.
 func (c *cluster) isolate(i int, out, in, on bool) {
 	for other := range c.nodes {
 		if other == i {
@@ -123,8 +124,8 @@ func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
 	}
 }
 
-// TestNoCommandTakesEffectTwice has writers retry nothing, while leaders are cut off in all
-// ways, and counts.
+// TestNoCommandTakesEffectTwice partitions and kills leaders under a write load, then checks that
+// no command was applied twice.
 func TestNoCommandTakesEffectTwice(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -192,10 +193,10 @@ func TestCommandWhoseAnswerIsLostIsNotSentAgain(t *testing.T) {
 		front := c.nodes[3]
 		front.mustPut(1, "a", "before")
 		lead := c.leaderOf(1)
-		c.sever(lead, 3, true) // the leader is well, and heard by all but the front
+		c.sever(lead, 3, true) // only the front node stops receiving from the leader
 		start := time.Now()
 		err := front.put(1, "a", "after")
-		// Whichever comes first: the front learns that nobody can tell, or its time is over.
+		// The front node either reports an unknown outcome or times out.
 		if took := time.Since(start); !kind.Is(err, kind.Unavailable) && !kind.Is(err, kind.Timeout) || took > 10*time.Second {
 			t.Errorf("%v after %v", err, took)
 		}
@@ -207,7 +208,7 @@ func TestCommandWhoseAnswerIsLostIsNotSentAgain(t *testing.T) {
 	})
 }
 
-// TestCommandsThatALeaderTookWithItAreSettledByTheNext: nobody is told that the outcome is not known.
+// Clients must not see an unknown outcome when the leader fails with commands in flight.
 func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 	t.Parallel()
 	for name, strike := range map[string]func(c *cluster, old int){
@@ -246,8 +247,7 @@ func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 	}
 }
 
-// TestALeaderThatIsBackRefusesWhatWasGivenUp: a command that may still be on its way is not taken once
-// somebody was told that it never comes to anything.
+// Once a command has been reported as not applied, it must be rejected if it arrives late.
 func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {
@@ -277,7 +277,7 @@ func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 		if _, err := lead.ProposeIn(t.Context(), 1, term-1, encode(put("a", "of another term"))); !kind.Is(err, kind.NotLeader) {
 			t.Errorf("a command for another term: %v", err)
 		}
-		u.Request, u.After = []byte("0000000000000000"), 0 // its place may be in what is forgotten
+		u.Request, u.After = []byte("0000000000000000"), 0 // older than the history that the leader retains
 		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || known || res != nil {
 			t.Errorf("one of long ago: %v, %v, %v", res, known, err)
 		}
@@ -285,7 +285,7 @@ func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 	})
 }
 
-// waitHeard waits until a node follows or leads again.
+// waitActive waits until the leader of group 1 reports node i as active.
 func (c *cluster) waitHeard(i int) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -315,7 +315,8 @@ func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 		front.mustPut(1, fmt.Sprint("key", i%50), fmt.Sprint("value", i))
 	}
 	lead := c.nodes[c.leaderOf(1)]
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) { // the log is cut in the background
+	// the log is truncated in the background
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		r := lead.host.Status(t.Context()).Groups[1].Replicas[0]
 		if r.First > 100 {
 			break
@@ -338,7 +339,7 @@ func TestUnknownOutcomesAreSettledByTheNextLeader(t *testing.T) {
 		c := newCluster(t, setup{storage: 3, fronts: 1, factor: 3, groups: 1})
 		front := c.nodes[3]
 		front.mustPut(1, "a", "b")
-		// An index that was never used, of a term that is over.
+		// Look up an unused index, first in the current term and then in an earlier one.
 		lead := c.nodes[c.leaderOf(1)]
 		term := lead.host.Status(t.Context()).Groups[1].Term
 		if _, known, err := front.router.Outcome(t.Context(), &replica.UnknownError{Group: 1, Index: 1 << 40, Term: term}); !kind.Is(err, kind.NotLeader) {
@@ -394,7 +395,7 @@ func TestReplicaMovesBetweenNodes(t *testing.T) {
 	})
 }
 
-// TestANodeThatHungIsAskedAgainWhereNothingElseIs: who reports on all groups is heard of where nobody reads or writes.
+// Status must notice that a hung node has recovered, even if there is no other traffic.
 func TestANodeThatHungIsAskedAgainWhereNothingElseIs(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {

@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// someNodes is a directory that changes once.
+// fakePeers is a Peers that signals a single change.
 type someNodes struct {
 	nopPeers
 	nodes   []Node
@@ -24,7 +24,7 @@ func (s *someNodes) Changed() <-chan struct{} {
 	return s.changed
 }
 
-// quietHost has no replicas.
+// emptyHost is a Host with no replicas.
 type quietHost struct{ Host }
 
 func (quietHost) Groups() uint32                     { return 3 }
@@ -84,25 +84,26 @@ func TestWhatANodeSaysOfItselfCountsMoreThanWhatOthersHeard(t *testing.T) {
 	if at(0) != "c" || at(1) != "a" || at(2) != "a" {
 		t.Errorf("%q %q %q", at(0), at(1), at(2))
 	}
-	r.takeHints("d", []hint{leads('d', 2), leads('d', 4), {}}) // of two that say so, the later leads
+	r.takeHints("d", []hint{leads('d', 2), leads('d', 4), {}}) // of two leaders, the higher term wins
 	if at(0) != "c" || at(1) != "d" || *r.seats[1].committed.Load() != (post{4, 40}) {
 		t.Errorf("%q %q, committed %d", at(0), at(1), r.seats[1].committed.Load())
 	}
-	// A group that lost most of its replicas goes on from an older state. A command is looked for behind what was committed when it was
-	// sent: behind too much it would not be found, and be sent again.
+	// After a forced quorum recovery, the committed index can go down. An outcome lookup searches
+	// after the index that was committed when the command was sent. If that index were too high,
+	// the lookup would miss the command and it would be sent twice.
 	lower := leads('d', 5)
 	lower.led.committed = 7
 	r.takeHints("d", []hint{{}, lower, {}})
 	if _, lost := r.bind(r.caller("d"), request{op: opPropose, group: 1}); lost.Term != 5 || lost.After != 7 {
 		t.Errorf("a command would be looked for behind %d in term %d", lost.After, lost.Term)
 	}
-	r.takeHints("d", []hint{heard('b'), {}, {}}) // it does not lead any more
+	r.takeHints("d", []hint{heard('b'), {}, {}}) // d is no longer the leader
 	if at(0) != "c" || at(1) != "" {
 		t.Errorf("%q %q %q", at(0), at(1), at(2))
 	}
 }
 
-// TestARemovedNodeIsBelievedOnlyAsTheNewestLeader: nodes that an operator gave up may come back together, and elect one of their own.
+// Nodes that an operator marked as lost may come back together and elect their own leader.
 func TestARemovedNodeIsBelievedOnlyAsTheNewestLeader(t *testing.T) {
 	nodes := []Node{{Address: "a", Alive: true}, {Address: "x", Alive: true, Removed: true}, {Address: "y", Alive: true, Removed: true}}
 	r, err := NewRouter(Config{Dialer: nopDialer{}, Peers: drivesAt{nodes: nodes}}, quietHost{})
@@ -127,7 +128,7 @@ func TestARemovedNodeIsBelievedOnlyAsTheNewestLeader(t *testing.T) {
 	}
 }
 
-// drivesAt has each drive at a node whose address is the first byte of its ID.
+// driveAddressPeers maps each drive to a node whose address is the first byte of the drive ID.
 type drivesAt struct {
 	nopPeers
 	nodes []Node

@@ -60,7 +60,7 @@ func TestMessagesComeOutAsTheyWentIn(t *testing.T) {
 	if err != nil || len(out) != len(in) {
 		t.Fatalf("%d messages, %v", len(out), err)
 	}
-	clear(frame) // nothing may refer to it
+	clear(frame) // the messages must not alias the frame
 	for i := range in {
 		if !same(in[i], out[i]) {
 			t.Errorf("message %d: %+v, want %+v", i, out[i], in[i])
@@ -154,7 +154,7 @@ func TestStatusesMeanWhatTheyMeantToTheLeader(t *testing.T) {
 	if err := (&answer{status: statusError, payload: errorPayload(kind.New(kind.Full, "no room"))}).err(); !kind.Is(err, kind.Full) || err.Error() != "no room" {
 		t.Error(err)
 	}
-	// An error that claims that nothing happened is not believed: that has a status of its own.
+	// Only statusNotLeader may claim that a request had no effect. An error payload must not.
 	if err := (&answer{status: statusError, payload: errorPayload(kind.New(kind.NotLeader, "x"))}).err(); kind.Is(err, kind.NotLeader) {
 		t.Error(err)
 	}

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// GoOn has the replica of a group on one drive speak for all that are lost, wherever it is; see replica.Host.
+// ForceQuorum makes the group's replica on drive vote on behalf of the lost replicas. It forwards
+// the request to the node that holds drive. See replica.Host.ForceQuorum.
 func (r *Router) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error {
 	address, elsewhere := r.cfg.Peers.NodeOf(drive)
 	if !elsewhere {

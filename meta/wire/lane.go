@@ -10,8 +10,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// lane is the way of messages to one node: a bounded queue and a goroutine that empties it into
-// frames. Whatever waits when the goroutine wakes goes out together.
+// peerQueue is a size-limited queue of Raft messages for one node. A goroutine drains it, batching
+// all waiting messages into frames.
 type lane struct {
 	address string
 	open    func(ctx context.Context, address string) (frameStream, error)
@@ -21,15 +21,15 @@ type lane struct {
 
 	mu     sync.Mutex
 	queue  []replica.Message
-	sizes  []int // of each in queue
+	sizes  []int // size of each queued message
 	bytes  int
 	spare  []replica.Message
 	spare2 []int
 	closed bool
-	wake   chan struct{} // has room for one
+	wake   chan struct{} // capacity 1
 }
 
-// frameStream is a stream of frames to a node. Send does not keep the slice.
+// frameStream is a stream of frames to a node. Send does not retain the slice.
 type frameStream interface {
 	Send(frame []byte) error
 	Close()
@@ -37,24 +37,24 @@ type frameStream interface {
 
 type laneLimits struct {
 	messages, bytes int
-	// stall is how long one frame may take to be taken by the connection.
+	// stallTimeout is how long writing one frame may block.
 	stall time.Duration
-	// pause between attempts to open a stream: the first, and the longest.
+	// minBackoff and maxBackoff limit the delay between attempts to open a stream.
 	firstPause, lastPause time.Duration
 }
 
-// transportCounts is shared by the lanes of a Transport.
+// transportCounts holds counters shared by all queues of a Transport.
 type transportCounts struct {
 	messages, frames atomic.Uint64 // sent
-	dropped          atomic.Uint64 // messages: no room, or the node was not reached
-	homeless         atomic.Uint64 // messages for drives of no known node
+	dropped          atomic.Uint64 // messages dropped because the queue was full or the node unreachable
+	homeless         atomic.Uint64 // messages for drives whose node is unknown
 }
 
 func newLane(address string, limits laneLimits, counts *transportCounts) *lane {
 	return &lane{address: address, limits: limits, counts: counts, wake: make(chan struct{}, 1)}
 }
 
-// messageOverhead is what a message is counted as besides its entries, in bytes.
+// messageOverhead is the estimated size of a message without its entries, in bytes.
 const messageOverhead = 128
 
 func sizeOf(m *replica.Message) int {
@@ -65,7 +65,8 @@ func sizeOf(m *replica.Message) int {
 	return n
 }
 
-// put queues messages. When there is no room the oldest go: raft would rather have the newest.
+// enqueue adds messages to the queue. If it is full, the oldest are dropped, because newer messages
+// are more useful to Raft.
 func (l *lane) put(msgs []replica.Message) {
 	l.mu.Lock()
 	if l.closed {
@@ -83,8 +84,8 @@ func (l *lane) put(msgs []replica.Message) {
 	beat.Poke(l.wake)
 }
 
-// shed drops the oldest until three quarters of the room are taken, so that a full queue is not
-// moved up for every message.
+// dropOldest shrinks the queue to three quarters of its limits, so that a full queue is not shifted
+// for every new message.
 func (l *lane) shed() {
 	n := 0
 	for n < len(l.queue) && (len(l.queue)-n > l.limits.messages*3/4 || l.bytes > l.limits.bytes/4*3) {
@@ -98,7 +99,7 @@ func (l *lane) shed() {
 	l.counts.dropped.Add(uint64(n))
 }
 
-// take returns what waits. It is valid until the next take.
+// dequeueAll removes and returns all queued messages. The result is valid until the next call.
 func (l *lane) take() []replica.Message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +110,7 @@ func (l *lane) take() []replica.Message {
 	return l.spare
 }
 
-// retire ends the lane if nothing waits, and reports whether it did.
+// closeIfEmpty closes the queue if it is empty, and reports whether it did.
 func (l *lane) retire() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +121,8 @@ func (l *lane) retire() bool {
 	return true
 }
 
-// run sends until ctx ends, or nothing was to be sent for idle.
+// run sends messages until ctx is done, or until it has been idle for idleTimeout and tryClose
+// succeeds.
 func (l *lane) run(ctx context.Context, idle time.Duration, retired func() bool) {
 	s := sender{lane: l, pause: l.limits.firstPause}
 	defer s.drop()
@@ -143,18 +145,18 @@ func (l *lane) run(ctx context.Context, idle time.Duration, retired func() bool)
 	}
 }
 
-// sender is what a lane's goroutine has at hand.
+// sender holds the state of a peerQueue's goroutine.
 type sender struct {
 	lane   *lane
 	stream frameStream
-	cancel context.CancelFunc // of the stream
+	cancel context.CancelFunc // cancels the stream
 	opened time.Time
-	brief  bool // the last one ended soon after it was opened
+	brief  bool // the previous stream failed soon after it was opened
 	enc    messageEncoder
 	pause  time.Duration
 }
 
-// drop gives the stream up.
+// closeStream closes the current stream, and resets the backoff unless the stream was short-lived.
 func (s *sender) drop() {
 	if s.stream != nil {
 		s.stream.Close()
@@ -166,7 +168,7 @@ func (s *sender) drop() {
 	}
 }
 
-// send puts messages into frames, as few as they fit in. What cannot be sent is dropped.
+// send writes messages in as few frames as possible. It drops those that cannot be sent.
 func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 	if s.stream == nil && !s.connect(ctx) {
 		s.lane.counts.dropped.Add(uint64(len(msgs)))
@@ -192,7 +194,7 @@ func (s *sender) send(ctx context.Context, msgs []replica.Message) {
 	}
 }
 
-// flush sends the frame, over a new stream if the one there is broke.
+// flush sends the current frame, reconnecting once if the stream is broken.
 func (s *sender) flush(ctx context.Context) bool {
 	err := s.write()
 	if err != nil && s.connect(ctx) {
@@ -207,8 +209,8 @@ func (s *sender) flush(ctx context.Context) bool {
 	return true
 }
 
-// write is one attempt. A node that takes nothing for too long has its stream cut, so that the lane
-// is not stuck with it.
+// write makes one attempt to send the frame. It cancels the stream if the write blocks for too
+// long, so that an unresponsive node cannot stall the queue.
 func (s *sender) write() error {
 	watch := time.AfterFunc(s.lane.limits.stall, s.cancel)
 	err := s.stream.Send(s.enc.buf)
@@ -219,8 +221,8 @@ func (s *sender) write() error {
 	return err
 }
 
-// connect opens a stream, or waits a moment if that fails or the last one did not last: what is queued meanwhile is
-// worth little.
+// connect opens a stream. It backs off after a failure, or before connecting if the previous stream
+// was short-lived. Messages queued in the meantime are of little value.
 func (s *sender) connect(ctx context.Context) bool {
 	if s.brief {
 		s.brief = false

@@ -11,7 +11,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// fakeStream takes frames, or fails, or hangs.
+// fakeStream records frames, and can be set to fail or block.
 type fakeStream struct {
 	mu     sync.Mutex
 	frames [][]byte
@@ -80,14 +80,14 @@ func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
 		l, counts := testLane(100, 1<<20)
 		s := &fakeStream{}
 		l.open = func(ctx context.Context, _ string) (frameStream, error) {
-			<-ctx.Done() // a node that does not answer
+			<-ctx.Done() // an unresponsive node
 			return nil, ctx.Err()
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); l.run(ctx, time.Hour, l.retire) }()
 		l.put([]replica.Message{heartbeat(0, 1, 2)})
-		synctest.Wait() // the lane's goroutine hangs in open
+		synctest.Wait() // the queue's goroutine is blocked in open
 		for g := range uint32(1000) {
 			l.put([]replica.Message{heartbeat(1+g, 1, 2)})
 		}
@@ -101,7 +101,7 @@ func TestLaneDropsTheOldestAndNeverBlocks(t *testing.T) {
 		l.mu.Lock()
 		l.open = func(context.Context, string) (frameStream, error) { return s, nil }
 		l.mu.Unlock()
-		time.Sleep(3 * time.Second) // open is given up
+		time.Sleep(3 * time.Second) // open times out
 		l.put([]replica.Message{heartbeat(2000, 1, 2)})
 		synctest.Wait()
 		if got := s.messages(t); len(got) < waiting {
@@ -156,7 +156,7 @@ func TestIdleLaneRetires(t *testing.T) {
 		done := make(chan struct{})
 		go func() { defer close(done); l.run(t.Context(), time.Minute, l.retire) }()
 		l.put([]replica.Message{heartbeat(1, 1, 2)})
-		<-done // or the bubble is deadlocked
+		<-done // synctest reports a deadlock if run does not return
 		l.put([]replica.Message{heartbeat(1, 1, 2)})
 		if len(l.queue) != 0 {
 			t.Error("a lane that has ended takes messages")

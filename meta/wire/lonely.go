@@ -8,20 +8,21 @@ import (
 	"holdfast/meta/replica"
 )
 
-// dismissLonely has it looked up, until the Router closes, whether replicas here that hear nothing have left their groups.
+// checkIsolatedReplicas periodically checks whether local replicas that receive no messages have
+// been removed from their groups. It runs until the Router is closed.
 func (r *Router) dismissLonely() {
 	for every := r.cfg.LonelyEvery; pause(r.life, nil, beat.In(every)) == nil; {
 		ctx, cancel := context.WithTimeout(r.life, every)
 		for _, who := range r.host.Lonely(ctx) {
-			if !r.host.Leads(who.Group) { // else they find each other
-				_ = r.dismiss(ctx, who) // without a leader there is nothing to find out yet
+			if !r.host.Leads(who.Group) { // a local leader notifies the replica directly
+				_ = r.dismiss(ctx, who) // fails if there is no leader; retried on the next tick
 			}
 		}
 		cancel()
 	}
 }
 
-// dismiss asks the leader of a group, which writes to the replica.
+// requestRemovalCheck asks the group's leader to notify the replica if it has been removed.
 func (r *Router) dismiss(ctx context.Context, who replica.Lonely) error {
 	payload := binary.LittleEndian.AppendUint64(nil, who.RaftID)
 	_, err := r.remote(ctx, request{op: opDismiss, group: who.Group, payload: append(payload, who.Drive[:]...)})

@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// TestANodeWhoseGroupMovedAwayHearsOfIt: all members that it knows of have left since.
+// The replica must learn that it was removed, even though all the members it knows have left the
+// group.
 func TestANodeWhoseGroupMovedAwayHearsOfIt(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {
@@ -35,7 +36,7 @@ func TestANodeWhoseGroupMovedAwayHearsOfIt(t *testing.T) {
 			free = free[1:]
 			within(t, "a move", func() error { return front.router.MoveReplica(t.Context(), 1, from, to) })
 		}
-		lead := c.nodes[c.leaderOf(1)] // it has a message for the old one, and would deliver it
+		lead := c.nodes[c.leaderOf(1)] // restart it to discard its queued message for the old replica
 		lead.stop()
 		lead.start()
 		c.isolate(away.i, true, true, false)

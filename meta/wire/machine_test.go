@@ -12,8 +12,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The tests' state machine is a set of registers. PutVersion sets the register named by the key to the
-// manifest's ETag. Every request ID is remembered, and one that takes effect twice is counted.
+// testApply implements a state machine of registers. PutVersion sets the register named by the key
+// to the manifest's ETag. It records request IDs and counts those that are applied twice.
 
 func testApply(s fsm.Store, _ uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 	if err := add(s, "count"); err != nil {
@@ -53,8 +53,8 @@ func add(s fsm.Store, key string) error {
 	return s.Set([]byte(key), binary.BigEndian.AppendUint64(nil, n+1))
 }
 
-// testAnswer answers with a register; "#name" reads a counter, "*n" answers with n bytes, "~d" takes
-// the time d.
+// testAnswer returns the value of a register. The key "#name" reads a counter, "*n" returns n
+// bytes, and "~d" sleeps for the duration d.
 func testAnswer(r fsm.Reader, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
 	if n, ok := strings.CutPrefix(q.GetKey(), "*"); ok {
 		var size int

@@ -13,21 +13,23 @@ import (
 	"holdfast/meta/replica"
 )
 
-// errFrame is returned for bytes that are not a frame of this version.
+// errMalformedFrame is returned for data that is not a valid frame of this version.
 var errFrame = errors.New("wire: malformed frame")
 
 const (
-	// version is the first byte of every frame.
+	// frameVersion is the first byte of every frame.
 	version = 1
-	// frameTarget is where a frame is closed, in bytes: what is behind it waits for the next.
+	// frameTarget is the size in bytes at which a frame is sent. Further items go into the next
+	// frame.
 	frameTarget = 1 << 20
-	// maxFrame bounds a frame in bytes: the target, and one item that holds the largest command.
+	// maxFrame is the maximum frame size in bytes: the target plus one item with the largest
+	// command.
 	maxFrame = frameTarget + replica.MaxCommand + 1<<20
-	// maxRun is how many messages of one drive for another stand behind one head.
+	// maxRun is the maximum number of messages that share one run header.
 	maxRun = math.MaxUint16
 )
 
-// Flags of a message.
+// Message flags.
 const (
 	flagLearner = 1 << iota
 	flagGone
@@ -39,7 +41,7 @@ const (
 type messageEncoder struct {
 	buf      []byte
 	from, to id.Drive
-	countAt  int // where the count of the open run stands; 0 = no run is open
+	countAt  int // offset of the current run's count; 0 if there is no run
 	count    int
 }
 
@@ -49,7 +51,7 @@ func (e *messageEncoder) reset(buf []byte) {
 
 func (e *messageEncoder) empty() bool { return len(e.buf) <= 1 }
 
-// add appends m, or nothing if raft's part cannot be encoded.
+// add appends m to the frame. On error the frame is unchanged.
 func (e *messageEncoder) add(m *replica.Message) error {
 	mark := *e
 	if e.countAt == 0 || e.count == maxRun || m.From != e.from || m.To != e.to {
@@ -95,7 +97,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 	return nil
 }
 
-// decodeMessages appends the messages of a frame to out. Nothing in them refers to the frame.
+// decodeMessages appends the messages in frame to out. They do not alias the frame.
 func decodeMessages(out []replica.Message, frame []byte) ([]replica.Message, error) {
 	d, err := openFrame(frame)
 	if err != nil {
@@ -150,8 +152,9 @@ func (d *decoder) message(m *replica.Message) error {
 	return nil
 }
 
-// travels lists Raft's messages to other replicas. Everything else is local to a replica, or has a stream of its own
-// (snapshots), and would harm one that takes it from here.
+// isPeerMessage reports whether Raft messages of type t may be received from other replicas. Other
+// types are local to a replica or, like snapshots, use a separate stream, and accepting them could
+// harm the replica.
 func travels(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp,

@@ -9,13 +9,14 @@ import (
 	"holdfast/meta/replica"
 )
 
-// WaitReady returns when every group has a leader that answers, wherever it is.
+// WaitReady blocks until every group has a responsive leader on some node.
 func (r *Router) WaitReady(ctx context.Context) error {
 	_, err := r.Leaderless(ctx)
 	return err
 }
 
-// Leaderless is how many groups have no leader that answers before ctx ends, and why one of them has not.
+// CountLeaderless returns the number of groups that have no responsive leader by the time ctx is
+// done, and the error for one of them.
 func (r *Router) Leaderless(ctx context.Context) (n int, err error) {
 	var wg sync.WaitGroup
 	errs := make(chan error, len(r.seats))
@@ -31,7 +32,8 @@ func (r *Router) Leaderless(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// beyond is an index that no log reaches: to ask what became of it, a leader must be confirmed.
+// unreachableIndex is an index that no log reaches. Looking up its outcome forces the leader to
+// confirm its leadership.
 const beyond = 1 << 62
 
 func (r *Router) waitLeader(ctx context.Context, group uint32) error {
@@ -47,7 +49,8 @@ func (r *Router) waitLeader(ctx context.Context, group uint32) error {
 	}
 }
 
-// Status is a picture of all groups and drives of the cluster: each node's own, as far as they answer.
+// Status returns the status of all groups and drives in the cluster, merged from the nodes that
+// respond.
 func (r *Router) Status(ctx context.Context) replica.Status {
 	out := r.host.Status(ctx)
 	var mu sync.Mutex
@@ -66,7 +69,8 @@ func (r *Router) Status(ctx context.Context) replica.Status {
 	return out
 }
 
-// joinStatus joins what two nodes say of a group. Of two that think they lead, the newer does.
+// mergeGroupStatus merges the views of two nodes on a group. If both report a leader, the higher
+// term wins.
 func joinStatus(a, b replica.GroupStatus) replica.GroupStatus {
 	replicas := append(a.Replicas, b.Replicas...)
 	if a.Leader.IsZero() || !b.Leader.IsZero() && b.Term > a.Term {
@@ -76,8 +80,9 @@ func joinStatus(a, b replica.GroupStatus) replica.GroupStatus {
 	return a
 }
 
-// eachNode asks all nodes that do not hang. Those that did are asked how they are: where nobody else does, they would be
-// taken for hung for ever.
+// callAllNodes sends a request to every node that is not hung and calls visit for each successful
+// response. It probes hung nodes with a hint request, because without other traffic they would be
+// considered hung forever.
 func (r *Router) eachNode(ctx context.Context, o op, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {

@@ -4,23 +4,24 @@ import (
 	"holdfast/internal/id"
 )
 
-// Node is a process of the cluster, as far as this package cares.
+// Node describes another node in the cluster.
 type Node struct {
 	ID      id.Node
-	Address string // host:port of its gRPC
-	// Alive is a hint: of two nodes that may lead a group, the one that is alive is asked first.
+	Address string // host:port of its gRPC server
+	// Alive is a hint. Among the nodes that might lead a group, live ones are tried first.
 	Alive bool
-	// Removed is true of a node that was taken out, and whose replicas may be needed until they are rebuilt.
+	// Removed is set for a node that an operator removed, but whose replicas may be needed until
+	// they are rebuilt.
 	Removed bool
 }
 
-// Peers says where drives are. The directory of the cluster implements it. Its methods are called
-// for every batch of messages and must be cheap.
+// Peers maps drives to nodes. The cluster directory implements it. Its methods are called for every
+// batch of messages and must be cheap.
 type Peers interface {
-	// NodeOf is the address of the node that has a drive.
+	// NodeOf returns the address of the node that holds a drive.
 	NodeOf(drive id.Drive) (address string, ok bool)
-	// Nodes are the other nodes that have drives, in no order. The slice is not changed.
+	// Nodes returns the other storage nodes in no particular order. The slice must not be modified.
 	Nodes() []Node
-	// Changed is closed when what the others return changes.
+	// Changed returns a channel that is closed when the results of the other methods change.
 	Changed() <-chan struct{}
 }

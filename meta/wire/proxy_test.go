@@ -9,13 +9,12 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// proxy is a link between two nodes of which either direction can be made to lose everything, without
-// anybody being told.
+// proxy is a link between two nodes that can silently drop all traffic in either direction.
 type proxy struct {
 	address  string
 	listener net.Listener
 	target   atomic.Pointer[string]
-	mute     [2]atomic.Bool // towards the target, and back
+	mute     [2]atomic.Bool // to the target, and from it
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool
@@ -79,7 +78,7 @@ func (p *proxy) copy(to, from net.Conn, direction int) {
 	}
 }
 
-// reset breaks all connections: what was lost of one cannot be made up for.
+// reset closes all connections, because a stream cannot recover from dropped bytes.
 func (p *proxy) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

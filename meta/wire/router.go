@@ -17,11 +17,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Router reaches the groups wherever they are led. Safe for concurrent use.
+// Router sends requests to the leader of each group, on whichever node it runs. It is safe for
+// concurrent use.
 type Router struct {
 	cfg    Config
 	host   Host
-	life   context.Context // ends with Close
+	life   context.Context // canceled by Close
 	cancel context.CancelFunc
 	seats  []seat // by group
 	search search
@@ -29,34 +30,35 @@ type Router struct {
 
 	mu      sync.Mutex
 	callers map[string]*caller // by address
-	changed chan struct{}      // closed and made anew when a leader, or where drives are, changed
+	changed chan struct{}      // closed and replaced when a leader or a drive location changes
 
 	background sync.WaitGroup
 }
 
-// seat is what is remembered of a group that is led elsewhere.
+// groupRoute caches the state of a group whose leader is on another node.
 type seat struct {
 	leader atomic.Pointer[leader]
-	// committed is the highest index that was heard of in the newest term. After most replicas were lost, a later term may begin lower.
+	// committed is the highest committed index seen in the latest term. After a forced quorum
+	// recovery, a later term may start at a lower index.
 	committed atomic.Pointer[post]
-	// fullUntil is how long the group is taken for full; nil: it is not.
+	// fullUntil is the time until which the group is considered full, or nil.
 	fullUntil atomic.Pointer[time.Time]
 }
 
 type leader struct {
 	address string
-	sure    bool   // it said so itself
-	term    uint64 // in which it leads; 0: not known
+	sure    bool   // reported by the leader itself
+	term    uint64 // 0 if unknown
 }
 
 const (
-	// maxHops bounds the nodes that one attempt asks; client.Client makes another soon.
+	// maxHops is the maximum number of nodes tried per attempt. client.Client retries after that.
 	maxHops = 4
-	// fullFor is how long it is believed that a group's drives are full: after it a command may try.
+	// fullStatusTTL is how long a group is considered full before commands are tried again.
 	fullFor = 2 * time.Second
 )
 
-// NewRouter makes a Router. host is this process's, also if it has no replicas.
+// NewRouter returns a Router. host is the local Host, and is required even if it has no replicas.
 func NewRouter(cfg Config, host Host) (*Router, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -74,7 +76,7 @@ func NewRouter(cfg Config, host Host) (*Router, error) {
 	return r, nil
 }
 
-// Close ends all streams. Whoever still waits gets an error.
+// Close closes all streams and fails pending requests.
 func (r *Router) Close() {
 	r.cancel()
 	r.background.Wait()
@@ -86,7 +88,8 @@ func (r *Router) Close() {
 	}
 }
 
-// watch passes changes on, and forgets leaders on nodes that have gone.
+// watchChanges forwards change notifications from the host and the peers, and prunes nodes that
+// have left.
 func (r *Router) watch() {
 	for {
 		host, peers := r.host.Changed(), r.cfg.Peers.Changed()
@@ -108,14 +111,15 @@ func (r *Router) broadcast() {
 	r.changed = make(chan struct{})
 }
 
-// Changed returns a channel that is closed when a leader, or where drives are, changes next.
+// Changed returns a channel that is closed at the next change of a leader or a drive location.
 func (r *Router) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.changed
 }
 
-// forgetGone drops leaders and callers of nodes that are gone, and leaders on those that are not alive.
+// pruneRemovedNodes invalidates cached leaders on dead or unknown nodes, and closes the idle
+// clients of unknown nodes.
 func (r *Router) forgetGone() {
 	known, alive := map[string]bool{}, map[string]bool{}
 	for _, n := range r.cfg.Peers.Nodes() {
@@ -150,10 +154,11 @@ func (r *Router) caller(address string) *caller {
 	return c
 }
 
-// Groups is the number of object groups.
+// Groups returns the number of object groups.
 func (r *Router) Groups() uint32 { return r.host.Groups() }
 
-// Full reports whether the group's drives have reached their reserve, as its leader said lately.
+// IsFull reports whether the group's leader recently reported that its drives have reached their
+// reserve.
 func (r *Router) Full(group uint32) bool {
 	if r.host.Full(group) {
 		return true
@@ -165,8 +170,9 @@ func (r *Router) Full(group uint32) bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// Propose makes one attempt at the leader. Errors of kind NotLeader and replica.ErrOverloaded mean that
-// nothing happened. *replica.UnknownError, and ctx's, mean that it may have.
+// Propose makes one attempt to propose a command at the group's leader. After replica.ErrOverloaded
+// or an error of kind NotLeader, the command had no effect. After a *replica.UnknownError or a
+// context error, it may have been applied.
 func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error) {
 	res, err := r.host.Propose(ctx, group, command)
 	if !kind.Is(err, kind.NotLeader) {
@@ -180,13 +186,13 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 		return nil, err
 	}
 	res = &metapb.Result{}
-	if err := proto.Unmarshal(a.payload, res); err != nil { // it did happen; what came of it is lost
+	if err := proto.Unmarshal(a.payload, res); err != nil { // the command was applied, but its result is lost
 		return nil, &replica.UnknownError{Group: group}
 	}
 	return res, nil
 }
 
-// Ask answers a query, linearizably, at the leader.
+// Query runs a linearizable query at the group's leader.
 func (r *Router) Ask(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	a, err := r.host.Ask(ctx, group, q)
 	if !kind.Is(err, kind.NotLeader) {
@@ -211,7 +217,7 @@ func decodeAnswer(payload []byte) (*metapb.Answer, error) {
 	return a, nil
 }
 
-// Outcome asks the leader of now what became of a proposal.
+// ResolveOutcome asks the current leader for the outcome of a proposal.
 func (r *Router) Outcome(ctx context.Context, u *replica.UnknownError) (result *metapb.Result, known bool, err error) {
 	result, known, err = r.host.Outcome(ctx, u)
 	if !kind.Is(err, kind.NotLeader) {
@@ -224,7 +230,8 @@ func (r *Router) Outcome(ctx context.Context, u *replica.UnknownError) (result *
 	return decodeOutcome(a.payload)
 }
 
-// MoveReplica has a group's leader put a replica on another drive in place of one; see replica.Host.
+// MoveReplica asks the group's leader to move a replica to another drive. See
+// replica.Host.MoveReplica.
 func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	if int(group) >= len(r.seats) {
 		return fmt.Errorf("wire: no group %d", group)
@@ -237,8 +244,8 @@ func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Driv
 	return err
 }
 
-// remote sends a request to the node that leads the group: the remembered one, or whoever others
-// name, or one found by asking around.
+// callLeader sends a request to the group's leader. It tries the cached leader, follows redirects,
+// and falls back to a leader search.
 func (r *Router) remote(ctx context.Context, q request) (answer, error) {
 	if int(q.group) >= len(r.seats) {
 		return answer{}, fmt.Errorf("wire: no group %d", q.group)
@@ -267,8 +274,8 @@ func (r *Router) remote(ctx context.Context, q request) (answer, error) {
 	return answer{}, replica.ErrNotLeader
 }
 
-// bind makes a command one for the term in which the node leads, if that is known: then another node can
-// tell what became of it, if it is lost. The error is for that case.
+// bindToTerm restricts a command to the leader's current term, if known, so that another node can
+// determine its outcome if the response is lost. It also returns the error to report in that case.
 func (r *Router) bind(c *caller, q request) (request, *replica.UnknownError) {
 	s := &r.seats[q.group]
 	lost := &replica.UnknownError{Group: q.group}
@@ -283,7 +290,8 @@ func (r *Router) bind(c *caller, q request) (request, *replica.UnknownError) {
 	return q, lost
 }
 
-// missed decides what it means that a node gave no answer: nil if the request may be sent to another.
+// handleNoResponse returns the error for a request that got no response, or nil if it can be
+// retried on another node.
 func (r *Router) missed(ctx context.Context, c *caller, q *request, lost *replica.UnknownError, err error) error {
 	switch {
 	case errors.Is(err, replica.ErrOverloaded):
@@ -303,7 +311,7 @@ func (r *Router) missed(ctx context.Context, c *caller, q *request, lost *replic
 	return nil
 }
 
-// learn remembers what an answer says about the group.
+// updateRoute updates the group's cached leader and full status from a response.
 func (r *Router) learn(group uint32, address string, a *answer) {
 	s := &r.seats[group]
 	if a.led.term != 0 {
@@ -330,11 +338,11 @@ func (r *Router) learn(group uint32, address string, a *answer) {
 	}
 }
 
-// heard remembers what a node says of its own leadership, unless somebody is known to lead in a later
-// term. It reports whether that was news.
+// recordLeader caches a node's claim to be the leader, unless a leader with a higher term is known.
+// It reports whether the leader's address changed.
 func (s *seat) heard(address string, p post) (news bool) {
 	for old := s.committed.Load(); old == nil || old.term < p.term || old.term == p.term && old.committed < p.committed; old = s.committed.Load() {
-		now := p // p itself would be allocated for each answer
+		now := p // copy, so that p does not escape to the heap on every call
 		if s.committed.CompareAndSwap(old, &now) {
 			break
 		}
@@ -346,7 +354,7 @@ func (s *seat) heard(address string, p post) (news bool) {
 	return s.leader.CompareAndSwap(l, &leader{address, true, p.term}) && (l == nil || l.address != address)
 }
 
-// hinted is where the leader is that an answer names.
+// hintedAddress returns the address of the leader named in a not-leader response.
 func (r *Router) hinted(a *answer) (address string, ok bool) {
 	drive, err := id.FromBytes[id.Drive](a.payload)
 	if err != nil {
@@ -355,14 +363,14 @@ func (r *Router) hinted(a *answer) (address string, ok bool) {
 	return r.cfg.Peers.NodeOf(drive)
 }
 
-// claims reports whether a node that could not serve a request says that it leads all the same: it
-// has just begun, or is not sure any more. Nobody else knows better.
+// claimsLeadership reports whether a node that rejected a request still claims to be the leader. It
+// was either just elected or cannot confirm its leadership, so no other node is a better choice.
 func (r *Router) claims(address string, a *answer) bool {
 	hinted, ok := r.hinted(a)
 	return a.led.term != 0 || ok && hinted == address
 }
 
-// forget drops a remembered leader.
+// invalidateLeader clears the group's cached leader if it is at address.
 func (r *Router) forget(group uint32, address string) {
 	s := &r.seats[group]
 	if l := s.leader.Load(); l != nil && l.address == address {

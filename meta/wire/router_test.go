@@ -34,7 +34,8 @@ func TestThousandQueriesShareFramesAndOneSearch(t *testing.T) {
 		if n := after.Frames - before.Frames; n > 500 {
 			t.Errorf("%d frames for 1000 queries", n)
 		}
-		if n := after.Searches - before.Searches; n > 9 { // on a slow machine a group may have another leader meanwhile: then all of its queries share one
+		// allow one shared search per group, in case its leader changes
+		if n := after.Searches - before.Searches; n > 9 {
 			t.Errorf("%d searches for 9 groups", n)
 		}
 		t.Logf("%d frames, %d searches", after.Frames-before.Frames, after.Searches)
@@ -50,7 +51,7 @@ func TestFullGroupsAreKnownAtFronts(t *testing.T) {
 		for _, n := range c.nodes[:3] {
 			n.full.Store(true)
 		}
-		front.wants(1, "a", "value") // whatever is asked tells it
+		front.wants(1, "a", "value") // every response carries the full flag
 		if err := front.put(1, "a", "more"); !kind.Is(err, kind.Full) {
 			t.Errorf("a command that makes a full group grow: %v", err)
 		}
@@ -73,7 +74,7 @@ func TestSlowAnswersAreWaitedForAndAskedOnce(t *testing.T) {
 			t.Errorf("%q, %v", got, err)
 		}
 		after := front.router.Stats()
-		searches := after.Searches - before.Searches // for another who leads: each asks three nodes
+		searches := after.Searches - before.Searches // each search sends three requests
 		if n := after.Requests - before.Requests - 3*searches; n != 1 || searches > 3 {
 			t.Errorf("asked %d times, and %d searches", n, searches)
 		}
@@ -87,7 +88,7 @@ func TestCallersWhoseTimeIsUpAreAnswered(t *testing.T) {
 		front := c.nodes[3]
 		front.mustPut(1, "a", "b")
 		old := c.leaderOf(1)
-		for i := range 3 { // nobody can lead
+		for i := range 3 { // destroy the quorum
 			if i != old {
 				c.nodes[i].stop()
 			}
@@ -107,7 +108,7 @@ func TestCallersWhoseTimeIsUpAreAnswered(t *testing.T) {
 	})
 }
 
-// TestAQueryDoesNotWaitForWhoeverLedTheGroup: it does not answer, and is not known to hang yet, when another is found to lead.
+// A query must switch to the new leader before the unresponsive old one is considered hung.
 func TestAQueryDoesNotWaitForWhoeverLedTheGroup(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {

@@ -9,29 +9,31 @@ import (
 	"holdfast/internal/id"
 )
 
-// search is asking around who leads what. One answer of a node tells of all groups, and one search
-// serves all who wait.
+// leaderSearch holds the state of leader searches. A search requests hints for all groups from
+// every node, and is shared by all waiting requests.
 type search struct {
 	mu      sync.Mutex
-	running chan struct{} // closed when the search under way is over; nil: none is
-	last    time.Time     // when the last one ended
+	running chan struct{} // closed when the current search finishes; nil if none is running
+	last    time.Time     // when the last search finished
 }
 
 const (
-	// searchPatience is how long a search waits for a node; what comes later is still taken.
+	// searchTimeout is how long a search waits for responses. Later ones still update the cache.
 	searchPatience = 300 * time.Millisecond
-	// searchEvery is the least distance between two searches: a group without a leader has everyone
-	// search again and again.
+	// minSearchInterval is the minimum time between searches. Without it, requests for a leaderless
+	// group would search continuously.
 	searchEvery = 25 * time.Millisecond
-	// doubtAfter is how long a query is waited for before others are asked who leads, and doubtEvery the least distance between
-	// searches that only doubts bring about: on a busy machine all answers take that long.
+	// slowQueryThreshold is how long a query may take before it triggers a leader search.
+	// slowQuerySearchInterval limits the rate of those searches, because on a busy machine all
+	// queries are that slow.
 	doubtAfter = 50 * time.Millisecond
 	doubtEvery = time.Second
-	// hintTimeout is how long a node has for the answer.
+	// hintTimeout is the timeout of a hint request.
 	hintTimeout = 2 * time.Second
 )
 
-// find is the node to be asked for a group, not one of those tried; nil if none is known.
+// findLeader returns a client for the group's likely leader, excluding the addresses in tried. It
+// returns nil if none is known.
 func (r *Router) find(ctx context.Context, group uint32, o op, tried []string) *caller {
 	if c := r.seated(group, o, tried); c != nil {
 		return c
@@ -48,7 +50,8 @@ func (r *Router) find(ctx context.Context, group uint32, o op, tried []string) *
 	return r.seated(group, o, tried)
 }
 
-// seated is the remembered leader, unless it was tried, or hangs.
+// cachedLeader returns a client for the cached leader, or nil if there is none, it was already
+// tried, or it is hung.
 func (r *Router) seated(group uint32, o op, tried []string) *caller {
 	l := r.seats[group].leader.Load()
 	if l == nil || slices.Contains(tried, l.address) {
@@ -61,7 +64,8 @@ func (r *Router) seated(group uint32, o op, tried []string) *caller {
 	return c
 }
 
-// suggest remembers a leader that somebody heard of, if none that is well is known.
+// suggestLeader caches a leader reported by a follower, unless a responsive leader is already
+// cached.
 func (r *Router) suggest(group uint32, drive id.Drive) {
 	address, ok := r.cfg.Peers.NodeOf(drive)
 	if !ok || r.caller(address).hung(opPropose) {
@@ -74,8 +78,8 @@ func (r *Router) suggest(group uint32, drive id.Drive) {
 	}
 }
 
-// do sends a request and waits for its answer. A node that led a group and is slow takes long to say that it does no
-// more: so the answer to a query is not waited for once somebody else is known to lead.
+// do sends a request and waits for the response. A slow former leader can take a long time to
+// reject a query, so a query is canceled as soon as a different leader is known.
 func (r *Router) do(ctx context.Context, c *caller, q request) (answer, error) {
 	if q.op != opAsk {
 		return c.do(ctx, q)
@@ -97,8 +101,8 @@ func (r *Router) do(ctx context.Context, c *caller, q request) (answer, error) {
 	return c.do(ctx, q)
 }
 
-// searchNow runs a search, unless the last one ended less than every ago, or joins the one under way. It reports whether there
-// was one.
+// searchLeaders joins the running search or starts a new one, and reports whether it completed. It
+// returns false immediately if the last search finished less than minInterval ago.
 func (r *Router) searchNow(ctx context.Context, every time.Duration) bool {
 	s := &r.search
 	s.mu.Lock()
@@ -127,7 +131,7 @@ func (r *Router) searchNow(ctx context.Context, every time.Duration) bool {
 	}
 }
 
-// askAround asks all nodes, and returns when those that are well have answered or had time to.
+// fetchAllHints requests hints from all nodes, and waits up to searchTimeout for the healthy ones.
 func (r *Router) askAround() {
 	r.counts.searches.Add(1)
 	nodes := r.cfg.Peers.Nodes()
@@ -165,8 +169,10 @@ func (r *Router) askHints(c *caller) {
 	}
 }
 
-// takeHints remembers what a node says: that it leads a group, against everything; that another
-// does, if nobody is known to. Removed nodes may be a majority that an operator gave up, with a leader of their own in an earlier term.
+// applyHints updates the cached leaders from one node's hints. A node's claim about itself takes
+// precedence over a follower's report. A removed node is trusted only about itself and only in the
+// latest term, because nodes that an operator marked as lost may have formed their own quorum in an
+// earlier term.
 func (r *Router) takeHints(address string, hints []hint) {
 	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
 	news := false
@@ -194,7 +200,7 @@ func (r *Router) takeHints(address string, hints []hint) {
 	}
 }
 
-// pause waits for a change, but no longer than d.
+// waitForChange blocks until changed is closed, d has elapsed, or ctx is done.
 func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -207,5 +213,5 @@ func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) error 
 	return nil
 }
 
-// readyPause is the longest wait between two looks for a leader.
+// leaderPollInterval is the maximum time between checks while waiting for a leader.
 const readyPause = 100 * time.Millisecond

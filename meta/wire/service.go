@@ -18,7 +18,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Host is the replicas of this process; *replica.Host is one.
+// Host provides access to this node's replicas. It is implemented by *replica.Host.
 type Host interface {
 	Groups() uint32
 	Propose(ctx context.Context, group uint32, command []byte) (*metapb.Result, error)
@@ -39,17 +39,17 @@ type Host interface {
 	Dismiss(ctx context.Context, who replica.Lonely) error
 }
 
-// maxSnapshots bounds the snapshots that come in at once.
+// maxSnapshots is the maximum number of snapshots received concurrently.
 const maxSnapshots = 4
 
-// ServiceConfig says what a Service does.
+// ServiceConfig configures a Service.
 type ServiceConfig struct {
-	// Host has the replicas.
+	// Host holds the local replicas.
 	Host Host
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default they are discarded.
 	Logger *slog.Logger
-	// maxCalls bounds the requests of one peer under way here; more are refused as an overload.
-	// Default 4096.
+	// maxCalls is the maximum number of requests in flight from one peer. Further requests are
+	// rejected as overloaded. The default is 4096.
 	maxCalls int
 }
 
@@ -64,13 +64,13 @@ func (c *ServiceConfig) validate() error {
 	return nil
 }
 
-// Service answers what other nodes' Transports and Routers ask.
+// Service handles messages, snapshots and requests from the Transports and Routers of other nodes.
 type Service struct {
 	cfg       ServiceConfig
-	snapshots chan struct{} // holds one for each that comes in
+	snapshots chan struct{} // semaphore for incoming snapshots
 }
 
-// NewService makes a Service.
+// NewService returns a Service for cfg.
 func NewService(cfg ServiceConfig) (*Service, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -78,7 +78,8 @@ func NewService(cfg ServiceConfig) (*Service, error) {
 	return &Service{cfg: cfg, snapshots: make(chan struct{}, maxSnapshots)}, nil
 }
 
-// Register adds the service to a server. Replicas are on storage nodes; fronts only ask.
+// Register adds the service to a server. Only storage nodes may send messages and snapshots. Front
+// nodes may send requests.
 func (s *Service) Register(server *rpc.Server) error {
 	snapshots := &grpc.ServiceDesc{
 		ServiceName: snapshotService, HandlerType: (*any)(nil), Streams: []grpc.StreamDesc{rpc.Streaming(methodSnapshot, (*Service).snapshot)},
@@ -90,7 +91,7 @@ func (s *Service) Register(server *rpc.Server) error {
 	)
 }
 
-// messages takes replicas' messages until the peer ends the stream.
+// handleMessages delivers Raft messages to the host until the peer closes the stream.
 func (s *Service) messages(_ context.Context, c *rpc.Channel) error {
 	in := frames{c}
 	var msgs []replica.Message
@@ -110,7 +111,7 @@ func (s *Service) messages(_ context.Context, c *rpc.Channel) error {
 	}
 }
 
-// ended makes the usual end of a stream no error.
+// ignoreEOF returns nil for io.EOF, and err otherwise.
 func ended(err error) error {
 	if err == io.EOF {
 		return nil
@@ -118,12 +119,12 @@ func ended(err error) error {
 	return err
 }
 
-// serve carries out one request. Everything it needs of the frame has been copied.
+// serve executes one request. Its payload must already have been copied out of the frame.
 func (s *Service) serve(ctx context.Context, r *request) answer {
 	return s.answer(ctx, r, func(ctx context.Context) ([]byte, error) { return s.perform(ctx, r) })
 }
 
-// answer makes of what perform returns an answer to r.
+// buildResponse calls perform with the request's timeout and converts its result to a response.
 func (s *Service) answer(ctx context.Context, r *request, perform func(context.Context) ([]byte, error)) answer {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
@@ -142,7 +143,7 @@ func (s *Service) answer(ctx context.Context, r *request, perform func(context.C
 	return a
 }
 
-// perform does what is asked, at the replica of this process that leads the group.
+// dispatch executes a request on the local host and returns the response payload.
 func (s *Service) perform(ctx context.Context, r *request) ([]byte, error) {
 	h := s.cfg.Host
 	switch r.op {
@@ -212,7 +213,7 @@ func (s *Service) ask(ctx context.Context, group uint32, q *metapb.Query) ([]byt
 	return proto.Marshal(a)
 }
 
-// failed puts an error into an answer.
+// setError sets the status and payload of a response from err.
 func (s *Service) failed(a *answer, err error) {
 	var u *replica.UnknownError
 	switch {
@@ -232,7 +233,7 @@ func (s *Service) failed(a *answer, err error) {
 	}
 }
 
-// outcomePayload: known u8, then the result if there is one.
+// encodeOutcome encodes an outcome byte, followed by the result if there is one.
 func outcomePayload(res *metapb.Result, known bool) ([]byte, error) {
 	switch {
 	case !known:
@@ -260,7 +261,7 @@ func decodeOutcome(payload []byte) (res *metapb.Result, known bool, err error) {
 	return res, true, proto.Unmarshal(payload[1:], res)
 }
 
-// hintsOf is what a host knows about who leads each group.
+// localHints returns the host's view of the leader of each group.
 func hintsOf(h Host) []hint {
 	out := make([]hint, h.Groups()+1)
 	for g := range out {

@@ -10,7 +10,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// gatedHost keeps what it is given until the gate opens.
+// gatedHost blocks proposals until gate is closed, then records them.
 type gatedHost struct {
 	quietHost
 	gate chan struct{}
@@ -32,7 +32,7 @@ func (h *gatedHost) Propose(ctx context.Context, _ uint32, command []byte) (*met
 	return &metapb.Result{}, nil
 }
 
-// sink is a stream that keeps answers.
+// responseRecorder is a stream that records responses.
 type sink struct {
 	mu      sync.Mutex
 	answers []answer

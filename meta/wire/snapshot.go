@@ -17,8 +17,8 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// Stream implements replica.Transport: it carries a snapshot on a stream of its own, and returns
-// when the receiver has it. It gives up when nothing moves for a while, however long all of it takes.
+// Stream implements replica.Transport. It sends a snapshot on a dedicated stream and returns once
+// the receiver has all of it. There is no overall timeout, but it fails if the transfer stalls.
 func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHead, next func() ([]byte, error)) error {
 	address, err := t.addressOf(head.To)
 	if err != nil {
@@ -50,7 +50,7 @@ var errStalled = kind.New(kind.Timeout, "the snapshot made no progress")
 func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), progress func()) (err error) {
 	for chunk := head; err == nil; chunk, err = next() {
 		if err := out.Send(&rpc.Bulk{Data: chunk}); err == io.EOF {
-			return ended(out.Recv(&nodepb.Empty{})) // why the receiver does not want it
+			return ended(out.Recv(&nodepb.Empty{})) // read the receiver's error
 		} else if err != nil {
 			return err
 		}
@@ -62,10 +62,10 @@ func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), pro
 	if err := out.CloseSend(); err != nil {
 		return err
 	}
-	return ended(out.Recv(&nodepb.Empty{})) // an end that it means says that it has all
+	return ended(out.Recv(&nodepb.Empty{})) // a clean close confirms that the whole snapshot was received
 }
 
-// snapshot takes one from a peer.
+// receiveSnapshot receives a snapshot from a peer.
 func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 	select {
 	case s.snapshots <- struct{}{}:
@@ -76,7 +76,7 @@ func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 	next := func() ([]byte, error) {
 		chunk := rpc.Bulk{Room: room}
 		got := make(chan error, 1)
-		go func() { got <- in.Recv(&chunk) }() // ends with the stream, if that stalls
+		go func() { got <- in.Recv(&chunk) }() // after a stall, this exits when the stream is closed
 		stall := time.NewTimer(snapshotStall)
 		defer stall.Stop()
 		select {
@@ -97,7 +97,7 @@ func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 	return s.cfg.Host.Receive(ctx, head, next)
 }
 
-// room is memory for a chunk.
+// allocChunk allocates a buffer for an n-byte chunk, up to maxFrame.
 func room(n int) ([]byte, error) {
 	if n > maxFrame {
 		return nil, errFrame
@@ -105,7 +105,8 @@ func room(n int) ([]byte, error) {
 	return make([]byte, n), nil
 }
 
-// encodeHead: version u8 | group u32 | flags u8 | from 16 | to 16 | raft's message.
+// encodeSnapshotHeader encodes h as version u8 | group u32 | flags u8 | from 16 | to 16 | Raft
+// message.
 func encodeHead(h *replica.SnapshotHead) ([]byte, error) {
 	buf := binary.LittleEndian.AppendUint32([]byte{version}, h.Group)
 	var flags byte

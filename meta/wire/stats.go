@@ -1,14 +1,14 @@
 package wire
 
-// TransportStats counts what a Transport has done since it was made.
+// TransportStats holds the cumulative counters of a Transport.
 type TransportStats struct {
 	Messages, Frames uint64 // sent
-	// Dropped are messages that found no room, or a node that was not reached. Homeless are those for
-	// drives of which no node is known.
+	// Dropped counts messages lost to a full queue or an unreachable node. Unroutable counts
+	// messages for drives whose node is unknown.
 	Dropped, Homeless uint64
 }
 
-// Stats is the counts until now.
+// Stats returns the current counter values.
 func (t *Transport) Stats() TransportStats {
 	return TransportStats{
 		Messages: t.counts.messages.Load(), Frames: t.counts.frames.Load(),
@@ -16,15 +16,15 @@ func (t *Transport) Stats() TransportStats {
 	}
 }
 
-// RouterStats counts what a Router has sent since it was made.
+// RouterStats holds the cumulative counters of a Router.
 type RouterStats struct {
 	Requests, Frames uint64
 	Searches         uint64
-	// Unknown are commands of which no answer came.
+	// Unknown counts commands that got no response.
 	Unknown uint64
 }
 
-// Stats is the counts until now.
+// Stats returns the current counter values.
 func (r *Router) Stats() RouterStats {
 	return RouterStats{
 		Requests: r.counts.requests.Load(), Frames: r.counts.frames.Load(),

@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/rpc"
 )
 
-// The methods. Snapshots are a gRPC service, described in proto/nodepb; the others are channels of package rpc.
+// RPC method names. Snapshots use a gRPC service defined in proto/nodepb. The others are rpc
+// channels.
 const (
 	methodMessages = "holdfast.meta.Groups/Messages"
 	methodCalls    = "holdfast.meta.Groups/Calls"
@@ -16,19 +17,19 @@ const (
 	methodSnapshot  = "Send"
 )
 
-// frames is a channel of which every frame is one of ours.
+// frameChannel is an rpc.Channel that limits received frames to maxFrame.
 type frames struct{ *rpc.Channel }
 
 // Recv returns the next frame. It is valid until the next Recv.
 func (f frames) Recv() ([]byte, error) { return f.Channel.Recv(maxFrame) }
 
-// oneWay is a channel on which nothing comes back but its end.
+// sendOnlyChannel is a channel on which the peer sends nothing except the reason for closing it.
 type oneWay struct {
 	*rpc.Channel
 	why atomic.Pointer[error]
 }
 
-// Send says why the channel has ended, once it has.
+// Send writes a frame. If the peer has closed the channel, it returns the peer's reason.
 func (o *oneWay) Send(frame []byte) error {
 	err := o.Channel.Send(frame)
 	if why := o.why.Load(); err != nil && why != nil {

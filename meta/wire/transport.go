@@ -10,19 +10,19 @@ import (
 	"holdfast/meta/replica"
 )
 
-// Transport carries replicas' messages to other nodes. It is made before the Host that uses it.
+// Transport sends Raft messages to other nodes. Create it before the Host that uses it.
 type Transport struct {
 	cfg    Config
-	life   context.Context // ends with Close
+	life   context.Context // canceled by Close
 	cancel context.CancelFunc
-	lanes  sync.Map // address → *lane
+	lanes  sync.Map // address → *peerQueue
 	start  sync.Mutex
 	active sync.WaitGroup
 	quiet  muffler
 	counts transportCounts
 }
 
-// NewTransport makes a Transport.
+// NewTransport returns a Transport for cfg.
 func NewTransport(cfg Config) (*Transport, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -32,9 +32,9 @@ func NewTransport(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// Close ends all streams. What is still queued is lost.
+// Close closes all streams and discards queued messages.
 func (t *Transport) Close() {
-	t.start.Lock() // no lane is started after this
+	t.start.Lock() // prevents new queues from starting
 	t.cancel()
 	t.start.Unlock()
 	t.active.Wait()
@@ -81,14 +81,14 @@ func (t *Transport) startLane(address string) *lane {
 	return l
 }
 
-// report logs why a node is not reached, not too often.
+// logSendFailure logs a rate-limited warning that a node is unreachable.
 func (t *Transport) report(address string, err error) {
 	if t.life.Err() == nil && t.quiet.speak(address, time.Now()) {
 		t.cfg.Logger.Warn("messages of metadata replicas do not get through", "peer", address, "error", err)
 	}
 }
 
-// addressOf is where a drive is.
+// driveAddress returns the address of the node that holds a drive.
 func (t *Transport) addressOf(drive id.Drive) (string, error) {
 	address, ok := t.cfg.Peers.NodeOf(drive)
 	if !ok {
@@ -97,7 +97,7 @@ func (t *Transport) addressOf(drive id.Drive) (string, error) {
 	return address, nil
 }
 
-// muffler lets one sentence a subject through in a while.
+// logLimiter allows one log message per key and interval.
 type muffler struct {
 	every time.Duration
 	mu    sync.Mutex

@@ -9,7 +9,7 @@ import (
 	"github.com/minio/crc64nvme"
 )
 
-// NewHash computes a checksum of S3; nil for an algorithm that nobody knows.
+// NewHash returns a hash for the S3 checksum algorithm, or nil if the algorithm is unknown.
 func (x Checksum_Algorithm) NewHash() hash.Hash {
 	switch x {
 	case Checksum_CRC32:
