@@ -282,7 +282,7 @@ func (n *node) start() {
 		})
 		_ = gossip.Shutdown() // a single-node server does not use gossip, so it does not close it
 		if ctx.Err() == nil && !l.host.gone() {
-			c.t.Errorf("the server of %s ended by itself: %v", n.name, err)
+			c.t.Errorf("server %s exited unexpectedly: %v", n.name, err)
 		}
 	})
 }

@@ -51,7 +51,7 @@ type cost struct {
 // values. To see those, run go test -tags integration ./internal/sim -v -run StayCheap.
 func TestSmallRequestsStayCheap(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		t.Skip("with the race detector, pools drop what they are given")
+		t.Skip("sync.Pool drops items under the race detector")
 	}
 	for _, c := range []struct {
 		nodes, drives  int

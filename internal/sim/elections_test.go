@@ -55,7 +55,7 @@ func majorityReturns(c *cluster, behind *node) bool {
 	}
 	others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == behind })
 	ahead, dead, crashed := others[0], others[1], c.rand.IntN(2) == 0
-	c.note("%s goes (by a crash: %v), and the others restart", behind.name, crashed)
+	c.note("%s goes down (crash: %v), and the others restart", behind.name, crashed)
 	if crashed {
 		behind.crash()
 	}

@@ -17,12 +17,12 @@ func exchangeNode(c *cluster, old *node) bool {
 	c.leaving = old
 	c.addNodes(1, len(old.data))
 	fresh := c.nodes[len(c.nodes)-1]
-	c.note("%s joins, to take the place of %s", fresh.name, old.name)
+	c.note("%s joins to replace %s", fresh.name, old.name)
 	fresh.start()
 	c.later(c.upTo(20*time.Second), func() {
 		if s := c.anyServer(); s != nil {
 			_, err := s.Operator.DrainNode(c.t.Context(), old.name)
-			c.note("%s is to be drained: %v", old.name, err)
+			c.note("draining %s: %v", old.name, err)
 		}
 	})
 	return true

@@ -57,7 +57,7 @@ func (c *cluster) faults() {
 	if i := slices.IndexFunc(all, func(f fault) bool { return f.name == *oftenFault }); i >= 0 {
 		all = append(all, slices.Repeat(all[i:i+1], len(all)/2)...)
 	} else if *oftenFault != "" {
-		c.t.Errorf("-often %q: there is no such fault; see the function faults", *oftenFault)
+		c.t.Errorf("-often %q: unknown fault; see allFaults", *oftenFault)
 		return
 	}
 	next := time.Now().Add(c.upTo(faultPause))
@@ -155,7 +155,7 @@ func partition(c *cluster, n *node) bool {
 	}
 	cut(true)
 	c.later(lasts, func() {
-		c.note("%s is reached again", n.name)
+		c.note("%s is reachable again", n.name)
 		cut(false)
 	})
 	return true
@@ -166,7 +166,7 @@ func slow(c *cluster, n *node) bool {
 		return false
 	}
 	by, lasts := c.upTo(500*time.Millisecond), c.upTo(30*time.Second)
-	c.note("%s is reached %s later, for %s", n.name, by, lasts)
+	c.note("traffic to %s is delayed by %s for %s", n.name, by, lasts)
 	delay := func(by time.Duration) {
 		for _, o := range c.nodes {
 			if o != n {
@@ -184,7 +184,7 @@ func lossy(c *cluster, _ *node) bool {
 		return false
 	}
 	part, lasts := c.rand.Float64()/3, c.upTo(30*time.Second)
-	c.note("%.0f%% of all packets are lost, and as many doubled, for %s", 100*part, lasts)
+	c.note("%.0f%% of packets are lost, and as many duplicated, for %s", 100*part, lasts)
 	c.net.Lose(part)
 	c.later(lasts, func() { c.net.Lose(0) })
 	return true
@@ -198,7 +198,7 @@ const maxSkew = 2 * time.Minute
 // cannot happen in reality.
 func jumpClock(c *cluster, n *node) bool {
 	skew := c.upTo(2*maxSkew) - maxSkew
-	c.note("the clock of %s is wrong by %s", n.name, skew)
+	c.note("the clock of %s is off by %s", n.name, skew)
 	if skew < time.Duration(n.skew.Load()) && n.up() {
 		n.stop()
 		defer n.start()
@@ -345,7 +345,7 @@ func (c *cluster) trouble(n *node, what string, s *state, lasts time.Duration, t
 // ioErrors makes a drive return I/O errors for a while, and then restarts the node as an operator
 // would.
 func ioErrors(c *cluster, n *node) bool {
-	return c.trouble(n, "answers I/O errors", &state{err: syscall.EIO}, c.downTime(), func() {
+	return c.trouble(n, "returns I/O errors", &state{err: syscall.EIO}, c.downTime(), func() {
 		n.stop()
 		n.start()
 	})

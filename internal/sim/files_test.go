@@ -95,7 +95,7 @@ func raftByte(r *rand.Rand, drive string) (path string, off int64, err error) {
 	const headerLen = 40
 	b = b[:len(bytes.TrimRight(b, "\x00"))/2] // the first half is certain to be synced
 	if len(b) == 0 {
-		return "", 0, fmt.Errorf("nothing in %s", path)
+		return "", 0, fmt.Errorf("%s is empty", path)
 	}
 	last := bytes.LastIndex(b[:r.IntN(len(b))+1], []byte("HFL1"))
 	return path, int64(max(last, 0) + r.IntN(headerLen)), nil

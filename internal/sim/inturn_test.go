@@ -57,7 +57,7 @@ func (c *cluster) singleFaults() {
 	for end := time.Now().Add(faultTime); time.Now().Before(end) && !c.t.Failed(); {
 		last := c.awaitGroups()
 		if last == nil {
-			c.t.Errorf("the metadata groups are not whole %s after the last fault: %s", settleLimit, c.lacks())
+			c.t.Errorf("the metadata groups are not healthy %s after the last fault: %s", settleLimit, c.lacks())
 			return
 		}
 		if c.rand.IntN(2) == 0 {
@@ -66,7 +66,7 @@ func (c *cluster) singleFaults() {
 		// if a fault cannot start, try another
 		for tries := 0; len(all) == 0 || !all[c.rand.IntN(len(all))].strike(c, last); tries++ {
 			if tries == maxTries {
-				c.t.Errorf("-faults %q: none of them fits this cluster; see singles", *onlyFaults)
+				c.t.Errorf("-faults %q: none of them applies to this cluster; see enabledSingleFaults", *onlyFaults)
 				return
 			}
 		}

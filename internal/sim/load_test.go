@@ -165,5 +165,5 @@ func compare(ctx context.Context, engine *object.Engine, key string, may []conte
 			return nil
 		}
 	}
-	return fmt.Errorf("%s: it has %d bytes (there: %v); want one of %+v", key, got.Len(), there, may)
+	return fmt.Errorf("%s: got %d bytes (exists: %v); want one of %+v", key, got.Len(), there, may)
 }

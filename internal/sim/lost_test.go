@@ -51,7 +51,7 @@ func (c *cluster) worstDay() {
 	gone := c.nodes[:half]
 	c.nodes = c.nodes[half:]
 	for _, n := range gone {
-		c.note("%s is lost for good", n.name)
+		c.note("%s is permanently lost", n.name)
 		n.crash()
 	}
 	time.Sleep(time.Minute)
@@ -61,9 +61,9 @@ func (c *cluster) worstDay() {
 		c.t.Fatalf("with half of the drives lost: %+v, %v", l, err)
 	}
 	if l, err = here.Reviver.Revive(c.t.Context(), l.Code); err != nil || len(l.Lost) > 0 {
-		c.t.Fatalf("after that: %+v, %v", l, err)
+		c.t.Fatalf("after revival: %+v, %v", l, err)
 	}
-	c.note("all groups go on")
+	c.note("all groups are revived")
 	c.addNodes(half, 1)
 	for _, n := range c.nodes[half:] {
 		n.start()
@@ -73,7 +73,7 @@ func (c *cluster) worstDay() {
 	}
 	for _, n := range gone {
 		if _, err := here.Operator.LoseNode(c.t.Context(), n.name, l.Cluster.String()); err != nil {
-			c.t.Errorf("%s cannot be given up: %v", n.name, err)
+			c.t.Errorf("cannot mark %s as lost: %v", n.name, err)
 		}
 	}
 	lost := c.lostKeys(here, "")
@@ -86,7 +86,7 @@ func (c *cluster) worstDay() {
 	}
 	c.lostKeys(here, l.Cluster.String())
 	if !c.await(settleLimit, c.rebuilt) {
-		c.t.Errorf("not whole after what is lost was given up: %s", c.lacks())
+		c.t.Errorf("not healthy after marking data as lost: %s", c.lacks())
 	}
 	if n := c.status().Repair.LostData; n < int64(len(lost)) {
 		c.t.Errorf("status reports %d lost objects, want at least %d", n, len(lost))
@@ -160,7 +160,7 @@ func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 			t.Fatalf("with four of six drives lost: %+v, %v", l, err)
 		}
 		if l, err = here.Reviver.Revive(t.Context(), l.Code); err != nil || l.Leaderless > 0 {
-			t.Fatalf("after that: %+v, %v", l, err)
+			t.Fatalf("after revival: %+v, %v", l, err)
 		}
 		c.addNodes(4, 1)
 		for _, n := range c.nodes[2:] {
@@ -177,7 +177,7 @@ func TestRevivalAsksARemovedNodeThatStillRuns(t *testing.T) {
 		c.await(settleLimit, c.allServe)
 		c.lostKeys(here, l.Cluster.String())
 		if !c.await(4*time.Minute, c.rebuilt) { // a leader that cannot be moved yet must not delay the other groups
-			t.Errorf("not whole with new nodes: %s", c.lacks())
+			t.Errorf("not healthy with new nodes: %s", c.lacks())
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 // small, so the writes involve only the metadata groups.
 const probes = 24
 
-var errNobody = errors.New("no node serves")
+var errNobody = errors.New("no node is ready")
 
 // probe is a client that sends requests to all groups concurrently.
 type probe struct {
@@ -51,9 +51,9 @@ func (c *cluster) answers(after string, but *node, limit time.Duration) {
 	}
 	p.all.Wait()
 	if p.failed != nil {
-		c.t.Errorf("not all metadata groups have answered %s after %s: %v", limit, after, p.failed)
+		c.t.Errorf("not all metadata groups responded within %s after %s: %v", limit, after, p.failed)
 	}
-	c.note("all groups have answered after %s", p.slowest)
+	c.note("all groups responded after %s", p.slowest)
 }
 
 // startRetrying calls do in a new goroutine until it succeeds or the probe times out.

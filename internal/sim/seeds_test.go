@@ -41,10 +41,10 @@ var (
 	firstSeed = flag.Uint64("seed0", 1, "first seed")
 	// These flags help to find a bug planted by scripts/faults sooner, by selecting suitable faults
 	// and cluster shapes.
-	onlyFaults = flag.String("faults", "", "have these faults come one at a time, with every seed; separated by commas, see singles; default: all kinds")
-	oftenFault = flag.String("often", "", "have faults come at random moments with every seed, and this one a third of the time; see faults")
-	onlyShape  = flag.String("shape", "", "nodes, and drives of each, such as 3x2; default: the seed draws them")
-	logDir     = flag.String("logs", "", "directory for the servers' logs of seeds that fail; default: none are kept")
+	onlyFaults = flag.String("faults", "", "comma-separated faults to inject one at a time with every seed (see enabledSingleFaults); default: all faults")
+	oftenFault = flag.String("often", "", "inject faults at random times with every seed, and choose this one a third of the time (see allFaults)")
+	onlyShape  = flag.String("shape", "", "nodes and drives per node, such as 3x2; default: chosen by the seed")
+	logDir     = flag.String("logs", "", "directory for the server logs of failed seeds; default: logs are not kept")
 )
 
 // logLevel returns the servers' log level, which is verbose only if the logs are kept.
@@ -101,7 +101,7 @@ func (h *history) watch(seed uint64) (stop func()) {
 			now := h.seconds.Load()
 			if now == last {
 				debug.SetTraceback("all")
-				panic(fmt.Sprintf("seed %d: the clock stands still after %d s\n%s", seed, now, h))
+				panic(fmt.Sprintf("seed %d: the clock stopped after %d s\n%s", seed, now, h))
 			}
 			last = now
 		}
@@ -117,7 +117,7 @@ func (h *history) tell(t *testing.T, seed uint64, began time.Time) {
 	if !t.Failed() && *seeds > 1 {
 		return
 	}
-	t.Logf("run it again by go test -tags integration ./internal/sim -seeds 1 -seed0 %d\n%s", seed, h)
+	t.Logf("to reproduce: go test -tags integration ./internal/sim -seeds 1 -seed0 %d\n%s", seed, h)
 	if *logDir != "" {
 		path := filepath.Join(*logDir, fmt.Sprintf("seed-%d.log", seed))
 		if err := os.WriteFile(path, []byte(h.log.String()), 0o600); err != nil {

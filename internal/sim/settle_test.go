@@ -27,11 +27,11 @@ func (c *cluster) anyServer() *server.Ready {
 func (c *cluster) lacks() string {
 	var all []string
 	if c.wound != nil && c.wound.open() {
-		all = append(all, "nobody found the "+c.wound.what)
+		all = append(all, "undetected "+c.wound.what)
 	}
 	for _, n := range c.nodes {
 		if n.serving() == nil {
-			all = append(all, n.name+" does not serve")
+			all = append(all, n.name+" is not ready")
 		}
 	}
 	if s := c.status(); s != nil {
@@ -60,10 +60,10 @@ func (c *cluster) settle() {
 		}
 		return whole > steady
 	}) {
-		c.t.Errorf("not whole %s after the last fault: %s", settleLimit, c.lacks())
+		c.t.Errorf("not healthy %s after the last fault: %s", settleLimit, c.lacks())
 		return
 	}
-	c.note("whole after %s", time.Since(began))
+	c.note("healthy after %s", time.Since(began))
 }
 
 // verify reads back every written object, then stops the cluster and checks the drives.
@@ -82,7 +82,7 @@ func (c *cluster) verify() {
 		c.t.Error(err)
 	}
 	if !c.await(settleLimit, c.whole) {
-		c.t.Errorf("not whole any more: %s", c.lacks())
+		c.t.Errorf("no longer healthy: %s", c.lacks())
 	}
 	var drives []string
 	for _, n := range c.nodes {
@@ -97,5 +97,5 @@ func (c *cluster) verify() {
 	if err := report.Whole(); err != nil {
 		c.t.Errorf("on the drives: %v", err)
 	}
-	c.note("%d writes acknowledged, %d not; %d shards and %d replicas are right", c.ledger.acked.Load(), c.ledger.refused.Load(), report.Shards, report.Replicas)
+	c.note("%d writes acknowledged, %d not; %d shards and %d replicas verified", c.ledger.acked.Load(), c.ledger.refused.Load(), report.Shards, report.Replicas)
 }

@@ -63,7 +63,7 @@ func driveOut(c *cluster, n *node) bool {
 		limit = elect
 	}
 	began, replicas := time.Now(), c.replicasOn(n, d)
-	c.note("%s of %s answers I/O errors", filepath.Base(d), n.name)
+	c.note("%s of %s returns I/O errors", filepath.Base(d), n.name)
 	n.life.disk.set(d, &state{err: syscall.EIO})
 	c.answers("an I/O error", c.others(n), limit)
 	time.Sleep(c.upTo(briefly))
@@ -130,7 +130,7 @@ func corruptBesideFull(c *cluster, n *node) bool {
 	c.answers("a disk was full", c.others(n), miss)
 	c.startScrub()
 	time.Sleep(c.upTo(briefly))
-	c.note("%s of %s has room", filepath.Base(full), n.name)
+	c.note("%s of %s has free space again", filepath.Base(full), n.name)
 	n.life.disk.set(full, nil)
 	c.scrub()
 	return true
@@ -153,11 +153,11 @@ func corruptBesideDead(c *cluster, n *node) bool {
 		c.note("%s is dead", dead.name)
 		dead.crash()
 	}
-	c.answers("a death", dead, miss)
+	c.answers("a drive or node failure", dead, miss)
 	c.spoilTables(n)
 	c.startScrub()
 	time.Sleep(c.upTo(briefly))
-	c.answers("damage beside a dead drive", dead, reopen)
+	c.answers("corruption while another drive is down", dead, reopen)
 	if dead == nil {
 		n.stop()
 		dead = n
@@ -214,7 +214,7 @@ func tablesMetByReads(c *cluster, n *node) bool {
 	c.startScrub() // finds the tables that no read touched
 	time.Sleep(miss)
 	if c.awaitGroups(); len(heard()) > 0 {
-		c.t.Errorf("damaged tables have cost %d groups a member", len(heard()))
+		c.t.Errorf("corrupt tables caused %d groups to replace a member", len(heard()))
 	}
 	return true
 }

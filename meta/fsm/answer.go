@@ -48,7 +48,7 @@ func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 		return readOutbox(r, op.ReadOutbox)
 	}
 	if len(q.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	switch op := q.Op.(type) {
 	case *metapb.Query_ListObjects:
@@ -77,7 +77,7 @@ func answer(r Reader, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	case *metapb.Query_ListParts:
 		return listParts(r, object, op.ListParts)
 	}
-	return nil, refuse(kind.InvalidArgument, "an object group does not know this query")
+	return nil, refuse(kind.InvalidArgument, "query is not supported by object groups")
 }
 
 func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
@@ -99,7 +99,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if c == nil {
-			return nil, refuse(kind.NotFound, "the cluster has not been made yet")
+			return nil, refuse(kind.NotFound, "the cluster has not been initialized yet")
 		}
 		return &metapb.Answer{Cluster: c}, nil
 	case *metapb.Query_ListDrives:
@@ -116,7 +116,7 @@ func answerSystem(r Reader, q *metapb.Query) (*metapb.Answer, error) {
 	case *metapb.Query_ListDocuments:
 		return listDocuments(r, op.ListDocuments)
 	}
-	return nil, refuse(kind.InvalidArgument, "the system group does not know this query")
+	return nil, refuse(kind.InvalidArgument, "query is not supported by the system group")
 }
 
 // getVersion returns a version's manifest with the placements of its data attached.
@@ -194,7 +194,7 @@ func getUpload(r Reader, object []byte, q *metapb.GetUpload) (*metapb.Answer, er
 		return a, err
 	}
 	if len(q.PartNumbers) > maxParts {
-		return nil, refuse(kind.InvalidArgument, "an upload has at most %d parts", maxParts)
+		return nil, refuse(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
 	}
 	for _, n := range q.PartNumbers {
 		p := &metapb.Part{}

@@ -37,7 +37,7 @@ type applier struct {
 // index is the command's Raft log index. It becomes the sequence of any version that is created.
 func Apply(s Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error) {
 	if index == 0 {
-		return nil, errors.New("fsm: the index of a command begins at 1")
+		return nil, errors.New("fsm: command index must be at least 1")
 	}
 	a := applier{s: s, group: group, index: index, cmd: cmd, batch: releaseBatch, record: maxPartBytes}
 	return a.apply()
@@ -81,7 +81,7 @@ func (a *applier) run() (*metapb.Result, error) {
 		return a.ackEvents(op.AckEvents)
 	}
 	if len(a.cmd.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	switch op := a.cmd.Op.(type) {
 	case *metapb.Command_CloseBucket:
@@ -119,7 +119,7 @@ func (a *applier) run() (*metapb.Result, error) {
 	case *metapb.Command_AbortUpload:
 		return a.abortUpload(op.AbortUpload)
 	}
-	return nil, refuse(kind.InvalidArgument, "an object group does not know this command")
+	return nil, refuse(kind.InvalidArgument, "command is not supported by object groups")
 }
 
 func (a *applier) runSystem() (*metapb.Result, error) {
@@ -145,13 +145,13 @@ func (a *applier) runSystem() (*metapb.Result, error) {
 	case *metapb.Command_SetLevel:
 		return a.setLevel(op.SetLevel)
 	}
-	return nil, refuse(kind.InvalidArgument, "the system group does not know this command")
+	return nil, refuse(kind.InvalidArgument, "command is not supported by the system group")
 }
 
 func checkKey(key string) error {
 	switch {
 	case key == "":
-		return refuse(kind.InvalidArgument, "an object key is not empty")
+		return refuse(kind.InvalidArgument, "object key must not be empty")
 	case len(key) > maxKeyLen:
 		return refuse(kind.KeyTooLong, "Your key is too long")
 	}

@@ -12,7 +12,7 @@ func TestAttack_A18_UnfinishedUploadsCostNobodyElse(t *testing.T) {
 	few, many := costsBesideUploads(t, 20), costsBesideUploads(t, 20_000)
 	for op, n := range few {
 		if many[op] != n || n == 0 {
-			t.Errorf("%s asks the store %d times beside 20 unfinished uploads and %d times beside 20,000", op, n, many[op])
+			t.Errorf("%s accesses the store %d times with 20 incomplete uploads and %d times with 20,000", op, n, many[op])
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		return nil, err
 	}
 	if turn > c.Turn {
-		return nil, refuse(kind.Conflict, "another deletion of the bucket has begun since")
+		return nil, refuse(kind.Conflict, "a newer deletion of the bucket has started")
 	}
 	empty, err := a.emptyBucket()
 	if err != nil {
@@ -51,7 +51,7 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 	}
 	if len(uploads) > closeBatch {
 		// This is not a rejection: the changes made so far are committed.
-		return &metapb.Result{Kind: uint32(kind.Unavailable), Message: "the bucket has more unfinished uploads: close it again"}, nil
+		return &metapb.Result{Kind: uint32(kind.Unavailable), Message: "the bucket has more incomplete uploads to abort; retry the command"}, nil
 	}
 	return &metapb.Result{}, nil
 }
@@ -71,7 +71,7 @@ func (a *applier) uploadsOfBucket() (keys [][]byte, err error) {
 	defer it.Close()
 	for it.Seek(prefix); it.Valid() && len(keys) <= closeBatch; it.Next() {
 		if len(it.Key()) < bucketTableLen+id.Size {
-			return nil, damaged("key of an upload", nil)
+			return nil, damaged("invalid upload key", nil)
 		}
 		keys = append(keys, slices.Clone(it.Key()))
 	}
@@ -184,7 +184,7 @@ func (a *applier) markBucket(c *metapb.MarkBucket) (*metapb.Result, error) {
 	case c.State == metapb.Bucket_ACTIVE:
 		b.State, b.Turn = metapb.Bucket_ACTIVE, a.index
 	case c.Turn == 0 || c.Turn != b.Turn:
-		return nil, refuse(kind.Conflict, "another deletion of the bucket has begun since, or a write has called this one off")
+		return nil, refuse(kind.Conflict, "the bucket deletion was superseded by a newer one or canceled by a write")
 	default:
 		b.State = metapb.Bucket_DELETING
 	}

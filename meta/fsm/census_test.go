@@ -61,10 +61,10 @@ func takeCensus(t failer, s *MapStore) *census {
 			object, inverted := k[:len(k)-8], k[len(k)-8:]
 			m := decodeAs(t, v, &metapb.Manifest{})
 			if m.Sequence != ^binary.BigEndian.Uint64([]byte(inverted)) {
-				t.Fatalf("a manifest of sequence %d is stored under another", m.Sequence)
+				t.Fatalf("manifest with sequence %d is stored under the wrong key", m.Sequence)
 			}
 			if m.PartRecords != c.records[k] {
-				t.Fatalf("a manifest has %d further records, says %d", c.records[k], m.PartRecords)
+				t.Fatalf("manifest has %d overflow records, but PartRecords is %d", c.records[k], m.PartRecords)
 			}
 			m.Parts = append(m.Parts, c.more[k]...)
 			delete(c.records, k)
@@ -73,7 +73,7 @@ func takeCensus(t failer, s *MapStore) *census {
 			m := decodeAs(t, v, &metapb.Manifest{})
 			name := k[:len(k)-4]
 			if n := binary.BigEndian.Uint32([]byte(k[len(k)-4:])); n != c.records[name] {
-				t.Fatalf("record %d of parts comes after %d", n, c.records[name])
+				t.Fatalf("parts record has number %d, want %d", n, c.records[name])
 			}
 			c.records[name]++
 			c.more[name] = append(c.more[name], m.Parts...)
@@ -90,7 +90,7 @@ func takeCensus(t failer, s *MapStore) *census {
 		case tablePart:
 			p := decodeAs(t, v, &metapb.Part{})
 			if p.Number != binary.BigEndian.Uint32([]byte(k[16:])) {
-				t.Fatalf("part %d is stored under another number", p.Number)
+				t.Fatalf("part %d is stored under the wrong key", p.Number)
 			}
 			c.parts[k[:16]] = append(c.parts[k[:16]], p)
 		case tableData:
@@ -115,7 +115,7 @@ func takeCensus(t failer, s *MapStore) *census {
 			box := k[:len(k)-9]
 			e := decodeAs(t, v, &metapb.Event{})
 			if e.Position != binary.BigEndian.Uint64([]byte(k[len(k)-8:])) {
-				t.Fatalf("event %d is stored under another position", e.Position)
+				t.Fatalf("event %d is stored under the wrong key", e.Position)
 			}
 			c.events[box] = append(c.events[box], e)
 		case tableOutbox:
@@ -127,14 +127,14 @@ func takeCensus(t failer, s *MapStore) *census {
 		case tableBacklog:
 			backlogged = binary.BigEndian.Uint64(v)
 		default:
-			t.Fatalf("a key of no table: %q", it.Key())
+			t.Fatalf("key in an unknown table: %q", it.Key())
 		}
 	}
 	if len(c.records) > 0 {
-		t.Fatalf("%d versions left records of parts behind", len(c.records))
+		t.Fatalf("%d deleted versions have leftover parts records", len(c.records))
 	}
 	if int(backlogged) != len(c.releases) {
-		t.Fatalf("the backlog says %d, there are %d", backlogged, len(c.releases))
+		t.Fatalf("backlog count is %d, want %d", backlogged, len(c.releases))
 	}
 	return c
 }
@@ -148,12 +148,12 @@ func (c *census) check(t failer) {
 	c.checkEvents(t)
 	for d := range c.repair {
 		if c.data[d] == nil {
-			t.Fatalf("%x is queued for repair but is no data", d)
+			t.Fatalf("%x is queued for repair but has no data record", d)
 		}
 	}
 	for d := range c.garbage {
 		if c.data[d] != nil {
-			t.Fatalf("%x is data and garbage", d)
+			t.Fatalf("%x is both live and garbage", d)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func compareUsage(t failer, records, count map[string]*metapb.Usage) {
 			want = &metapb.Usage{}
 		}
 		if !proto.Equal(said, want) {
-			t.Fatalf("bucket %q has %v, its record says %v", bucket, want, said)
+			t.Fatalf("bucket %q has usage %v, but its record has %v", bucket, want, said)
 		}
 		delete(count, bucket)
 	}
@@ -232,7 +232,7 @@ func (c *census) checkVersions(t failer) {
 			want.Inlined = want.Inlined && len(p.DataId) == 0
 		}
 		if !proto.Equal(cur, want) {
-			t.Fatalf("%q: current is %v, the newest version says %v", object, cur, want)
+			t.Fatalf("%q: current record is %v, want %v", object, cur, want)
 		}
 		nulls := 0
 		for i, m := range vs {
@@ -250,7 +250,7 @@ func (c *census) checkVersions(t failer) {
 			t.Fatalf("%q has %d null versions", object, nulls)
 		}
 		if _, ok := c.null[object]; ok && nulls == 0 {
-			t.Fatalf("%q has a record of a null version but none", object)
+			t.Fatalf("%q has a null version index record but no null version", object)
 		}
 		indexed += len(vs) - 1
 	}
@@ -258,7 +258,7 @@ func (c *census) checkVersions(t failer) {
 		indexed -= len(m)
 	}
 	if indexed != 0 {
-		t.Fatalf("the index has %d records too few", indexed)
+		t.Fatalf("the index is missing %d records", indexed)
 	}
 }
 
@@ -306,11 +306,11 @@ func (c *census) checkReferences(t failer) {
 	refs := c.references(t)
 	for d, p := range c.data {
 		if int(p.Refs) != refs[d] || p.Refs == 0 {
-			t.Fatalf("data %x says %d references, %d are there", d, p.Refs, refs[d])
+			t.Fatalf("data %x has refs %d, want %d", d, p.Refs, refs[d])
 		}
 		for _, drive := range p.Drives {
 			if bytes.Equal(drive, zeroDrive[:]) {
-				t.Fatalf("data %x names a drive of zeros", d)
+				t.Fatalf("data %x references an all-zero drive ID", d)
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func layoutVersion(r Reader) (uint64, error) {
 	case b == nil:
 		return 0, nil
 	case len(b) != sequenceLen:
-		return 0, damaged("version of the layout", nil)
+		return 0, damaged("invalid layout version", nil)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
@@ -58,7 +58,7 @@ func layoutVersion(r Reader) (uint64, error) {
 func expected[S ~int32](what string, state S, ifState []S, ifAbsent bool) error {
 	switch {
 	case ifAbsent && state >= 0:
-		return refuse(kind.Conflict, "the %s is known already", what)
+		return refuse(kind.Conflict, "the %s already exists", what)
 	case len(ifState) > 0 && !slices.Contains(ifState, state):
 		return refuse(kind.Conflict, "the state of the %s has changed", what)
 	}
@@ -86,7 +86,7 @@ func (a *applier) putDrive(c *metapb.PutDrive) (*metapb.Result, error) {
 	}
 	switch {
 	case c.StateOnly && !known:
-		return nil, refuse(kind.NotFound, "there is no such drive")
+		return nil, refuse(kind.NotFound, "drive not found")
 	case c.StateOnly:
 		rec = proto.CloneOf(old)
 		rec.State, rec.Removed = c.Drive.State, c.Drive.Removed
@@ -106,13 +106,13 @@ func checkDrive(d *metapb.Drive) error {
 	_, knownState := metapb.Drive_State_name[int32(d.GetState())]
 	switch {
 	case len(d.GetId()) != id.Size || string(d.Id) == string(zeroDrive[:]):
-		return refuse(kind.InvalidArgument, "a drive has an ID of 16 bytes")
+		return refuse(kind.InvalidArgument, "drive ID must be 16 bytes and nonzero")
 	case len(d.Node) != 0 && len(d.Node) != id.Size:
-		return refuse(kind.InvalidArgument, "a drive's node has an ID of 16 bytes")
+		return refuse(kind.InvalidArgument, "node ID of a drive must be 16 bytes")
 	case len(d.Path) > maxPathLen || len(d.Zone) > maxNameLen || proto.Size(d) > maxDetails:
-		return refuse(kind.InvalidArgument, "the path or the zone of the drive is too long")
+		return refuse(kind.InvalidArgument, "drive path or zone is too long")
 	case !knownState:
-		return refuse(kind.InvalidArgument, "a drive has no state %d", d.State)
+		return refuse(kind.InvalidArgument, "invalid drive state %d", d.State)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 	case c.Forget:
 		return a.forgetFront(key, old, known)
 	case c.StateOnly && !known:
-		return nil, refuse(kind.NotFound, "there is no such node")
+		return nil, refuse(kind.NotFound, "node not found")
 	case c.StateOnly:
 		rec = proto.CloneOf(old)
 		rec.State, rec.Removed = c.Node.State, c.Node.Removed
@@ -162,7 +162,7 @@ func (a *applier) putNode(c *metapb.PutNode) (*metapb.Result, error) {
 // the record if an operator removed the node, so that the removal is remembered.
 func (a *applier) forgetFront(key []byte, old *metapb.Node, known bool) (*metapb.Result, error) {
 	if old.Storage {
-		return nil, refuse(kind.InvalidArgument, "a node with drives is not forgotten")
+		return nil, refuse(kind.InvalidArgument, "cannot delete the record of a storage node")
 	}
 	if !known || old.Removed {
 		version, err := layoutVersion(a.s)
@@ -178,15 +178,15 @@ func checkNode(n *metapb.Node) error {
 	_, knownState := metapb.Node_State_name[int32(n.GetState())]
 	switch {
 	case len(n.GetId()) != id.Size || string(n.Id) == string(zeroDrive[:]):
-		return refuse(kind.InvalidArgument, "a node has an ID of 16 bytes")
+		return refuse(kind.InvalidArgument, "node ID must be 16 bytes and nonzero")
 	case len(n.Name) > maxNameLen || len(n.Zone) > maxNameLen:
-		return refuse(kind.InvalidArgument, "the name or the zone of the node has more than %d bytes", maxNameLen)
+		return refuse(kind.InvalidArgument, "node name and zone must be at most %d bytes", maxNameLen)
 	case len(n.Version) > maxNameLen || n.MinLevel > n.MaxLevel:
-		return refuse(kind.InvalidArgument, "the version of the node makes no sense")
+		return refuse(kind.InvalidArgument, "invalid node version or protocol level range")
 	case len(n.PeerAddress) > maxAddressLen || len(n.S3Address) > maxAddressLen || proto.Size(n) > maxDetails:
-		return refuse(kind.InvalidArgument, "an address of the node is too long")
+		return refuse(kind.InvalidArgument, "node address is too long")
 	case !knownState:
-		return refuse(kind.InvalidArgument, "a node has no state %d", n.State)
+		return refuse(kind.InvalidArgument, "invalid node state %d", n.State)
 	}
 	return nil
 }
@@ -199,7 +199,7 @@ func (a *applier) room(table byte, limit int, m proto.Message) error {
 		return err
 	}
 	if n >= limit {
-		return refuse(kind.InvalidArgument, "a cluster has at most %d of these", limit)
+		return refuse(kind.InvalidArgument, "the cluster has reached its limit of %d drive or node records", limit)
 	}
 	drives, err := sizeOf(a.s, tableDrive)
 	if err != nil {
@@ -210,7 +210,7 @@ func (a *applier) room(table byte, limit int, m proto.Message) error {
 		return err
 	}
 	if drives+nodes+proto.Size(m)+perRecord > maxLayout {
-		return refuse(kind.InvalidArgument, "the layout is full: the records of all drives and nodes, those that are gone included, may have %d bytes", maxLayout)
+		return refuse(kind.InvalidArgument, "the layout is full: drive and node records, including removed ones, are limited to %d bytes", maxLayout)
 	}
 	return nil
 }
@@ -237,11 +237,11 @@ func (a *applier) putSettings(c *metapb.PutSettings) (*metapb.Result, error) {
 	s := c.Settings
 	switch {
 	case s == nil || proto.Size(s) > maxDetails:
-		return nil, refuse(kind.InvalidArgument, "no settings")
+		return nil, refuse(kind.InvalidArgument, "settings are missing or too large")
 	case s.RebalanceBytesPerSecond > maxRate:
-		return nil, refuse(kind.InvalidArgument, "a rate is at most %d bytes per second", maxRate)
+		return nil, refuse(kind.InvalidArgument, "rebalance rate must be at most %d bytes per second", maxRate)
 	case s.RepairAfterMs < 0 || s.RepairAfterMs > maxPatienceMs:
-		return nil, refuse(kind.InvalidArgument, "repair waits for at least 0 and at most %d ms", maxPatienceMs)
+		return nil, refuse(kind.InvalidArgument, "repair delay must be between 0 and %d ms", maxPatienceMs)
 	}
 	if err := a.checkLayout(c.IfVersion); err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func (a *applier) checkLayout(want uint64) error {
 
 func (a *applier) initCluster(c *metapb.InitCluster) (*metapb.Result, error) {
 	if len(c.Cluster.GetId()) != id.Size || proto.Size(c.Cluster) > maxDetails {
-		return nil, refuse(kind.InvalidArgument, "a cluster ID has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "cluster ID must be 16 bytes")
 	}
 	old, err := loadCluster(a.s)
 	if err != nil {
@@ -274,7 +274,7 @@ func (a *applier) initCluster(c *metapb.InitCluster) (*metapb.Result, error) {
 		return a.putLayout([]byte{tableCluster}, c.Cluster)
 	}
 	if string(old.Id) != string(c.Cluster.Id) {
-		return nil, refuse(kind.Conflict, "this is cluster %x already", old.Id)
+		return nil, refuse(kind.Conflict, "already initialized as cluster %x", old.Id)
 	}
 	return &metapb.Result{}, nil
 }

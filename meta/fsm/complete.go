@@ -78,7 +78,7 @@ func checkPartList(c *metapb.CompleteUpload) error {
 	case len(c.Parts) == 0:
 		return refuse(kind.InvalidRequest, "You must specify at least one part")
 	case len(c.Parts) > maxParts:
-		return refuse(kind.InvalidArgument, "an upload has at most %d parts", maxParts)
+		return refuse(kind.InvalidArgument, "an upload can have at most %d parts", maxParts)
 	case len(c.Etag) > maxNameLen || len(c.Replication) > maxNameLen:
 		return refuse(kind.InvalidArgument, "the ETag or the replication status is too long")
 	}

@@ -15,7 +15,7 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 		return nil
 	}
 	if len(c.IfVersion) > 0 && (cur == nil || !bytes.Equal(c.IfVersion, cur.VersionId)) {
-		return refuse(kind.Conflict, "the current version is another one")
+		return refuse(kind.Conflict, "the current version has changed")
 	}
 	if cur != nil && cur.DeleteMarker {
 		cur = nil

@@ -40,7 +40,7 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 			return err
 		}
 		if known {
-			return refuse(kind.Conflict, "this data is stored already, or was")
+			return refuse(kind.Conflict, "data ID has already been used")
 		}
 	}
 	return nil
@@ -50,7 +50,7 @@ func (a *applier) checkNewData(p *metapb.Part) error {
 // number in the ID to find out whether shards are still referenced.
 func (a *applier) checkDataID(dataID []byte) error {
 	if len(dataID) != id.Size || binary.BigEndian.Uint32(dataID) != a.group {
-		return refuse(kind.InvalidArgument, "a data ID must have 16 bytes and begin with the number of its group")
+		return refuse(kind.InvalidArgument, "data ID must be 16 bytes and start with the group number")
 	}
 	return nil
 }
@@ -60,25 +60,25 @@ func checkPlacement(p *metapb.Placement) error {
 	bad := func(what string) error { return refuse(kind.InvalidArgument, "placement: %s", what) }
 	switch {
 	case l == nil:
-		return bad("there is none")
+		return bad("missing layout")
 	case l.K == 0 || l.K+l.M > maxShards || l.M > maxShards:
 		return bad("scheme out of range")
 	case l.BlockLen == 0 || l.BlockLen > maxBlockLen || l.Length == 0 || l.Length > maxLayoutLen:
 		return bad("lengths out of range")
 	case len(p.Drives) != int(l.K+l.M):
-		return bad("not as many drives as shards")
+		return bad("drive count does not match shard count")
 	}
 	placed := uint32(0)
 	for _, d := range p.Drives {
 		if len(d) != 0 && len(d) != id.Size {
-			return bad("a drive ID has 16 bytes")
+			return bad("drive ID must be 16 bytes")
 		}
 		if !noDrive(d) {
 			placed++
 		}
 	}
 	if placed < l.K {
-		return bad("fewer shards than data shards: it could not be read")
+		return bad("too few shards are stored to read the data")
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 		return nil, err
 	}
 	if p == nil {
-		return nil, refuse(kind.NotFound, "no such data")
+		return nil, refuse(kind.NotFound, "data record not found")
 	}
 	if len(c.Swaps) > maxShards {
 		return nil, refuse(kind.InvalidArgument, "more swaps than shards")
@@ -173,7 +173,7 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	for _, w := range c.Swaps {
 		switch {
 		case int64(w.Index) >= int64(len(p.Drives)) || len(w.To) != 0 && len(w.To) != id.Size:
-			return nil, refuse(kind.InvalidArgument, "a swap must name a shard and a drive")
+			return nil, refuse(kind.InvalidArgument, "swap has an invalid shard index or drive ID")
 		case !sameDrive(p.Drives[w.Index], w.From) && !sameDrive(p.Drives[w.Index], w.To):
 			return nil, refuse(kind.Conflict, "shard %d has moved", w.Index)
 		}
@@ -237,7 +237,7 @@ func (a *applier) ackRepair(c *metapb.AckRepair) (*metapb.Result, error) {
 		return nil, err
 	}
 	if len(c.Marks) > 0 && len(c.Marks) != len(c.DataIds) {
-		return nil, refuse(kind.InvalidArgument, "as many marks as data IDs, or none")
+		return nil, refuse(kind.InvalidArgument, "number of marks must be zero or match the number of data IDs")
 	}
 	for i, dataID := range c.DataIds {
 		if len(c.Marks) > 0 {

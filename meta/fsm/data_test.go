@@ -30,7 +30,7 @@ func TestLostDataStopsNoGroup(t *testing.T) {
 	share := &metapb.Command{NowMs: 1000, Bucket: testBucket, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{
 		Manifest: &metapb.Manifest{VersionId: named("two"), Etag: "e"}, ShareFrom: named("one"), Versioning: metapb.Versioning_ENABLED}}}
 	if r := s.apply(releaseBatch, index, share); r.Kind != uint32(kind.Conflict) {
-		t.Errorf("a copy of what is gone: %v", r)
+		t.Errorf("sharing missing data: got %v, want Conflict", r)
 	}
 	apply(&metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{VersionId: named("one")}}})
 	takeCensus(t, s.MapStore).check(t)

@@ -35,7 +35,7 @@ func (a *applier) deleteVersion(c *metapb.DeleteVersion) (*metapb.Result, error)
 // error.
 func (a *applier) deleteAddressed(cur *metapb.Current, c *metapb.DeleteVersion) (*metapb.Result, error) {
 	if !c.NullVersion && len(c.VersionId) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "a version ID has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "version ID must be 16 bytes")
 	}
 	sequence, ok, err := a.addressed(cur, c)
 	if err != nil {
@@ -45,7 +45,7 @@ func (a *applier) deleteAddressed(cur *metapb.Current, c *metapb.DeleteVersion) 
 		return &metapb.Result{}, checkCondition(c.Condition, nil)
 	}
 	if c.IfNoncurrent && sequence == cur.Sequence {
-		return nil, refuse(kind.Conflict, "the version is the current one by now")
+		return nil, refuse(kind.Conflict, "the version has become the current version")
 	}
 	target := cur
 	if sequence != cur.Sequence {
@@ -107,7 +107,7 @@ func (a *applier) deleteCurrent(cur *metapb.Current, c *metapb.DeleteVersion) (*
 		// The proposing node has not yet seen that versioning was enabled. Treat it as suspended.
 	}
 	if len(c.MarkerId) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "the version ID of a delete marker has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "version ID of a delete marker must be 16 bytes")
 	}
 	if len(c.Replication) > maxNameLen {
 		return nil, refuse(kind.InvalidArgument, "the replication status is too long")
@@ -127,7 +127,7 @@ func (a *applier) tagged(target *metapb.Current, want *string) error {
 	}
 	m, err := loadManifestRecord(a.s, a.object, target.Sequence)
 	if err == nil && m.Tags != *want {
-		err = refuse(kind.Conflict, "the version has other tags by now")
+		err = refuse(kind.Conflict, "the version's tags have changed")
 	}
 	return err
 }
@@ -145,7 +145,7 @@ func (a *applier) remove(cur, target *metapb.Current) error {
 			return err
 		}
 		if next == nil {
-			return damaged("there is no version below the current one", nil)
+			return damaged("noncurrent version is missing", nil)
 		}
 	}
 	if err := a.dropVersion(target, false); err != nil {

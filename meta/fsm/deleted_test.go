@@ -31,7 +31,7 @@ func (x *machine) listBehind(t *rapid.T, key string, named *modelVersion) {
 	}
 	got := x.versionsBehind(t, key, named)
 	if !slices.Equal(got, want) {
-		t.Fatalf("behind version %q of %q:\n%q, expected\n%q", named.name(key), key, got, want)
+		t.Fatalf("after version %q of %q:\n%q, expected\n%q", named.name(key), key, got, want)
 	}
 }
 
@@ -65,14 +65,14 @@ func TestDeletedVersionsAreForgottenInOrder(t *testing.T) {
 			&metapb.Result{Manifest: &metapb.Manifest{VersionId: version(n), Sequence: n}})
 	}
 	if len(d.ring) != keptDeleted {
-		t.Errorf("%d are remembered", len(d.ring))
+		t.Errorf("cache has %d entries", len(d.ring))
 	}
 	for n, want := range map[uint64]uint64{10: 0, 11: 11, keptDeleted + 10: keptDeleted + 10} {
 		if got := d.DeletedVersion(testBucket, "k", version(n)); got != want {
-			t.Errorf("version %d was at %d", n, got)
+			t.Errorf("version %d has sequence %d", n, got)
 		}
 	}
 	if d.DeletedVersion(testBucket, "other", version(11)) != 0 || d.DeletedVersion(bytes.Repeat([]byte{1}, 16), "k", version(11)) != 0 {
-		t.Error("a version of another key or bucket counts")
+		t.Error("cache hit for a different key or bucket")
 	}
 }

@@ -22,7 +22,7 @@ func collectionKey(collection string) []byte { return tableKey(tableCollection, 
 
 func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 	if len(c.Changes) == 0 || len(c.Changes) > maxChanges {
-		return nil, refuse(kind.InvalidArgument, "a command changes 1 to %d documents", maxChanges)
+		return nil, refuse(kind.InvalidArgument, "a command must change between 1 and %d documents", maxChanges)
 	}
 	collections, seen, total := map[string]bool{}, map[string]bool{}, 0
 	for _, d := range c.Changes {
@@ -37,7 +37,7 @@ func (a *applier) putDocuments(c *metapb.PutDocuments) (*metapb.Result, error) {
 		total += len(d.Value)
 	}
 	if total > maxChangeBytes {
-		return nil, refuse(kind.EntityTooLarge, "a command writes at most %d bytes of documents", maxChangeBytes)
+		return nil, refuse(kind.EntityTooLarge, "a command can write at most %d bytes of documents", maxChangeBytes)
 	}
 	for _, d := range c.Changes {
 		key := documentKey(d.Collection, d.Name)
@@ -68,7 +68,7 @@ func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 		return err
 	}
 	if d.Name == "" || len(d.Name) > maxKeyLen || len(d.Value) > maxDocument {
-		return refuse(kind.InvalidArgument, "document: the name has 1 to %d bytes, the value at most %d", maxKeyLen, maxDocument)
+		return refuse(kind.InvalidArgument, "document name must be 1 to %d bytes and its value at most %d bytes", maxKeyLen, maxDocument)
 	}
 	old := &metapb.Document{}
 	there, err := load(a.s, documentKey(d.Collection, d.Name), "document", old)
@@ -76,9 +76,9 @@ func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 	case err != nil:
 		return err
 	case d.IfAbsent && there:
-		return refuse(kind.Exists, "%s/%s is there already", d.Collection, d.Name)
+		return refuse(kind.Exists, "%s/%s already exists", d.Collection, d.Name)
 	case d.IfPresent && !there:
-		return refuse(kind.NotFound, "there is no %s/%s", d.Collection, d.Name)
+		return refuse(kind.NotFound, "%s/%s does not exist", d.Collection, d.Name)
 	case d.IfRevision != 0 && old.Revision != d.IfRevision:
 		return refuse(kind.Conflict, "%s/%s has changed", d.Collection, d.Name)
 	}
@@ -87,11 +87,11 @@ func (a *applier) checkDocument(d *metapb.DocumentChange) error {
 
 func checkCollection(name string) error {
 	if name == "" || len(name) > maxNameLen {
-		return refuse(kind.InvalidArgument, "the name of a collection has 1 to %d bytes", maxNameLen)
+		return refuse(kind.InvalidArgument, "collection name must be 1 to %d bytes", maxNameLen)
 	}
 	for _, c := range []byte(name) {
 		if (c < 'a' || c > 'z') && c != '-' {
-			return refuse(kind.InvalidArgument, "the name of a collection is of small letters and hyphens")
+			return refuse(kind.InvalidArgument, "collection name must contain only lowercase letters and hyphens")
 		}
 	}
 	return nil

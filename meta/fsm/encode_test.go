@@ -108,7 +108,7 @@ func FuzzDecodeManifest(f *testing.F) {
 		got, want := &metapb.Manifest{}, &metapb.Manifest{}
 		lib, hand := proto.Unmarshal(b, want), decodeManifest(b, got)
 		if (lib == nil) != (hand == nil) || lib == nil && !proto.Equal(got, want) {
-			t.Fatalf("%x: %v %v, the library says %v %v", b, got, hand, want, lib)
+			t.Fatalf("%x: got %v %v, proto.Unmarshal returns %v %v", b, got, hand, want, lib)
 		}
 	})
 }
@@ -130,18 +130,18 @@ func FuzzDecodeCurrent(f *testing.F) {
 		lib := proto.Unmarshal(b, want)
 		if err := decodeCurrent(b, got); err != nil {
 			if lib == nil {
-				t.Fatalf("%x: %v, the library takes it: %v", b, err, want)
+				t.Fatalf("%x: got error %v, but proto.Unmarshal returns %v", b, err, want)
 			}
 			return
 		}
 		if lib != nil {
 			if utf8.ValidString(got.Etag) && utf8.ValidString(got.StorageClass) {
-				t.Fatalf("%x: taken as %v, the library says %v", b, got, lib)
+				t.Fatalf("%x: decoded as %v, but proto.Unmarshal fails: %v", b, got, lib)
 			}
 			return
 		}
 		if !proto.Equal(got, want) {
-			t.Fatalf("%x: %v, the library says %v", b, got, want)
+			t.Fatalf("%x: got %v, proto.Unmarshal returns %v", b, got, want)
 		}
 	})
 }

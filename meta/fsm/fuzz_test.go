@@ -156,7 +156,7 @@ func FuzzKey(f *testing.F) {
 			t.Fatalf("%q and %q change their order", x, y)
 		}
 		if x != y && bytes.HasPrefix(ey, ex) {
-			t.Fatalf("the encoding of %q is a prefix of that of %q", x, y)
+			t.Fatalf("the encoding of %q is a prefix of the encoding of %q", x, y)
 		}
 	})
 }

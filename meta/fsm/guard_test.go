@@ -59,7 +59,7 @@ func (s *guardStore) Get(key []byte) ([]byte, error) {
 
 func (s *guardStore) write(b []byte) {
 	if s.open {
-		s.t.Fatal("a write beside an open iterator")
+		s.t.Fatal("write while an iterator is open")
 	}
 	s.spoil()
 	s.kept = append(s.kept, keptSlice{b, maphash.Bytes(hashSeed, b)})
@@ -83,7 +83,7 @@ func (s *guardStore) Delete(key []byte) error {
 
 func (s *guardStore) Iterate(prefix []byte) Iterator {
 	if s.open {
-		s.t.Fatal("two iterators at once")
+		s.t.Fatal("two iterators are open")
 	}
 	s.open = true
 	return &guardIterator{Iterator: s.MapStore.Iterate(prefix), s: s}
@@ -135,7 +135,7 @@ func (s *guardStore) apply(batch int, index uint64, cmd *metapb.Command) *metapb
 		s.t.Fatalf("%v left an iterator open", cmd)
 	}
 	if res.Kind != 0 && s.writes > 0 && cmd.GetCloseBucket() == nil {
-		s.t.Fatalf("%v was refused (%s) after %d writes", cmd, res.Message, s.writes)
+		s.t.Fatalf("%v was rejected (%s) after %d writes", cmd, res.Message, s.writes)
 	}
 	return res
 }

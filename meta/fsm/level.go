@@ -13,14 +13,14 @@ import (
 
 // ErrUnsupportedLevel is wrapped by errors for commands with fields that this release does not
 // know. The replica must stop, because ignoring the fields would make its state diverge.
-var ErrNewer = errors.New("fsm: the command is of a newer version")
+var ErrNewer = errors.New("fsm: command is from a newer release")
 
 // checkRequiredLevel returns ErrUnsupportedLevel if cmd requires a protocol level that this release
 // does not support. Such commands are not proposed while the cluster has an older node, so this
 // happens only if an older release is started after the level was raised.
 func checkNeeds(cmd *metapb.Command) error {
 	if known := release.Levels().Max; release.Level(cmd.Needs) > known {
-		return fmt.Errorf("%w: it needs protocol level %d, and %s knows levels up to %d; start this node with the newer version",
+		return fmt.Errorf("%w: it needs protocol level %d, but %s supports levels up to %d; start this node with the newer version",
 			ErrNewer, cmd.Needs, release.Text(), known)
 	}
 	return nil
@@ -38,11 +38,11 @@ func (a *applier) setLevel(c *metapb.SetLevel) (*metapb.Result, error) {
 	active := LevelOf(old)
 	switch {
 	case old == nil:
-		return nil, refuse(kind.NotFound, "the cluster has no record yet")
+		return nil, refuse(kind.NotFound, "the cluster has not been initialized yet")
 	case release.Level(c.IfLevel) != active:
-		return nil, refuse(kind.Conflict, "the protocol level of the cluster is %d now", active)
+		return nil, refuse(kind.Conflict, "the cluster's protocol level has changed to %d", active)
 	case release.Level(c.Level) <= active:
-		return nil, refuse(kind.InvalidArgument, "the cluster works at protocol level %d, and that is never lowered", active)
+		return nil, refuse(kind.InvalidArgument, "the cluster is at protocol level %d, and the level can only be raised", active)
 	}
 	nodes, err := listNodes(a.s)
 	if err != nil {
@@ -50,7 +50,7 @@ func (a *applier) setLevel(c *metapb.SetLevel) (*metapb.Result, error) {
 	}
 	for _, n := range nodes {
 		if Counts(n) && !LevelsOf(n).Has(release.Level(c.Level)) {
-			return nil, refuse(kind.Conflict, "node %s does not speak protocol level %d", n.Name, c.Level)
+			return nil, refuse(kind.Conflict, "node %s does not support protocol level %d", n.Name, c.Level)
 		}
 	}
 	rec := proto.CloneOf(old)
@@ -78,7 +78,7 @@ func (a *applier) admitVersion(rec, old *metapb.Node, known bool) error {
 		return err
 	}
 	if levels := LevelsOf(rec); !levels.IsZero() && !levels.Has(LevelOf(c)) {
-		return refuse(kind.InvalidArgument, "the cluster works at protocol level %d, and this node's version, %s, speaks %s; start it with the version of the others",
+		return refuse(kind.InvalidArgument, "the cluster is at protocol level %d, but this node's version, %s, supports %s; start it with the same version as the other nodes",
 			LevelOf(c), rec.Version, levels)
 	}
 	rec.ReplacedMs = old.ReplacedMs

@@ -249,7 +249,7 @@ func TestASettingIsAsLargeAsItsCommandSays(t *testing.T) {
 		res, err := Apply(s, 0, uint64(i+2), &metapb.Command{Op: &metapb.Command_UpdateBucket{UpdateBucket: &metapb.UpdateBucket{
 			Name: "bucket", Id: id, MaxDocument: row.says, Documents: map[string][]byte{"lifecycle": make([]byte, row.size)}}}})
 		if err != nil || (res.Kind == 0) != row.taken || !row.taken && kind.Kind(res.Kind) != kind.EntityTooLarge {
-			t.Errorf("%d bytes where a command says %d: %v, %v", row.size, row.says, res, err)
+			t.Errorf("%d bytes with a limit of %d: %v, %v", row.size, row.says, res, err)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func listUploads(r Reader, bucket []byte, q *metapb.ListUploads) (*metapb.Answer
 			return nil, err
 		}
 		if len(rest) != id.Size {
-			return nil, damaged("key of an upload", nil)
+			return nil, damaged("invalid upload key", nil)
 		}
 		if !p.room() {
 			break

@@ -33,7 +33,7 @@ func TestAKeyWithManyVersionsCostsWhatOneWithFewCosts(t *testing.T) {
 	few, many := costs(t, 20), costs(t, 20_000)
 	for op, n := range few {
 		if many[op] != n || n == 0 {
-			t.Errorf("%s asks the store %d times with 20 versions and %d times with 20,000", op, n, many[op])
+			t.Errorf("%s accesses the store %d times with 20 versions and %d times with 20,000", op, n, many[op])
 		}
 	}
 }

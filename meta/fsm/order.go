@@ -87,7 +87,7 @@ func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 	for it.Seek(versionKey(a.object, ^uint64(0))); it.Valid(); it.Next() {
 		key := it.Key()
 		if len(key) != 1+len(a.object)+sequenceLen {
-			return nil, damaged("key of a manifest", nil)
+			return nil, damaged("invalid manifest key", nil)
 		}
 		sequence := ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:])
 		b, err := it.Value()
@@ -102,7 +102,7 @@ func (a *applier) newer(m *metapb.Manifest) ([]uint64, error) {
 			return all, nil
 		}
 		if len(all) > maxNewer {
-			return nil, refuse(kind.InvalidArgument, "the key has more than %d versions that are newer than the replica", maxNewer)
+			return nil, refuse(kind.InvalidArgument, "the key has more than %d versions newer than the replicated version", maxNewer)
 		}
 	}
 	return append(all, 0), nil
@@ -137,7 +137,7 @@ func (a *applier) gap(cur *metapb.Current, newer []uint64, size int) (uint64, er
 	if err := save(a.s, a.current, cur); err != nil {
 		return 0, err
 	}
-	return 0, refuse(kind.Unavailable, "there is no room yet among the versions of the key: say it again")
+	return 0, refuse(kind.Unavailable, "the key's versions are still being reordered; retry the command")
 }
 
 // movedRecord is a value with its old and new keys.
@@ -161,10 +161,10 @@ func (a *applier) lift(cur *metapb.Current, sequence uint64, moved int) (size in
 		from := partsKey(a.object, sequence, n)
 		more, err := a.s.Get(from)
 		if err != nil {
-			return 0, fmt.Errorf("fsm: read parts of a manifest: %w", err)
+			return 0, fmt.Errorf("fsm: read manifest parts: %w", err)
 		}
 		if more == nil {
-			return 0, damaged(fmt.Sprintf("parts %d of manifest %d are missing", n, sequence), nil)
+			return 0, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
 		}
 		records = append(records, record{from, partsKey(a.object, m.Sequence, n), bytes.Clone(more)})
 	}

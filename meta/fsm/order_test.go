@@ -38,13 +38,13 @@ func (c *site) history(t *rapid.T) (all []string) {
 	}
 	for i, e := range a.Entries {
 		if e.Latest != (i == 0) {
-			t.Fatalf("version %d of %d is the latest", i, len(a.Entries))
+			t.Fatalf("version %d of %d has the wrong Latest flag", i, len(a.Entries))
 		}
 		all = append(all, string(e.Current.VersionId)+e.Current.Etag)
 		// A page can start after any version.
 		rest, err := Answer(c.s, 1, &metapb.Query{Bucket: testBucket, Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{KeyAfter: "k", SequenceAfter: e.Current.Sequence, Limit: 1000}}})
 		if err != nil || len(rest.Entries) != len(a.Entries)-i-1 || slices.ContainsFunc(rest.Entries, func(e *metapb.Entry) bool { return e.Latest }) {
-			t.Fatalf("behind version %d of %d: %v, %v", i, len(a.Entries), rest, err)
+			t.Fatalf("after version %d of %d: %v, %v", i, len(a.Entries), rest, err)
 		}
 	}
 	return all

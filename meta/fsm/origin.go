@@ -17,9 +17,9 @@ func checkOrigin(m *metapb.Manifest) error {
 	case o == nil:
 		return nil
 	case len(m.Parts) > 0 || m.Envelope != nil:
-		return refuse(kind.InvalidArgument, "manifest: a version with an origin has no data here")
+		return refuse(kind.InvalidArgument, "manifest: a version with an origin must not have parts or an envelope")
 	case o.Source == "" || len(o.Source) > maxNameLen || len(o.Version) > maxOriginVersion:
-		return refuse(kind.InvalidArgument, "manifest: an origin has a source and a version ID of at most %d bytes", maxOriginVersion)
+		return refuse(kind.InvalidArgument, "manifest: origin must have a source and a version ID of at most %d bytes", maxOriginVersion)
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (a *applier) fill(cur *metapb.Current, w *write) (*metapb.Manifest, error) 
 	}
 	switch {
 	case old.Origin == nil:
-		return nil, refuse(kind.Conflict, "the version has its data already")
+		return nil, refuse(kind.Conflict, "the version's data has already been imported")
 	case old.Size != m.Size:
 		return nil, refuse(kind.Conflict, "the version has %d bytes, not %d", old.Size, m.Size)
 	}

@@ -50,7 +50,7 @@ func eventKey(bucket []byte, target string, position uint64) []byte {
 
 func checkTarget(target string) error {
 	if target == "" || len(target) > maxNameLen || strings.IndexByte(target, 0) >= 0 {
-		return refuse(kind.InvalidArgument, "events: a target's name has 1 to %d bytes, none of them zero", maxNameLen)
+		return refuse(kind.InvalidArgument, "events: target name must be 1 to %d bytes and contain no zero byte", maxNameLen)
 	}
 	return nil
 }
@@ -62,17 +62,17 @@ func checkOutgoing(o *metapb.Outgoing) error {
 		return nil
 	}
 	if len(o.Subscribers) > maxSubscribers || proto.Size(o.Source) > maxEventSource {
-		return refuse(kind.InvalidArgument, "events: too many targets, or the description of the request is too long")
+		return refuse(kind.InvalidArgument, "events: too many targets, or the event source is too large")
 	}
 	for i, s := range o.Subscribers {
 		if err := checkTarget(s.GetTarget()); err != nil {
 			return err
 		}
 		if len(s.Rule) > maxRuleLen || len(s.Name) > maxNameLen {
-			return refuse(kind.InvalidArgument, "events: the name of an event or a rule is too long")
+			return refuse(kind.InvalidArgument, "events: event name or rule ID is too long")
 		}
 		if slices.ContainsFunc(o.Subscribers[:i], func(other *metapb.Subscriber) bool { return other.Target == s.Target && other.Marker == s.Marker }) {
-			return refuse(kind.InvalidArgument, "events: two subscribers have the target %q", s.Target)
+			return refuse(kind.InvalidArgument, "events: duplicate subscriber for target %q", s.Target)
 		}
 	}
 	return nil
@@ -168,7 +168,7 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 			return nil, err
 		}
 		if len(s.Error) > maxTargetError {
-			return nil, refuse(kind.InvalidArgument, "events: the error of a target is too long")
+			return nil, refuse(kind.InvalidArgument, "events: target error message is too long")
 		}
 	}
 	for _, d := range c.Acked {
@@ -176,7 +176,7 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 			return nil, err
 		}
 		if len(d.Bucket) != id.Size {
-			return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
+			return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
 		}
 	}
 	used, err := countOutboxes(a.s)
@@ -268,11 +268,11 @@ func countOutboxes(r Reader) (uint64, error) {
 	b, err := r.Get([]byte{tableEventCount})
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("fsm: read the number of outboxes: %w", err)
+		return 0, fmt.Errorf("fsm: read outbox count: %w", err)
 	case b == nil:
 		return 0, nil
 	case len(b) != sequenceLen:
-		return 0, damaged("number of outboxes", nil)
+		return 0, damaged("invalid outbox count", nil)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }

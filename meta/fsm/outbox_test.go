@@ -130,16 +130,16 @@ func (c *census) checkEvents(t failer) {
 	for name, events := range c.events {
 		box := c.boxes[name]
 		if box == nil || box.First != events[0].Position || box.Next != events[len(events)-1].Position+1 || box.Next-box.First != uint64(len(events)) {
-			t.Fatalf("outbox %q has %d events from %d on, its record says %v", name, len(events), events[0].Position, box)
+			t.Fatalf("outbox %q has %d events starting at %d, but its record is %v", name, len(events), events[0].Position, box)
 		}
 	}
 	for name, box := range c.boxes {
 		if box.First != box.Next && c.events[name] == nil || box.First == box.Next && box.Dropped == 0 {
-			t.Fatalf("outbox %q has no events, its record says %v", name, box)
+			t.Fatalf("outbox %q has no events, but its record is %v", name, box)
 		}
 	}
 	if n := uint64(len(c.events)); n != c.posted {
-		t.Fatalf("%d outboxes have events, their record says %d", n, c.posted)
+		t.Fatalf("%d outboxes have events, but the stored count is %d", n, c.posted)
 	}
 }
 

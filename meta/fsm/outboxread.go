@@ -14,7 +14,7 @@ import (
 // listOutboxes returns a page of outboxes.
 func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 	if len(q.AfterBucket) != 0 && len(q.AfterBucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	after := q.AfterBucket
 	if len(after) > 0 {
@@ -52,7 +52,7 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if !ok {
-			return nil, damaged(fmt.Sprintf("event %d of an outbox is missing", box.First), nil)
+			return nil, damaged(fmt.Sprintf("outbox event %d is missing", box.First), nil)
 		}
 		box.OldestMs = oldest.TimeMs
 	}
@@ -87,7 +87,7 @@ func CountsEvents(key []byte) bool {
 func (p Posted) Event() (bucket id.Bucket, target string, e *metapb.Event, err error) {
 	end := len(p.Key) - sequenceLen - 1
 	if !IsEvent(p.Key) || end <= bucketTableLen {
-		return bucket, "", nil, damaged("key of an event", nil)
+		return bucket, "", nil, damaged("invalid event key", nil)
 	}
 	copy(bucket[:], p.Key[1:])
 	e = &metapb.Event{}
@@ -106,7 +106,7 @@ func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 		return nil, err
 	}
 	if len(q.Bucket) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "a bucket incarnation has 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "bucket ID must be 16 bytes")
 	}
 	box, err := loadOutbox(r, q.Bucket, q.Target)
 	if err != nil {
@@ -126,7 +126,7 @@ func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 			return nil, err
 		}
 		if !ok {
-			return nil, damaged(fmt.Sprintf("event %d of an outbox is missing", at), nil)
+			return nil, damaged(fmt.Sprintf("outbox event %d is missing", at), nil)
 		}
 		a.Events = append(a.Events, e)
 		size += proto.Size(e)

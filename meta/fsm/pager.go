@@ -42,7 +42,7 @@ const leastHidden = 32
 
 func newPager(r Reader, table byte, bucket []byte, prefix, delimiter string, limit uint32) (*pager, error) {
 	if len(prefix) > maxKeyLen || len(delimiter) > maxKeyLen {
-		return nil, refuse(kind.InvalidArgument, "prefix or delimiter longer than a key")
+		return nil, refuse(kind.InvalidArgument, "prefix or delimiter is longer than the maximum key length")
 	}
 	p := &pager{base: bucketTableLen, prefix: prefix, delimiter: []byte(delimiter), limit: int(min(limit, maxPage))}
 	p.all = appendEscaped(tableKey(table, bucket), prefix)
@@ -203,5 +203,5 @@ func (p *pager) key() (key, rest []byte, err error) {
 			return key, rest, nil
 		}
 	}
-	return nil, nil, damaged("key of an object", nil)
+	return nil, nil, damaged("invalid object key", nil)
 }

@@ -103,7 +103,7 @@ func TestPagesAreTheSameWithAMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 			if want, err := Answer(s.MapStore, 1, q); err != nil || !proto.Equal(got, want) {
-				t.Fatalf("%v:\n%v\nwithout a memory\n%v, %v", q, got, want, err)
+				t.Fatalf("%v:\n%v\nwithout a Skipper\n%v, %v", q, got, want, err)
 			}
 		}
 	})

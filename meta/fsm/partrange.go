@@ -40,11 +40,11 @@ func loadRange(r Reader, object []byte, sequence, from, to uint64) (*metapb.Mani
 	for n := range m.PartRecords {
 		b, err := r.Get(partsKey(object, sequence, n))
 		if err != nil {
-			return nil, fmt.Errorf("fsm: read parts of a manifest: %w", err)
+			return nil, fmt.Errorf("fsm: read manifest parts: %w", err)
 		}
 		before := len(parts.all)
 		if _, err = parts.take(b); err != nil || len(parts.all) == before {
-			return nil, damaged(fmt.Sprintf("parts %d of manifest %d are missing", n, sequence), err)
+			return nil, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), err)
 		}
 	}
 	m.Parts = parts.all

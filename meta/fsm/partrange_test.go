@@ -51,7 +51,7 @@ func TestARangeComesWithItsPartsAlone(t *testing.T) {
 	_, read := multipart(t, parts)
 	whole := read(0, 0)
 	if head := read(0, 1); head.Parts[parts-1].Etag == "" {
-		t.Error("HEAD does not learn about all parts")
+		t.Error("HEAD does not return the details of all parts")
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200 {

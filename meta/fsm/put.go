@@ -11,7 +11,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var errManifestTooLarge error = &refusal{kind.EntityTooLarge, "the description of the object's parts is too large"}
+var errManifestTooLarge error = &refusal{kind.EntityTooLarge, "the object's part metadata is too large"}
 
 func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 	m := c.Manifest
@@ -99,9 +99,9 @@ func checkManifest(m *metapb.Manifest) error {
 	bad := func(what string) error { return refuse(kind.InvalidArgument, "manifest: %s", what) }
 	switch {
 	case len(m.GetVersionId()) != id.Size:
-		return bad("a version ID has 16 bytes")
+		return bad("version ID must be 16 bytes")
 	case m.DeleteMarker:
-		return bad("a delete marker is made by a deletion")
+		return bad("delete markers can only be created by DeleteVersion")
 	case len(m.Parts) > maxParts:
 		return bad("too many parts")
 	case len(m.Etag) > maxNameLen || len(m.StorageClass) > maxNameLen || len(m.Writer) > maxNameLen:
@@ -110,7 +110,7 @@ func checkManifest(m *metapb.Manifest) error {
 	size, last := uint64(0), uint32(0)
 	for _, p := range m.Parts {
 		if p.GetNumber() <= last {
-			return bad("parts are not ascending")
+			return bad("part numbers must be in ascending order")
 		}
 		if err := checkPart(p); err != nil {
 			return err
@@ -118,7 +118,7 @@ func checkManifest(m *metapb.Manifest) error {
 		size, last = size+p.Size, p.Number
 	}
 	if len(m.Parts) > 0 && size != m.Size || m.Size > maxObjectSize {
-		return bad("size is not the sum of the parts' sizes, or too large")
+		return bad("size is too large or does not match the sum of the part sizes")
 	}
 	if err := checkRetention(m.Retention); err != nil {
 		return err
@@ -150,17 +150,17 @@ func checkPart(p *metapb.Part) error {
 	bad := func(what string) error { return refuse(kind.InvalidArgument, "part: %s", what) }
 	switch {
 	case p.GetNumber() == 0 || p.Number > maxParts:
-		return refuse(kind.InvalidPartNumber, "a part number is between 1 and %d", maxParts)
+		return refuse(kind.InvalidPartNumber, "part number must be between 1 and %d", maxParts)
 	case p.Size > maxPartSize:
 		return refuse(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	case len(p.Inline) > maxInline || len(p.Etag) > maxNameLen || len(p.WrappedKey)+len(p.StreamId)+len(p.Checksum.GetValue())+len(p.Checksum.GetSealed()) > maxNameLen*4:
 		return bad("a field is too long")
 	case len(p.DataId) != 0 && (len(p.DataId) != id.Size || len(p.Inline) != 0):
-		return bad("data is inlined or has an ID of 16 bytes")
+		return bad("data must either be inlined or have a 16-byte ID")
 	case p.Size > 0 && len(p.DataId) == 0 && len(p.Inline) == 0:
-		return bad("there is no data")
+		return bad("missing data")
 	case p.Placement != nil && len(p.DataId) == 0:
-		return bad("there is a placement but no data to be placed")
+		return bad("placement without a data ID")
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (a *applier) takeData(w *write) error {
 	if len(ids) > 1 {
 		sorted := slices.SortedFunc(slices.Values(ids), bytes.Compare)
 		if len(slices.CompactFunc(sorted, bytes.Equal)) != len(ids) {
-			return refuse(kind.InvalidArgument, "two parts name the same data")
+			return refuse(kind.InvalidArgument, "two parts reference the same data ID")
 		}
 	}
 	for _, p := range w.m.Parts {
@@ -237,7 +237,7 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 		return err
 	}
 	if !ok {
-		return refuse(kind.Conflict, "the version whose data was to be shared is gone")
+		return refuse(kind.Conflict, "the source version no longer exists")
 	}
 	lender, err := loadManifest(a.s, a.object, sequence)
 	if err != nil {
@@ -247,11 +247,11 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 		return refuse(kind.InvalidArgument, "a delete marker has no data to share")
 	}
 	if lender.Origin != nil {
-		return refuse(kind.Conflict, "the data that was to be shared is still at %s", lender.Origin.Source)
+		return refuse(kind.Conflict, "the source version's data has not been imported from %s yet", lender.Origin.Source)
 	}
 	ids := dataOf(lender)
 	if len(w.m.Parts) > 0 && !slices.EqualFunc(dataOf(w.m), ids, bytes.Equal) {
-		return refuse(kind.Conflict, "the parts are not those of the version whose data was to be shared")
+		return refuse(kind.Conflict, "the parts do not match the source version")
 	}
 	// Use the source's parts. The command's list could have extra parts that overflow the
 	// transaction.
@@ -261,7 +261,7 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 		return nil
 	}
 	if len(ids) > maxShared {
-		return refuse(kind.EntityTooLarge, "a version of more than %d parts cannot lend its data", maxShared)
+		return refuse(kind.EntityTooLarge, "cannot share the data of a version with more than %d parts", maxShared)
 	}
 	for _, dataID := range ids { // addRef on missing data would stop the group; see dropRef
 		there, err := has(a.s, dataKey(dataID), "data record")
@@ -269,7 +269,7 @@ func (a *applier) share(cur *metapb.Current, w *write, c *metapb.PutVersion) err
 			return err
 		}
 		if !there {
-			return refuse(kind.Conflict, "the data that was to be shared is gone")
+			return refuse(kind.Conflict, "the source version's data no longer exists")
 		}
 	}
 	w.lend = ids

@@ -201,7 +201,7 @@ func (x *machine) propose(t *rapid.T, cmd *metapb.Command) kind.Kind {
 	}
 	x.m.index = x.index
 	if want := x.m.apply(cmd); got.Kind != uint32(want) {
-		t.Fatalf("%v\nanswered %d (%s), the model says %d", cmd, got.Kind, got.Message, want)
+		t.Fatalf("%v\nreturned %d (%s), the model returned %d", cmd, got.Kind, got.Message, want)
 	}
 	return kind.Kind(got.Kind)
 }
@@ -223,8 +223,8 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 			}
 			x.run(t, k, &metapb.PutVersion{Manifest: m, ShareFrom: lender, Condition: x.condition(t), Versioning: x.versioning(t)})
 		},
-		"put away": func(t *rapid.T) { x.putAway(t, key(t)) },
-		"fill":     x.fill,
+		"put imported": func(t *rapid.T) { x.putAway(t, key(t)) },
+		"fill":         x.fill,
 		"delete": func(t *rapid.T) {
 			marker := x.newID()
 			x.ids = append(x.ids, marker)
@@ -274,12 +274,12 @@ func (x *machine) actions() map[string]func(*rapid.T) {
 				x.run(t, "", &metapb.AckGarbage{DataIds: ids[:rapid.IntRange(1, len(ids)).Draw(t, "n")]})
 			}
 		},
-		"say it again": func(t *rapid.T) {
+		"retry last command": func(t *rapid.T) {
 			if n := len(x.history); n > 0 {
 				x.propose(t, x.history[n-1])
 			}
 		},
-		"say something old again": func(t *rapid.T) {
+		"retry older command": func(t *rapid.T) {
 			if len(x.history) == 0 {
 				return
 			}
@@ -502,12 +502,12 @@ func (x *machine) compareData(t *rapid.T, c *census) {
 	}
 	for d, p := range c.data {
 		if x.m.data[d] == nil || int(p.Refs) != x.m.users(d) {
-			t.Fatalf("data %x: %v, expected %d users", d, p, x.m.users(d))
+			t.Fatalf("data %x: %v, expected %d references", d, p, x.m.users(d))
 		}
 	}
 	for d := range c.garbage {
 		if !x.m.garbage[d] {
-			t.Fatalf("%x should be no garbage", d)
+			t.Fatalf("%x should not be garbage", d)
 		}
 	}
 	for d, mark := range c.repair {
@@ -522,7 +522,7 @@ func (x *machine) compareData(t *rapid.T, c *census) {
 		}
 		for _, p := range a.Parts {
 			if !bytes.Equal(p.StreamId, u.parts[p.Number].StreamId) {
-				t.Fatalf("part %d of upload %x is another attempt", p.Number, id)
+				t.Fatalf("part %d of upload %x has the wrong stream ID", p.Number, id)
 			}
 		}
 	}

@@ -106,7 +106,7 @@ func (a *applier) oldestRelease() ([]byte, *metapb.Release, error) {
 	defer it.Close()
 	it.Seek([]byte{tableRelease})
 	if !it.Valid() {
-		return nil, nil, damaged("backlog counts records that are not there", nil)
+		return nil, nil, damaged("backlog count is nonzero but there are no release records", nil)
 	}
 	b, err := it.Value()
 	if err != nil {

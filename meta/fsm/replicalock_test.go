@@ -24,12 +24,12 @@ func TestReplicasKeepLocks(t *testing.T) {
 		here, there, want *metapb.Manifest
 	}{
 		{"nothing is lifted", metapb.Locks_KEEP, lock(governance, now+9, true), lock(none, 0, false), lock(governance, now+9, true)},
-		{"the stricter of both", metapb.Locks_KEEP, lock(governance, now+9, false), lock(compliance, now+5, true), lock(compliance, now+9, true)},
-		{"what is over gives way", metapb.Locks_KEEP, lock(compliance, now-1, false), lock(governance, now+5, false), lock(governance, now+5, false)},
+		{"the stricter lock wins", metapb.Locks_KEEP, lock(governance, now+9, false), lock(compliance, now+5, true), lock(compliance, now+9, true)},
+		{"expired retention is replaced", metapb.Locks_KEEP, lock(compliance, now-1, false), lock(governance, now+5, false), lock(governance, now+5, false)},
 		{"governance and holds are lifted", metapb.Locks_LIFT, lock(governance, now+9, true), lock(none, 0, false), lock(none, 0, false)},
-		{"a hold that the later change knows nothing of was never there", metapb.Locks_LIFT, released, lock(none, 0, false), lock(none, 0, false)},
-		{"a hold that the later change has ended", metapb.Locks_LIFT, lock(none, 0, false), released, released},
-		{"compliance never is", metapb.Locks_LIFT, lock(compliance, now+9, true), lock(governance, now+5, false), lock(compliance, now+9, false)},
+		{"a newer update without a hold clears the released flag", metapb.Locks_LIFT, released, lock(none, 0, false), lock(none, 0, false)},
+		{"a newer update sets the released flag", metapb.Locks_LIFT, lock(none, 0, false), released, released},
+		{"compliance is never lifted", metapb.Locks_LIFT, lock(compliance, now+9, true), lock(governance, now+5, false), lock(compliance, now+9, false)},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s, index := NewMapStore(), uint64(0)
@@ -73,7 +73,7 @@ func TestTimeOfVersionsIsNoClock(t *testing.T) {
 		return &metapb.Command{Op: &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{MarkerId: named("two"), Versioning: v, ModifiedMs: future}}}
 	}
 	if r := apply(2, marker(metapb.Versioning_SUSPENDED)); kind.Kind(r.Kind) != kind.AccessDenied {
-		t.Errorf("a marker in the place of a locked version: %v", r)
+		t.Errorf("marker replacing a locked version: %v", r)
 	}
 	if r := apply(3, marker(metapb.Versioning_ENABLED)); r.Kind != 0 || r.Manifest.ModifiedMs != future {
 		t.Errorf("a marker above a locked version: %v", r)

@@ -33,7 +33,7 @@ func (a *applier) noteReplicated(c *metapb.NoteReplicated) (*metapb.Result, erro
 		}
 		if n.Update == nil || !proto.Equal(n.Update, &metapb.UpdateVersion{VersionId: n.Update.VersionId, NullVersion: n.Update.NullVersion,
 			Replication: n.Update.Replication, Store: n.Update.Store, Stores: n.Update.Stores, ReplicationError: n.Update.ReplicationError}) {
-			return nil, refuse(kind.InvalidArgument, "replication: an update of more than the status")
+			return nil, refuse(kind.InvalidArgument, "replication: an update may only change the replication status")
 		}
 		if err := checkUpdate(n.Update); err != nil {
 			return nil, err

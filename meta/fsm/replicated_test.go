@@ -71,6 +71,6 @@ func TestManyStatusesFitIntoTransactions(t *testing.T) {
 		}
 	}
 	if commands < 3 {
-		t.Errorf("%d commands were enough", commands)
+		t.Errorf("took %d commands, want at least 3", commands)
 	}
 }

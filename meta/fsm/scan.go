@@ -76,7 +76,7 @@ func getData(r Reader, q *metapb.GetData) (*metapb.Answer, error) {
 }
 
 // errScanLimit stops a scan that has examined the maximum number of records for its query.
-var errLooked = errors.New("fsm: looked at enough records")
+var errLooked = errors.New("fsm: scan limit reached")
 
 // scanData lists data records, optionally only those with a shard on a given drive or with a
 // missing shard. The filters examine every record, so unless q.Look is set, the cost depends on the
@@ -88,7 +88,7 @@ func scanData(r Reader, q *metapb.ScanData) (*metapb.Answer, error) {
 	var last []byte
 	a.Truncated, err = scan(r, tableData, nil, q.After, q.Limit, func(key, value []byte, room bool) (bool, error) {
 		if len(key) != id.Size {
-			return false, damaged("key of a data record", nil)
+			return false, damaged("invalid data record key", nil)
 		}
 		if q.Look > 0 {
 			if looked == q.Look {
@@ -145,7 +145,7 @@ func scanRepair(r Reader, q *metapb.ScanRepair) (*metapb.Answer, error) {
 	var err error
 	a.Truncated, err = scan(r, tableRepair, nil, q.After, q.Limit, func(key, value []byte, room bool) (bool, error) {
 		if len(key) != id.Size {
-			return false, damaged("key of the repair queue", nil)
+			return false, damaged("invalid repair queue key", nil)
 		}
 		mark, err := parseMark(value, "repair queue")
 		if room {

@@ -49,11 +49,11 @@ func TestScanDataLooksAtNoMoreThanItMay(t *testing.T) {
 				t.Fatalf("%+v: %v, %v after %d pages", row, a, err, asked)
 			}
 			if s.n > int(row.look)+2 { // Iterate, Seek, and one step per record
-				t.Errorf("%+v: a page asks the store %d times", row, s.n)
+				t.Errorf("%+v: a page accesses the store %d times", row, s.n)
 			}
 			for _, d := range a.Data {
 				if found[string(d.DataId)] {
-					t.Errorf("%+v: %x comes twice", row, d.DataId)
+					t.Errorf("%+v: %x is returned twice", row, d.DataId)
 				}
 				found[string(d.DataId)] = true
 				q.After = d.DataId

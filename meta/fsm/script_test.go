@@ -18,7 +18,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the scripts answer into testdata/script")
+var rewrite = flag.Bool("rewrite", false, "update the expected output in testdata/script")
 
 // TestScripts runs testdata/script/*.txt. Each block consists of commands, a "----" line, the
 // expected output, and a blank line. IDs are short names padded with zeros. Each command gets the

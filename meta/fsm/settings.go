@@ -27,7 +27,7 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 	}
 	switch {
 	case versioning < b.Versioning && versioning == metapb.Versioning_UNVERSIONED || versioning < 0 || versioning > metapb.Versioning_SUSPENDED:
-		return nil, refuse(kind.InvalidArgument, "versioning can be suspended, but not be undone")
+		return nil, refuse(kind.InvalidArgument, "versioning can be suspended but not disabled")
 	case lock && versioning != metapb.Versioning_ENABLED && b.ObjectLock:
 		return nil, refuse(kind.InvalidBucketState, "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.")
 	case lock && versioning != metapb.Versioning_ENABLED:
@@ -41,9 +41,9 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 	for name, value := range c.Documents {
 		switch {
 		case name == "" || len(name) > maxNameLen:
-			return nil, refuse(kind.InvalidArgument, "a bucket's document has a name of at most %d bytes", maxNameLen)
+			return nil, refuse(kind.InvalidArgument, "bucket document name must be 1 to %d bytes", maxNameLen)
 		case len(value) > largest:
-			return nil, refuse(kind.EntityTooLarge, "This setting has %d bytes as XML without white space; one of a bucket's settings may have %d.", len(value), largest)
+			return nil, refuse(kind.EntityTooLarge, "This configuration is %d bytes as XML without white space, but the maximum is %d bytes.", len(value), largest)
 		case len(value) == 0:
 			delete(b.Documents, name)
 		case b.Documents == nil:
@@ -53,7 +53,7 @@ func (a *applier) updateBucket(c *metapb.UpdateBucket) (*metapb.Result, error) {
 		}
 	}
 	if len(b.Documents) > maxDocuments || proto.Size(b) > maxBucket {
-		return nil, refuse(kind.EntityTooLarge, "the bucket's settings are too large in all: at most %d documents and %d bytes", maxDocuments, maxBucket)
+		return nil, refuse(kind.EntityTooLarge, "the bucket's settings exceed the total limit of %d documents or %d bytes", maxDocuments, maxBucket)
 	}
 	return &metapb.Result{Bucket: b, Revision: a.index}, save(a.s, bucketKey(c.Name), b)
 }

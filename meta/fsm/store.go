@@ -11,7 +11,7 @@ import (
 
 // ErrCorrupt is wrapped by errors for stored records that differ from what Apply wrote. A replica
 // that encounters it must stop and be rebuilt from its peers.
-var ErrDamaged = errors.New("fsm: damaged record")
+var ErrDamaged = errors.New("fsm: corrupt record")
 
 // Reader is a point-in-time view of an ordered key-value store. Keys are relative to the group.
 type Reader interface {

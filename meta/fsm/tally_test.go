@@ -84,7 +84,7 @@ func TestBucketsAreCountedOnce(t *testing.T) {
 		}
 	}
 	if refused == 0 || forgotten == 0 {
-		t.Errorf("%d were refused, %d times was it forgotten: this shows nothing", refused, forgotten)
+		t.Errorf("test is ineffective: %d rejections, %d counter resets", refused, forgotten)
 	}
 	if most := (forgotten + 1) * limit; kept.steps > most {
 		t.Errorf("%d steps through the buckets, want at most %d", kept.steps, most)

@@ -86,7 +86,7 @@ func newerChange(c *metapb.UpdateVersion, m *metapb.Manifest) bool {
 
 func checkUpdate(c *metapb.UpdateVersion) error {
 	if n := len(c.VersionId); n != 0 && (n != id.Size || c.NullVersion) {
-		return refuse(kind.InvalidArgument, "a version is named by its ID of 16 bytes, or as the null version")
+		return refuse(kind.InvalidArgument, "specify either a 16-byte version ID or the null version")
 	}
 	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxStores {
 		return refuse(kind.InvalidArgument, "the replication status is too long")

@@ -18,7 +18,7 @@ func uploadKey(object, upload []byte) []byte { return tableKey(tableUpload, obje
 func (a *applier) createUpload(c *metapb.CreateUpload) (*metapb.Result, error) {
 	u := c.Upload
 	if len(u.GetUploadId()) != id.Size || len(u.VersionId) != id.Size {
-		return nil, refuse(kind.InvalidArgument, "an upload ID and a version ID have 16 bytes")
+		return nil, refuse(kind.InvalidArgument, "upload ID and version ID must be 16 bytes")
 	}
 	if proto.Size(u) > maxDetails {
 		return nil, refuse(kind.MetadataTooLarge, "Your metadata headers exceed the maximum allowed metadata size")

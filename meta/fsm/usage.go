@@ -118,7 +118,7 @@ func (a *applier) grantQuota(c *metapb.GrantQuota) (*metapb.Result, error) {
 	case c.QuotaRevision < u.QuotaRevision:
 		return nil, refuse(kind.Conflict, "the quota has changed")
 	case c.AddBytes > maxQuota || c.TakeBytes > maxQuota:
-		return nil, refuse(kind.InvalidArgument, "a quota has at most %d bytes", uint64(maxQuota))
+		return nil, refuse(kind.InvalidArgument, "quota must be at most %d bytes", uint64(maxQuota))
 	case c.Unlimited:
 		u.Limited, u.GrantedBytes, u.QuotaRevision = false, 0, c.QuotaRevision
 	case c.Start && (c.QuotaRevision > u.QuotaRevision || !u.Limited):

@@ -35,12 +35,12 @@ func loadManifest(r Reader, object []byte, sequence uint64) (*metapb.Manifest, e
 	}
 	for n := range m.PartRecords {
 		more := &metapb.Manifest{}
-		ok, err := load(r, partsKey(object, sequence, n), "parts of a manifest", more)
+		ok, err := load(r, partsKey(object, sequence, n), "manifest parts", more)
 		if err != nil {
 			return nil, err
 		}
 		if !ok || len(more.Parts) == 0 {
-			return nil, damaged(fmt.Sprintf("parts %d of manifest %d are missing", n, sequence), nil)
+			return nil, damaged(fmt.Sprintf("parts record %d of manifest %d is missing", n, sequence), nil)
 		}
 		m.Parts = append(m.Parts, more.Parts...)
 	}
@@ -301,7 +301,7 @@ func (a *applier) below(sequence, skip uint64) (next *metapb.Manifest, more bool
 	for it.Seek(versionKey(a.object, sequence-1)); it.Valid(); it.Next() {
 		key := it.Key()
 		if len(key) != 1+len(a.object)+sequenceLen {
-			return nil, false, damaged("key of a manifest", nil)
+			return nil, false, damaged("invalid manifest key", nil)
 		}
 		if ^binary.BigEndian.Uint64(key[len(key)-sequenceLen:]) == skip {
 			continue

@@ -12,7 +12,7 @@ import (
 // listVersions lists versions and delete markers in storage order: by key, then newest first.
 func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answer, error) {
 	if q.SequenceAfter > 0 && (q.KeyAfter == "" || q.AfterPrefix) {
-		return nil, refuse(kind.InvalidArgument, "a place among the versions of a key needs the key")
+		return nil, refuse(kind.InvalidArgument, "a version marker requires a key marker")
 	}
 	// The first version listed for a key is its latest, unless the page starts in the middle of
 	// that key's versions. Even then it may be the latest, if the newer versions were deleted since
@@ -52,7 +52,7 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 			return nil, err
 		}
 		if len(rest) != sequenceLen {
-			return nil, damaged("key of a manifest", nil)
+			return nil, damaged("invalid manifest key", nil)
 		}
 		if !p.room() {
 			break

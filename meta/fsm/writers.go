@@ -38,7 +38,7 @@ func (a *applier) saveWriters() error {
 			continue
 		}
 		key, u := writerKey(a.cmd.Bucket, w.writer), &metapb.Usage{}
-		if _, err := load(a.s, key, "usage of a writer", u); err != nil {
+		if _, err := load(a.s, key, "writer usage", u); err != nil {
 			return err
 		}
 		w.addTo(u)
@@ -67,7 +67,7 @@ func getUsage(r Reader, bucket []byte, q *metapb.GetUsage) (*metapb.Answer, erro
 		return a, err
 	}
 	if len(q.WriterAfter) > maxNameLen {
-		return nil, refuse(kind.InvalidArgument, "the ID of a writer has at most %d bytes", maxNameLen)
+		return nil, refuse(kind.InvalidArgument, "writer ID must be at most %d bytes", maxNameLen)
 	}
 	var after []byte
 	if q.WriterAfter != "" {
@@ -80,7 +80,7 @@ func getUsage(r Reader, bucket []byte, q *metapb.GetUsage) (*metapb.Answer, erro
 		w := &metapb.WriterUsage{Writer: string(key[len(bucket):]), Usage: &metapb.Usage{}}
 		a.Writers = append(a.Writers, w)
 		if err := proto.Unmarshal(value, w.Usage); err != nil {
-			return false, damaged("usage of a writer", err)
+			return false, damaged("writer usage", err)
 		}
 		return true, nil
 	})

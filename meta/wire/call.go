@@ -177,7 +177,7 @@ func (a *answer) err() error {
 		}
 		return kind.New(k, "%s", d.Rest())
 	}
-	return fmt.Errorf("wire: answer of status %d", a.status)
+	return fmt.Errorf("wire: unknown response status %d", a.status)
 }
 
 // maxErrorLen is the maximum length of an error message on the wire, in bytes.

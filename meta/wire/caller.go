@@ -16,10 +16,10 @@ import (
 // Errors for requests that end without a response.
 var (
 	// errNotSent means that the request was never sent and had no effect.
-	errNotSent = errors.New("wire: the node was not reached")
+	errNotSent = errors.New("wire: node is unreachable")
 	// errLost means that the request was sent, but the stream broke or the node stopped responding.
 	// The request may have taken effect.
-	errLost = errors.New("wire: the node did not answer")
+	errLost = errors.New("wire: node did not respond")
 )
 
 // peerClient sends requests to one node over a single stream and matches responses to them.
@@ -354,7 +354,7 @@ func (c *caller) watch() {
 	}
 }
 
-var errSilent = errors.New("it is silent")
+var errSilent = errors.New("node is unresponsive")
 
 // runWatchdog checks for an unresponsive node. After SilenceTimeout it fails the requests that can
 // be recovered on another node. After AbandonTimeout it fails the rest and closes the stream. If a

@@ -107,7 +107,7 @@ func TestAbandonedRequestsThatHadNotLeftNeverLeave(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if _, err := c.do(ctx, request{op: opPropose, group: 2}); !errors.Is(err, errNotSent) || errors.Is(err, errLost) {
-			t.Errorf("a command that waits: %v", err)
+			t.Errorf("queued command: got %v, want errNotSent", err)
 		}
 		gate <- struct{}{}
 		gate <- struct{}{}
@@ -116,7 +116,7 @@ func TestAbandonedRequestsThatHadNotLeftNeverLeave(t *testing.T) {
 		}
 		for _, r := range (*peers)[0].seen {
 			if r.group == 2 {
-				t.Error("a command that was called not sent was sent")
+				t.Error("a command was sent after it failed with errNotSent")
 			}
 		}
 		c.close(io.EOF)
@@ -148,7 +148,7 @@ func TestSilentNodesAreGivenUp(t *testing.T) {
 		(*peers)[1].out <- []byte{version}
 		synctest.Wait()
 		if c.hung(opAsk) {
-			t.Error("a node that was heard of is still taken for hung")
+			t.Error("node is still considered hung after it responded")
 		}
 		c.close(io.EOF)
 	})
@@ -170,7 +170,7 @@ func TestBusyNodesAreWaitedFor(t *testing.T) {
 			}
 		})
 		if _, err := c.do(t.Context(), request{op: opAsk}); err != nil || c.hung(opAsk) {
-			t.Errorf("a node that says that it lives: %v", err)
+			t.Errorf("request failed despite keepalives: %v", err)
 		}
 		c.close(io.EOF)
 	})
@@ -202,7 +202,7 @@ func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 		}()
 		time.Sleep(10 * c.cfg.Silence)
 		if c.hung(opPropose) {
-			t.Error("a node that works is taken for hung")
+			t.Error("a busy node is considered hung")
 		}
 		for _, o := range []op{opAsk, opProposeIn} {
 			start := time.Now()
@@ -211,12 +211,12 @@ func TestNodesThatAreHeardAndDoNotHearAreGivenUp(t *testing.T) {
 				t.Errorf("request %d: %v after %v", o, err, took)
 			}
 			if !c.hung(opAsk) {
-				t.Error("a node that does not hear is not taken for hung")
+				t.Error("a node that does not acknowledge requests is not considered hung")
 			}
 			(*peers)[0].out <- alive(c.number) // the node receives requests again
 			synctest.Wait()
 			if c.hung(opPropose) {
-				t.Error("a node that hears again is taken for hung")
+				t.Error("a recovered node is still considered hung")
 			}
 		}
 		start, failed := time.Now(), make(chan error, 2)

@@ -21,7 +21,7 @@ func TestFrontReachesGroupsOnOtherNodes(t *testing.T) {
 		}
 	}
 	if _, err := front.client.Ask(t.Context(), 9, &metapb.Query{}); err == nil {
-		t.Error("a group that does not exist answers")
+		t.Error("query of a nonexistent group succeeded")
 	}
 }
 
@@ -38,7 +38,7 @@ func TestLargeCommandsAndAnswersFitThrough(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	if _, err := front.get(1, "*9000000"); err == nil {
-		t.Error("an answer beyond the largest frame got through")
+		t.Error("a response larger than the maximum frame was delivered")
 	}
 	front.wants(1, "large", large)
 }

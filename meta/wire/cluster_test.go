@@ -267,7 +267,7 @@ func (c *cluster) leaderOf(group uint32, not ...int) int {
 			}
 		}
 	}
-	c.t.Fatalf("nobody leads group %d", group)
+	c.t.Fatalf("group %d has no leader", group)
 	return -1
 }
 

@@ -41,7 +41,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Dialer == nil || c.Peers == nil {
-		return errors.New("wire: Config needs Dialer and Peers")
+		return errors.New("wire: Config.Dialer and Config.Peers are required")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -43,7 +43,7 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	case replica.SpareReply:
 		m.Type, m.Context = pb.MsgUnreachable.Enum(), append(append(c.Drive[:], spareSign), c.Reason...)
 	default:
-		return nil, fmt.Errorf("wire: control message of kind %d", c.Kind)
+		return nil, fmt.Errorf("wire: unknown control message kind %d", c.Kind)
 	}
 	return m, nil
 }
@@ -66,7 +66,7 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 		case len(text) == 0:
 			c.Kind = replica.ReplicaLost
 		case len(text) < id.Size:
-			return nil, fmt.Errorf("%w: %d bytes are no drive", errFrame, len(text))
+			return nil, fmt.Errorf("%w: drive ID is only %d bytes", errFrame, len(text))
 		case len(text) == id.Size:
 			c.Kind, c.Drive = replica.SpareRequest, id.Drive(text)
 		default:

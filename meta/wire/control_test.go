@@ -45,11 +45,11 @@ func TestControlMessagesKeepTheirWireFormat(t *testing.T) {
 			t.Errorf("%+v is\n%x, want\n%x", c.control, frame, want)
 		}
 		if got, err := decodeMessages(nil, frame); err != nil || len(got) != 1 || !reflect.DeepEqual(got[0], now) {
-			t.Errorf("%+v came out as %+v, %v", c.control, got, err)
+			t.Errorf("%+v decoded as %+v, %v", c.control, got, err)
 		}
 	}
 	short := replica.Message{Group: 5, Raft: message(pb.MsgUnreachable, false, "short")}
 	if got, err := decodeMessages(nil, encoded(t, []replica.Message{short})); err == nil {
-		t.Errorf("a message about no drive came out as %+v", got)
+		t.Errorf("a message with a truncated drive ID decoded as %+v", got)
 	}
 }

@@ -11,11 +11,11 @@ import (
 type nopDialer struct{}
 
 func (nopDialer) Channel(context.Context, string, string) (*rpc.Channel, error) {
-	return nil, errors.New("nobody is there")
+	return nil, errors.New("dialing is disabled")
 }
 
 func (nopDialer) Stream(context.Context, string, string) (*rpc.Stream, error) {
-	return nil, errors.New("nobody there")
+	return nil, errors.New("dialing is disabled")
 }
 
 type nopPeers struct{}

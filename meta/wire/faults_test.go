@@ -52,7 +52,7 @@ func TestGroupsGoOnWhenTheirLeaderIsKilled(t *testing.T) {
 		within(t, fmt.Sprint("group ", g), func() error { return front.put(g, "b", "after") })
 	}
 	c.nodes[old].start()
-	within(t, "the one that came back", func() error {
+	within(t, "restarted node", func() error {
 		if got, err := c.nodes[old].get(1, "a"); err != nil || got != "after" {
 			return fmt.Errorf("%q, %w", got, err)
 		}
@@ -99,7 +99,7 @@ func (c *cluster) isolate(i int, out, in, on bool) {
 func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
 	t.Parallel()
 	for name, way := range map[string]struct{ out, in bool }{
-		"not heard": {out: true}, "does not hear": {in: true}, "neither": {true, true},
+		"outgoing cut": {out: true}, "incoming cut": {in: true}, "both cut": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t testing.TB) {
@@ -113,7 +113,7 @@ func TestGroupsGoOnWhenTheirLeaderIsNotHeardOrDoesNotHear(t *testing.T) {
 				front.wants(1, "a", "after")
 				c.isolate(old, way.out, way.in, false)
 				c.waitApplied(c.nodes[old], 1)
-				within(t, "the one that was cut off", func() error {
+				within(t, "reconnected node", func() error {
 					if got, err := c.nodes[old].get(1, "a"); err != nil || got != "after" {
 						return fmt.Errorf("%q, %w", got, err)
 					}
@@ -157,9 +157,9 @@ func TestNoCommandTakesEffectTwice(t *testing.T) {
 		}
 		next := c.leaderOf(1, old)
 		before := sure.Load()
-		within(t, "writes go on", func() error {
+		within(t, "writes resume", func() error {
 			if sure.Load() < before+20 {
-				return fmt.Errorf("node %d took no writes", next)
+				return fmt.Errorf("node %d accepted no writes", next)
 			}
 			return nil
 		})
@@ -212,10 +212,10 @@ func TestCommandWhoseAnswerIsLostIsNotSentAgain(t *testing.T) {
 func TestCommandsThatALeaderTookWithItAreSettledByTheNext(t *testing.T) {
 	t.Parallel()
 	for name, strike := range map[string]func(c *cluster, old int){
-		"killed":        func(c *cluster, old int) { c.nodes[old].stop() },
-		"not heard":     func(c *cluster, old int) { c.isolate(old, true, false, true) },
-		"does not hear": func(c *cluster, old int) { c.isolate(old, false, true, true) },
-		"neither":       func(c *cluster, old int) { c.isolate(old, true, true, true) },
+		"killed":       func(c *cluster, old int) { c.nodes[old].stop() },
+		"outgoing cut": func(c *cluster, old int) { c.isolate(old, true, false, true) },
+		"incoming cut": func(c *cluster, old int) { c.isolate(old, false, true, true) },
+		"both cut":     func(c *cluster, old int) { c.isolate(old, true, true, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t testing.TB) {
@@ -259,10 +259,10 @@ func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 		late.RequestId = []byte("0123456789abcdef")
 		u := &replica.UnknownError{Group: 1, Term: term, After: committed, Request: late.RequestId}
 		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || !known || res != nil {
-			t.Fatalf("before it comes in: %v, %v, %v", res, known, err)
+			t.Fatalf("outcome before the command arrives: %v, %v, %v", res, known, err)
 		}
 		if _, err := front.router.Propose(t.Context(), 1, encode(late)); !kind.Is(err, kind.NotLeader) {
-			t.Errorf("when it comes in: %v", err)
+			t.Errorf("late command: %v", err)
 		}
 		taken := put("a", "taken")
 		taken.RequestId = []byte("fedcba9876543210")
@@ -271,7 +271,7 @@ func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 		}
 		u.Request = taken.RequestId
 		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || !known || res == nil {
-			t.Errorf("one that was taken: %v, %v, %v", res, known, err)
+			t.Errorf("outcome of an applied command: %v, %v, %v", res, known, err)
 		}
 		lead := c.nodes[c.leaderOf(1)].host
 		if _, err := lead.ProposeIn(t.Context(), 1, term-1, encode(put("a", "of another term"))); !kind.Is(err, kind.NotLeader) {
@@ -279,7 +279,7 @@ func TestALeaderThatIsBackRefusesWhatWasGivenUp(t *testing.T) {
 		}
 		u.Request, u.After = []byte("0000000000000000"), 0 // older than the history that the leader retains
 		if res, known, err := front.router.Outcome(t.Context(), u); err != nil || known || res != nil {
-			t.Errorf("one of long ago: %v, %v, %v", res, known, err)
+			t.Errorf("outcome of an old command: %v, %v, %v", res, known, err)
 		}
 		front.wants(1, "a", "taken")
 	})
@@ -296,7 +296,7 @@ func (c *cluster) waitHeard(i int) {
 			}
 		}
 	}
-	c.t.Fatalf("node %d is not heard of", i)
+	c.t.Fatalf("node %d did not become active", i)
 }
 
 func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
@@ -322,14 +322,14 @@ func TestHostThatWasAwayCatchesUpBySnapshot(t *testing.T) {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatalf("the log is not cut: it begins at %d", r.First)
+			t.Fatalf("the log was not truncated: it starts at %d", r.First)
 		}
 		front.mustPut(1, "more", "x")
 	}
 	away.start()
 	c.waitApplied(away, 1)
 	if away.received.Load() == 0 {
-		t.Error("no snapshot came in")
+		t.Error("no snapshot was received")
 	}
 }
 
@@ -353,7 +353,7 @@ func TestUnknownOutcomesAreSettledByTheNextLeader(t *testing.T) {
 			return err
 		})
 		if _, known, err := front.router.Outcome(t.Context(), &replica.UnknownError{Group: 1}); err != nil || known {
-			t.Errorf("an outcome without a place: %v, %v", known, err)
+			t.Errorf("outcome without an index or term: %v, %v", known, err)
 		}
 	})
 }
@@ -404,15 +404,15 @@ func TestANodeThatHungIsAskedAgainWhereNothingElseIs(t *testing.T) {
 		report := func(drives int) func() error {
 			return func() error {
 				if s := front.router.Status(t.Context()); len(s.Drives) != drives {
-					return fmt.Errorf("%d drives are told of, and not %d", len(s.Drives), drives)
+					return fmt.Errorf("status has %d drives, want %d", len(s.Drives), drives)
 				}
 				return nil
 			}
 		}
-		within(t, "a report of all", report(3))
+		within(t, "status of all nodes", report(3))
 		c.isolate(1, false, true, true)
-		within(t, "a report without the deaf one", report(2))
+		within(t, "status without the partitioned node", report(2))
 		c.isolate(1, false, true, false)
-		within(t, "a report of all again", report(3))
+		within(t, "status after recovery", report(3))
 	})
 }

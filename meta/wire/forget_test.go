@@ -51,12 +51,12 @@ func TestLeadersOnNodesThatAreNotAliveAreForgotten(t *testing.T) {
 	close(peers.changed)
 	<-changed
 	if r.seats[0].leader.Load() == nil || r.seats[1].leader.Load() != nil || r.seats[2].leader.Load() != nil {
-		t.Error("wrong leaders were forgotten")
+		t.Error("the wrong leaders were invalidated")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.callers) != 2 || r.callers["gone"] != nil {
-		t.Errorf("callers of %d nodes are kept", len(r.callers))
+		t.Errorf("%d clients remain, want 2", len(r.callers))
 	}
 }
 
@@ -95,7 +95,7 @@ func TestWhatANodeSaysOfItselfCountsMoreThanWhatOthersHeard(t *testing.T) {
 	lower.led.committed = 7
 	r.takeHints("d", []hint{{}, lower, {}})
 	if _, lost := r.bind(r.caller("d"), request{op: opPropose, group: 1}); lost.Term != 5 || lost.After != 7 {
-		t.Errorf("a command would be looked for behind %d in term %d", lost.After, lost.Term)
+		t.Errorf("outcome lookup would start after index %d in term %d", lost.After, lost.Term)
 	}
 	r.takeHints("d", []hint{heard('b'), {}, {}}) // d is no longer the leader
 	if at(0) != "c" || at(1) != "" {
@@ -116,7 +116,7 @@ func TestARemovedNodeIsBelievedOnlyAsTheNewestLeader(t *testing.T) {
 	r.takeHints("a", []hint{{}}) // an election
 	r.takeHints("y", []hint{{known: hintHeard, drive: id.Drive{'x'}}})
 	if l := r.seats[0].leader.Load(); l != nil {
-		t.Fatalf("on a removed node's word, the leader is %+v", l)
+		t.Fatalf("a removed node's hint set the leader to %+v", l)
 	}
 	r.takeHints("x", leads(3))
 	if l := r.seats[0].leader.Load(); l != nil {

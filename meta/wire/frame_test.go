@@ -86,13 +86,13 @@ func TestMessagesThatHarmAReplicaAreRefused(t *testing.T) {
 		m := heartbeat(1, 1, 2)
 		m.Raft.Type = kind.Enum()
 		if _, err := decodeMessages(nil, encoded(t, []replica.Message{m})); err == nil {
-			t.Errorf("%s got in", kind)
+			t.Errorf("%s was accepted", kind)
 		}
 	}
 	m := heartbeat(1, 1, 2)
 	m.Raft.Responses = []*pb.Message{{}}
 	if _, err := decodeMessages(nil, encoded(t, []replica.Message{m})); err == nil {
-		t.Error("responses got in")
+		t.Error("a message with responses was accepted")
 	}
 }
 

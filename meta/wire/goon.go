@@ -21,7 +21,7 @@ func (r *Router) GoOn(ctx context.Context, group uint32, drive id.Drive, lost []
 	}
 	a, err := r.caller(address).do(ctx, request{op: opGoOn, group: group, payload: payload})
 	if err != nil {
-		return kind.Wrap(kind.Unavailable, err, "wire: the node at %s has no answer", address)
+		return kind.Wrap(kind.Unavailable, err, "wire: no response from the node at %s", address)
 	}
 	return a.err()
 }

@@ -159,7 +159,7 @@ func TestIdleLaneRetires(t *testing.T) {
 		<-done // synctest reports a deadlock if run does not return
 		l.put([]replica.Message{heartbeat(1, 1, 2)})
 		if len(l.queue) != 0 {
-			t.Error("a lane that has ended takes messages")
+			t.Error("a closed queue accepted messages")
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestANodeWhoseGroupMovedAwayHearsOfIt(t *testing.T) {
 		c.isolate(away.i, true, true, false)
 		within(t, "the old replica", func() error {
 			if there := away.host.Status(t.Context()).Groups[1].Replicas; len(there) > 0 {
-				return fmt.Errorf("it is there: %+v", there)
+				return fmt.Errorf("the replica still exists: %+v", there)
 			}
 			return nil
 		})

@@ -87,7 +87,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 		buf, err := proto.MarshalOptions{}.MarshalAppend(append(e.buf, 0, 0, 0, 0), raft)
 		if err != nil || len(buf) > maxFrame {
 			*e = mark
-			return errors.Join(fmt.Errorf("wire: message of %d bytes for group %d", len(buf)-at, m.Group), err)
+			return errors.Join(fmt.Errorf("wire: cannot encode message of %d bytes for group %d", len(buf)-at, m.Group), err)
 		}
 		binary.LittleEndian.PutUint32(buf[at:], uint32(len(buf)-at-4))
 		e.buf = buf
@@ -147,7 +147,7 @@ func (d *decoder) message(m *replica.Message) error {
 	}
 	m.Raft = raft
 	if !travels(m.Raft.GetType()) || len(m.Raft.GetResponses()) > 0 || m.Raft.GetSnapshot() != nil {
-		return fmt.Errorf("%w: a message of type %s", errFrame, m.Raft.GetType())
+		return fmt.Errorf("%w: unexpected message of type %s", errFrame, m.Raft.GetType())
 	}
 	return nil
 }

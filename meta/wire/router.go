@@ -64,7 +64,7 @@ func NewRouter(cfg Config, host Host) (*Router, error) {
 		return nil, err
 	}
 	if host == nil {
-		return nil, errors.New("wire: a Router needs a Host")
+		return nil, errors.New("wire: Router requires a Host")
 	}
 	r := &Router{
 		cfg: cfg, host: host, seats: make([]seat, host.Groups()+1),
@@ -141,7 +141,7 @@ func (r *Router) forgetGone() {
 	}
 }
 
-var errGone = errors.New("it left the cluster")
+var errGone = errors.New("node left the cluster")
 
 func (r *Router) caller(address string) *caller {
 	r.mu.Lock()
@@ -179,7 +179,7 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 		return res, err
 	}
 	if len(command) == 0 || len(command) > replica.MaxCommand {
-		return nil, fmt.Errorf("wire: command of %d bytes", len(command))
+		return nil, fmt.Errorf("wire: invalid command size of %d bytes", len(command))
 	}
 	a, err := r.remote(ctx, request{op: opPropose, group: group, payload: command})
 	if err != nil {
@@ -234,7 +234,7 @@ func (r *Router) Outcome(ctx context.Context, u *replica.UnknownError) (result *
 // replica.Host.MoveReplica.
 func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	if int(group) >= len(r.seats) {
-		return fmt.Errorf("wire: no group %d", group)
+		return fmt.Errorf("wire: group %d does not exist", group)
 	}
 	if r.host.Leads(group) {
 		return r.host.MoveReplica(ctx, group, from, to)
@@ -248,7 +248,7 @@ func (r *Router) MoveReplica(ctx context.Context, group uint32, from, to id.Driv
 // and falls back to a leader search.
 func (r *Router) remote(ctx context.Context, q request) (answer, error) {
 	if int(q.group) >= len(r.seats) {
-		return answer{}, fmt.Errorf("wire: no group %d", q.group)
+		return answer{}, fmt.Errorf("wire: group %d does not exist", q.group)
 	}
 	var tried []string
 	for range maxHops {

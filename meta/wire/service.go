@@ -55,7 +55,7 @@ type ServiceConfig struct {
 
 func (c *ServiceConfig) validate() error {
 	if c.Host == nil {
-		return errors.New("wire: ServiceConfig needs a Host")
+		return errors.New("wire: ServiceConfig.Host is required")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -101,7 +101,7 @@ func (s *Service) messages(_ context.Context, c *rpc.Channel) error {
 			return ended(err)
 		}
 		if msgs, err = decodeMessages(msgs[:0], frame); err != nil {
-			return fmt.Errorf("wire: messages of replicas: %w", err)
+			return fmt.Errorf("wire: decode replica messages: %w", err)
 		}
 		s.cfg.Host.Deliver(msgs)
 		clear(msgs)
@@ -134,7 +134,7 @@ func (s *Service) answer(ctx context.Context, r *request, perform func(context.C
 	case err != nil:
 		s.failed(&a, err)
 	case len(payload) > maxFrame-answerOverhead-1:
-		a.status, a.payload = statusError, errorPayload(fmt.Errorf("wire: answer of %d bytes", len(payload)))
+		a.status, a.payload = statusError, errorPayload(fmt.Errorf("wire: response of %d bytes is too large", len(payload)))
 	default:
 		a.payload = payload
 	}
@@ -157,7 +157,7 @@ func (s *Service) perform(ctx context.Context, r *request) ([]byte, error) {
 		d := decode(r.payload)
 		term := d.Uint64()
 		if d.Bad || term == 0 {
-			return nil, kind.New(kind.InvalidArgument, "wire: a command for no term")
+			return nil, kind.New(kind.InvalidArgument, "wire: command is missing its term")
 		}
 		res, err := h.ProposeIn(ctx, r.group, term, r.payload[d.Off:])
 		if err != nil {
@@ -189,20 +189,20 @@ func (s *Service) perform(ctx context.Context, r *request) ([]byte, error) {
 			drives = append(drives, d.drive())
 		}
 		if d.Bad || len(drives) < 2 {
-			return nil, kind.New(kind.InvalidArgument, "wire: no drives are named")
+			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request requires a surviving drive and at least one lost drive")
 		}
 		return nil, h.GoOn(ctx, r.group, drives[0], drives[1:])
 	case opDismiss:
 		d := decode(r.payload)
 		who := replica.Lonely{Group: r.group, RaftID: d.Uint64(), Drive: d.drive()}
 		if d.Bad {
-			return nil, kind.New(kind.InvalidArgument, "wire: no replica is named")
+			return nil, kind.New(kind.InvalidArgument, "wire: malformed replica identifier")
 		}
 		return nil, h.Dismiss(ctx, who)
 	case opStatus:
 		return json.Marshal(h.Status(ctx))
 	}
-	return nil, kind.New(kind.Unbuilt, "wire: this node does not know request %d", r.op)
+	return nil, kind.New(kind.Unbuilt, "wire: request type %d is not supported by this node", r.op)
 }
 
 func (s *Service) ask(ctx context.Context, group uint32, q *metapb.Query) ([]byte, error) {
@@ -227,7 +227,7 @@ func (s *Service) failed(a *answer, err error) {
 	case errors.Is(err, replica.ErrOverloaded):
 		a.status = statusOverloaded
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		a.status, a.payload = statusError, errorPayload(kind.Wrap(kind.Timeout, err, "wire: no answer in time"))
+		a.status, a.payload = statusError, errorPayload(kind.Wrap(kind.Timeout, err, "wire: request timed out"))
 	default:
 		a.status, a.payload = statusError, errorPayload(err)
 	}

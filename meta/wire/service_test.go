@@ -83,7 +83,7 @@ func TestErrorsOfTheReplicaKeepTheirMeaning(t *testing.T) {
 	} {
 		var a answer
 		if s.failed(&a, in); a.status != want {
-			t.Errorf("%v travels as status %d", in, a.status)
+			t.Errorf("%v is encoded as status %d", in, a.status)
 		}
 	}
 }

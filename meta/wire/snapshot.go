@@ -40,12 +40,12 @@ func (t *Transport) Stream(ctx context.Context, head replica.SnapshotHead, next 
 		err = sendSnapshot(out, first, next, progress)
 	}
 	if err != nil {
-		return fmt.Errorf("wire: snapshot of group %d to %s: %w", head.Group, address, errors.Join(err, context.Cause(ctx)))
+		return fmt.Errorf("wire: send snapshot of group %d to %s: %w", head.Group, address, errors.Join(err, context.Cause(ctx)))
 	}
 	return nil
 }
 
-var errStalled = kind.New(kind.Timeout, "the snapshot made no progress")
+var errStalled = kind.New(kind.Timeout, "snapshot transfer stalled")
 
 func sendSnapshot(out *rpc.Stream, head []byte, next func() ([]byte, error), progress func()) (err error) {
 	for chunk := head; err == nil; chunk, err = next() {
@@ -71,7 +71,7 @@ func (s *Service) snapshot(ctx context.Context, in *rpc.Stream) error {
 	case s.snapshots <- struct{}{}:
 		defer func() { <-s.snapshots }()
 	default:
-		return kind.New(kind.Unavailable, "wire: too many snapshots come in at once")
+		return kind.New(kind.Unavailable, "wire: too many concurrent snapshot transfers")
 	}
 	next := func() ([]byte, error) {
 		chunk := rpc.Bulk{Room: room}

@@ -84,7 +84,7 @@ func (t *Transport) startLane(address string) *lane {
 // logSendFailure logs a rate-limited warning that a node is unreachable.
 func (t *Transport) report(address string, err error) {
 	if t.life.Err() == nil && t.quiet.speak(address, time.Now()) {
-		t.cfg.Logger.Warn("messages of metadata replicas do not get through", "peer", address, "error", err)
+		t.cfg.Logger.Warn("cannot send metadata messages to peer", "peer", address, "error", err)
 	}
 }
 
@@ -92,7 +92,7 @@ func (t *Transport) report(address string, err error) {
 func (t *Transport) addressOf(drive id.Drive) (string, error) {
 	address, ok := t.cfg.Peers.NodeOf(drive)
 	if !ok {
-		return "", fmt.Errorf("wire: no node is known to have drive %s", drive)
+		return "", fmt.Errorf("wire: no known node holds drive %s", drive)
 	}
 	return address, nil
 }
