@@ -12,7 +12,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Accounts are all of them, the first one first and the others by name.
+// Accounts returns the first account, followed by all other accounts sorted by name.
 func (s *Store) Accounts(ctx context.Context) ([]Account, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -28,7 +28,7 @@ func (s *Store) Accounts(ctx context.Context) ([]Account, error) {
 	return append([]Account{s.root.Account}, out...), nil
 }
 
-// FindAccount finds one by its name, whatever its case, its ID or its canonical ID.
+// FindAccount returns the account with the given name (case-insensitive), ID or canonical ID.
 func (s *Store) FindAccount(ctx context.Context, name string) (Account, error) {
 	all, err := s.Accounts(ctx)
 	if err != nil {
@@ -45,8 +45,9 @@ func (s *Store) FindAccount(ctx context.Context, name string) (Account, error) {
 	return Account{}, missing("account", name)
 }
 
-// isFirst reports whether the first account is meant. It was called by its root's access key once, and others could be
-// called root: these are looked for before.
+// isFirstAccount reports whether name refers to the first account, whose former name was the root
+// access key. An older account may also be named "root", so callers must search the other accounts
+// first.
 func (s *Store) isFirst(name string) bool {
 	a := &s.root.Account
 	return strings.EqualFold(name, a.Name) || strings.EqualFold(name, s.cfg.Root.User) || name == a.ID || name == a.Canonical
@@ -60,14 +61,15 @@ func checkEmail(email string) error {
 	return nil
 }
 
-// NewAccount is what an account is made of.
+// AccountSpec holds the parameters of CreateAccount.
 type NewAccount struct {
 	Name, Email string
-	ID          string    // twelve digits, of an account that moves here; "": a random one
-	Key         *GivenKey // of its root; nil: one is drawn
+	ID          string    // 12 digits, to preserve the ID of a migrated account; generated if empty
+	Key         *GivenKey // the root access key; generated if nil
 }
 
-// CreateAccount makes an account and a key of its root, whose secret nobody else has.
+// CreateAccount creates an account and an access key for its root. The secret key cannot be
+// retrieved later.
 func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4.Credentials, error) {
 	var none sigv4.Credentials
 	if err := checkName("name", a.Name, 64); err != nil {
@@ -118,7 +120,7 @@ func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4
 	return out, sigv4.Credentials{AccessKey: g.AccessKey, SecretKey: g.SecretKey}, nil
 }
 
-// takeEmail has a change note whose an address is.
+// reserveEmail records account as the owner of email. It fails if the address is in use.
 func (c *edit) takeEmail(email, account string) error {
 	if email == "" {
 		return nil
@@ -131,7 +133,8 @@ func (c *edit) takeEmail(email, account string) error {
 	return nil
 }
 
-// SetAccount changes an account's e-mail address, or switches it off with all its keys and sessions; nil leaves it.
+// UpdateAccount sets an account's email address and whether it is disabled. Nil arguments leave the
+// setting unchanged. Disabling an account disables all its keys and sessions.
 func (s *Store) SetAccount(ctx context.Context, name string, email *string, disabled *bool) error {
 	if email != nil && *email != "" {
 		if err := checkEmail(*email); err != nil {
@@ -163,7 +166,8 @@ func (s *Store) SetAccount(ctx context.Context, name string, email *string, disa
 	})
 }
 
-// ownAccount finds the document of an account by its name or ID; the first account has none.
+// findAccountDoc returns the document name and document of the account with the given name or ID.
+// It fails for the first account, which has no document.
 func (s *Store) ownAccount(n *snapshot, name string) (string, *accountDoc, error) {
 	for low, r := range n.tables[tableAccounts].docs {
 		if d, ok := r.value.(*accountDoc); ok && (strings.EqualFold(d.Name, name) || d.ID == name || d.Canonical == name) {
@@ -176,8 +180,8 @@ func (s *Store) ownAccount(n *snapshot, name string) (string, *accountDoc, error
 	return "", nil, missing("account", name)
 }
 
-// DeleteAccount deletes an account that has nothing left but its root's keys. That it owns no bucket the
-// caller has to see to.
+// DeleteAccount deletes an account and its root keys. The account must have no users, groups, roles
+// or policies. The caller must check that it owns no buckets.
 func (s *Store) DeleteAccount(ctx context.Context, name string) error {
 	return s.change(ctx, func(c *edit) error {
 		low, d, err := s.ownAccount(c.n, name)

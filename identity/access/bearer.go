@@ -9,13 +9,14 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Bearer is somebody with a token of an identity provider.
+// Bearer is a user who has presented a valid token from an identity provider.
 type Bearer struct {
 	*oidc.Token
 	Provider *Provider
 }
 
-// Bearer verifies a token by the providers of an account. What it refuses is an *Error, or an *oidc.Error.
+// VerifyBearer verifies a token against the account's identity providers. If the token is rejected,
+// the error is an *Error or an *oidc.Error.
 func (s *Store) Bearer(ctx context.Context, account, raw string) (*Bearer, error) {
 	raw = strings.TrimSpace(raw)
 	issuer, err := oidc.ClaimedIssuer(raw)
@@ -36,7 +37,7 @@ func (s *Store) Bearer(ctx context.Context, account, raw string) (*Bearer, error
 	return nil, refuse(oidc.CodeInvalidToken, "No OpenIDConnect provider found in your account for %.300s", issuer)
 }
 
-// Keys are the condition keys of a request for a role.
+// ConditionKeys returns the condition keys for the bearer's request to assume a role.
 func (b *Bearer) Keys() map[string][]string {
 	keys := claimKeys(b.Provider.Name(), b.Claims)
 	keys["aws:federatedprovider"] = []string{b.Provider.ARN()}
@@ -47,7 +48,9 @@ func (b *Bearer) Keys() map[string][]string {
 	return keys
 }
 
-// claimKeys are PROVIDER:CLAIM, in lower case. An issuer may end with a slash that the policy leaves out, or the other way round.
+// claimConditionKeys returns a lower-case condition key PROVIDER:CLAIM for each claim. It adds each
+// key with and without a slash after the provider, because the issuer and the policy may differ in
+// a trailing slash.
 func claimKeys(provider string, claims map[string][]string) map[string][]string {
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
 	keys := make(map[string][]string, 2*len(claims)+2)
@@ -57,7 +60,8 @@ func claimKeys(provider string, claims map[string][]string) map[string][]string 
 	return keys
 }
 
-// Request is the bearer's request to do action to a role, with the condition keys given besides the bearer's.
+// NewBearerRequest returns a policy request by the bearer to perform action on role. It adds keys
+// to the bearer's condition keys, which take precedence.
 func (s *Store) Request(b *Bearer, role *Entity, action string, keys map[string][]string) *policy.Request {
 	all := b.Keys()
 	for k, v := range keys {
@@ -71,19 +75,20 @@ func (s *Store) Request(b *Bearer, role *Entity, action string, keys map[string]
 	}
 }
 
-// web is what a session keeps of the token that it was made with.
+// webIdentity holds the parts of an identity provider's token that are stored in a session.
 type web struct {
-	Provider string              `json:"provider"`         // its ARN
-	Claims   map[string][]string `json:"claims,omitempty"` // some, for policies
+	Provider string              `json:"provider"`         // ARN of the provider
+	Claims   map[string][]string `json:"claims,omitempty"` // the claims that policies can use
 	Tags     []oidc.Tag          `json:"tags,omitempty"`
-	// Policies are those of a session without a role.
+	// Policies lists the policies of a session that has no role.
 	Policies []Attachment `json:"policies,omitempty"`
 }
 
-// keptClaims are those that policies of the role can go by, as on AWS.
+// roleSessionClaims lists the claims that a role's policies can use in conditions, as on AWS.
 var keptClaims = []string{"sub", "aud", "azp", "amr"}
 
-// kept is what a session has to know of the bearer.
+// newWebIdentity returns the bearer's provider, session tags and the given claims, for storage in a
+// session token.
 func (b *Bearer) kept(claims []string) (*web, error) {
 	w := &web{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags}
 	for _, name := range claims {
@@ -104,7 +109,7 @@ func (b *Bearer) kept(claims []string) (*web, error) {
 	return w, nil
 }
 
-// keys are the condition keys of the session's requests.
+// conditionKeys returns the condition keys for requests made with the session.
 func (w *web) keys() map[string][]string {
 	_, name, _ := strings.Cut(w.Provider, ":"+providerKind)
 	keys := claimKeys(name, w.Claims)

@@ -11,7 +11,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// claimed is a store whose operator has the claim groups list policies.
+// newStoreWithPolicyClaim returns a Store whose policy claim is "Groups".
 func (b *bench) claimed(t *testing.T, idp *oidctest.Provider) *Store {
 	t.Helper()
 	s := b.store(t)
@@ -71,7 +71,8 @@ func TestClaimWithoutPoliciesIsRefused(t *testing.T) {
 	}
 }
 
-// Version 0.1.0 opens tokens for the access key alone. It would take a session without a role for the root's.
+// Release 0.1.0 opens tokens with only the access key as additional data. It must fail to open this
+// one, because it would mistake a session without a role for a root session.
 func TestOlderVersionsRefuseSessionsByToken(t *testing.T) {
 	b, idp := newBench(t), oidctest.New(t)
 	s := b.claimed(t, idp)

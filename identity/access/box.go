@@ -7,10 +7,10 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Box seals secrets that others keep, as those of access keys are sealed.
+// Box encrypts secrets that other packages store, in the same way as the secrets of access keys.
 type Box struct{ sealed box }
 
-// NewBox derives the key for a purpose from the cluster's root key.
+// NewBox returns a Box whose key is derived from the cluster's root key for the given purpose.
 func NewBox(root secret.Cluster, purpose string, rand io.Reader) (Box, error) {
 	key, err := root.Derive(purpose, 32)
 	if err != nil {
@@ -19,11 +19,11 @@ func NewBox(root secret.Cluster, purpose string, rand io.Reader) (Box, error) {
 	return Box{box{key: key, rand: rand}}, nil
 }
 
-// Seal encrypts a secret. It opens for the same name alone.
+// Seal encrypts a secret. The result can only be opened with the same name.
 func (b Box) Seal(plain []byte, name string) ([]byte, error) { return b.sealed.seal(plain, name) }
 
-// Open decrypts it.
+// Open decrypts a secret that was sealed with the given name.
 func (b Box) Open(sealed []byte, name string) ([]byte, error) { return b.sealed.open(sealed, name) }
 
-// Format keeps the key out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the key for all verbs.
 func (b Box) Format(f fmt.State, verb rune) { b.sealed.Format(f, verb) }

@@ -7,7 +7,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// TestPolicyGoesBackToAnEarlierVersion: the version that counts decides for everybody who has the policy, on another node, too.
+// The default version of a policy applies to every user that it is attached to, on all nodes.
 func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
 	b := newBench(t)
 	s, other := b.store(t), b.store(t)
@@ -40,7 +40,7 @@ func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	deletes("with the former one again", false)
-	for range maxVersions + 2 { // what scripts do each time
+	for range maxVersions + 2 { // scripts replace the policy on every run
 		if err := s.Replace(t.Context(), a, m.ARN(), allowAll); err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
 	deletes("after many replacements", true)
 }
 
-// TestRefusedChangeOfAKeyChangesNothing: a client goes on with the secret and the rights that it had.
+// After a rejected change, the key keeps its secret and permissions.
 func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)
@@ -84,7 +84,7 @@ func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
 	}
 }
 
-// TestAnotherSecretIsSeen: a request that began with the former one ends with it.
+// A changed secret must be detected, so that requests signed with the old one can be aborted.
 func TestAnotherSecretIsSeen(t *testing.T) {
 	s := newBench(t).store(t)
 	a := s.First().ID

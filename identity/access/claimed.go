@@ -10,10 +10,11 @@ import (
 	"holdfast/identity/policy"
 )
 
-// As on MinIO, a claim of the token can list the policies of the person who signs in. Then there is no role: the operator's own provider
-// decides about rights in the first account.
+// As in MinIO, a token claim can list the policies of the user who signs in. Such a session has no
+// role: the provider that the operator configured determines its permissions in the first account.
 
-// namedClaims are those that such policies can go by, as jwt:NAME. They identify a person.
+// federatedSessionClaims lists the claims that such policies can use as jwt:NAME. They identify the
+// user.
 var namedClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
 
 func jwtKeys(claims map[string][]string) map[string][]string {
@@ -24,11 +25,11 @@ func jwtKeys(claims map[string][]string) map[string][]string {
 	return keys
 }
 
-// TakesPolicyClaim reports whether the operator has a claim list policies.
+// HasPolicyClaim reports whether the operator has configured a claim that lists policies.
 func (s *Store) TakesPolicyClaim() bool { return s.cfg.SignIn.PolicyClaim != "" }
 
-// SessionByClaim makes a session with the policies that the token's claim lists. Names without a policy are passed over: the claim may be
-// a list of groups.
+// NewClaimSession creates a session with the policies listed in the token's policy claim. It skips
+// names that match no policy, because the claim may be a list of groups.
 func (s *Store) SessionByClaim(ctx context.Context, raw string, t Terms) (*Bearer, Session, error) {
 	b, policies, err := s.claimedPolicies(ctx, raw)
 	if err != nil {
@@ -47,7 +48,8 @@ func (s *Store) SessionByClaim(ctx context.Context, raw string, t Terms) (*Beare
 	return b, session, err
 }
 
-// claimedPolicies verifies a token of the operator's provider, and finds the policies that its claim lists.
+// resolvePolicyClaim verifies a token from the configured provider and returns the policies listed
+// in its policy claim.
 func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Managed, error) {
 	account, signIn := s.First().ID, s.cfg.SignIn
 	p := &Provider{Account: account, Provider: oidc.Provider{Issuer: signIn.Issuer, ClientIDs: []string{signIn.ClientID}}}
@@ -84,7 +86,9 @@ func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Ma
 	return &Bearer{token, p}, policies, nil
 }
 
-// federatedName is a subject as an ARN can have it. One with other characters is replaced by its hash, which no other subject equals.
+// federatedName converts a subject to a name that is valid in an ARN. A subject that is too long or
+// has invalid characters is replaced by "~" and its hash, which cannot collide with a valid
+// subject.
 func federatedName(subject string) string {
 	if isWord(subject, nameMarks, 128) {
 		return subject
@@ -93,7 +97,8 @@ func federatedName(subject string) string {
 	return "~" + hex.EncodeToString(sum[:16])
 }
 
-// federated is the identity of a session without a role; nil if the operator's claim lists no policies any more.
+// federatedIdentity returns the identity of a session that has no role. It returns nil if the
+// policy claim is no longer configured.
 func (s *Store) federated(n *snapshot, a *Account, c *claims) *Identity {
 	if !s.TakesPolicyClaim() {
 		return nil

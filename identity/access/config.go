@@ -14,36 +14,39 @@ import (
 )
 
 const (
-	// pollEvery is the time between looks at what has changed.
+	// pollInterval is how often a Store checks for changes.
 	pollEvery = time.Second
-	// maxAge is how old a snapshot may be for a permission that is read from it.
+	// maxSnapshotAge is the maximum age of a snapshot that is used for authorization.
 	maxAge = 2 * time.Second
-	// askTimeout bounds a refresh that a request waits for.
+	// refreshTimeout limits how long a request waits for a snapshot refresh.
 	askTimeout = 5 * time.Second
-	// applyTimeout bounds a change.
+	// applyTimeout limits the duration of a write, including retries.
 	applyTimeout = 20 * time.Second
 )
 
-// Config is what a Store is made of.
+// Config configures a Store.
 type Config struct {
-	// Metadata is the system group. Required.
+	// Metadata provides access to the system group. Required.
 	Metadata documents.Group
-	// Secret is the cluster's root key, which keys are sealed under. Required.
+	// Secret is the cluster's root key, under which secret keys are sealed. Required.
 	Secret secret.Cluster
-	// Sessions are what session tokens are sealed under: the first seals, any of them opens. They change with the cluster
-	// secret, for anybody with one can make tokens. Default: Secret.
+	// Sessions returns the secrets for session tokens. New tokens are sealed under the first, and
+	// all are tried to open a token. They rotate with the cluster secret, because anyone who knows
+	// one can forge tokens. The default is Secret.
 	Sessions func() []secret.Cluster
-	// Root are the credentials of the first account's root. Required.
+	// Root holds the root credentials of the first account. Required.
 	Root secret.Root
-	// Tokens verifies those of identity providers. Default: one that trusts the system's certificate authorities.
+	// Tokens verifies the tokens of identity providers. The default trusts the system's certificate
+	// authorities.
 	Tokens *oidc.Verifier
-	// SignIn is the operator's own identity provider; its PolicyClaim has users without roles.
+	// SignIn is the identity provider that the operator configured. If its PolicyClaim is set,
+	// users can sign in without a role.
 	SignIn oidc.SignIn
-	// Rand is crypto/rand.Reader but in tests.
+	// Rand is the source of randomness. The default is crypto/rand.Reader.
 	Rand io.Reader
-	// Now is time.Now but in tests.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Logger is told of documents that cannot be read, and of changes.
+	// Logger receives errors about unreadable documents and failed background work.
 	Logger *slog.Logger
 }
 

@@ -13,7 +13,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// counted counts the documents that are read.
+// countingGroup counts the documents that are read from a group.
 type counted struct {
 	documents.Group
 	read atomic.Int64
@@ -25,7 +25,8 @@ func (c *counted) Ask(ctx context.Context, group uint32, q *metapb.Query) (*meta
 	return a, err
 }
 
-// same compares what a store knows with what one knows that has read everything.
+// checkSnapshotCurrent compares the snapshot of s with the snapshot of a new Store that has read
+// all documents.
 func (b *bench) same(t *testing.T, s *Store) {
 	t.Helper()
 	other := b.store(t)
@@ -46,7 +47,7 @@ func (b *bench) same(t *testing.T, s *Store) {
 	}
 }
 
-// TestAChangeReadsNothingAgain: after a node has changed a user, it does not read the other users again.
+// After changing a user, a node must not reread the other users.
 func TestAChangeReadsNothingAgain(t *testing.T) {
 	b := newBench(t)
 	c := &counted{Group: b.groups}
@@ -75,7 +76,7 @@ func TestAChangeReadsNothingAgain(t *testing.T) {
 	b.same(t, s)
 }
 
-// TestChangesOfSeveralNodesAreAllSeen: what others have changed at the same time is read.
+// Each node must see the changes that other nodes made concurrently.
 func TestChangesOfSeveralNodesAreAllSeen(t *testing.T) {
 	b := newBench(t)
 	nodes := []*Store{b.store(t), b.store(t), b.store(t)}
@@ -102,7 +103,7 @@ func TestChangesOfSeveralNodesAreAllSeen(t *testing.T) {
 	}
 }
 
-// TestAPageOfPoliciesCountsNothingAgain: how many users have each policy is counted once, and not again for every page.
+// Attachments are counted once per snapshot, not for every page of a listing.
 func TestAPageOfPoliciesCountsNothingAgain(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)

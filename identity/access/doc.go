@@ -1,21 +1,26 @@
-// Package access knows who makes a request: accounts, users, groups, roles, their access keys and policies.
+// Package access stores accounts, users, groups and roles with their access keys and policies, and
+// resolves the caller of a request.
 //
-// Nouns:
+// Terms:
 //
-//   - Account: what owns buckets and objects. It has a twelve-digit ID, a canonical ID (64 hex digits, as ACLs have it),
-//     a name, and a root identity that may do everything in it. The first account is made of the root credentials that
-//     the server is started with; small installations have no other.
-//   - User: a person or program in an account, with access keys. It may do what its policies and its groups'
-//     allow.
-//   - Role: what somebody assumes for a while, by STS; its sessions have credentials that nobody stores: the session
-//     token holds them, sealed under the cluster's secret.
-//   - Provider: an identity provider (OpenID Connect) whose users may assume roles; Bearer: one of these users, with a token.
-//   - Identity: the one of these that makes a request, with all that a decision about the request needs.
+//   - Account: the owner of buckets and objects. It has a 12-digit ID, a canonical ID (64 hex
+//     digits, used in ACLs), a name, and a root identity with full access to the account. The first
+//     account belongs to the root credentials that the server is started with. Small installations
+//     have no other account.
+//   - User: a person or program in an account, with access keys. Its permissions come from its own
+//     policies and the policies of its groups.
+//   - Role: an identity that is assumed temporarily through STS. Session credentials are not
+//     stored. They are contained in the session token, which is sealed under the cluster secret.
+//   - Provider: an OpenID Connect identity provider whose users can assume roles.
+//   - Bearer: a user of such a provider who has presented a valid token.
+//   - Identity: the caller of a request, with everything that is needed to authorize it.
 //
-// To verify a signature, sigv4 has to find the Identity. From returns it from the result, so it is looked up once.
+// Package sigv4 looks up the Identity to verify a signature. From extracts it from the result,
+// which avoids a second lookup.
 //
-// All of it lives as documents in the system group (metapb.Document, one collection a noun) and is held in memory by
-// every node, which asks for changes every second. So a permission that is taken away is gone on all nodes within two seconds.
+// The data is stored as documents in the system group (metapb.Document), with one collection per
+// type. Every node caches all of it in memory and polls for changes every second. Revoking a
+// permission takes effect on all nodes within two seconds.
 package access
 
 import (
@@ -26,58 +31,61 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Account owns buckets and objects.
+// Account is the owner of buckets and objects.
 type Account struct {
-	ID        string // twelve digits
+	ID        string // 12 digits
 	Canonical string // 64 hex digits
 	Name      string
-	Email     string // "" for none; grants may name it
+	Email     string // optional; can identify the grantee in an ACL
 	Created   time.Time
 	Disabled  bool
 }
 
-// Identity is who makes a request.
+// Identity describes the caller of a request.
 type Identity struct {
 	policy.Principal
 	Account  Account
-	Policies []*policy.Policy    // of a user and its groups, or of a role
-	Session  []*policy.Policy    // bound a session; nil for none
-	Tags     map[string][]string // condition keys aws:principaltag/NAME and what else the identity brings, in lower case
-	Expires  time.Time           // of a session; zero: never
-	// Ends is when the access key ends that all began with; zero: never. What is made with it ends then, too.
+	Policies []*policy.Policy    // policies of the user and its groups, or of the role
+	Session  []*policy.Policy    // session policies, which restrict Policies; nil if there are none
+	Tags     map[string][]string // the identity's condition keys in lower case, such as aws:principaltag/NAME
+	Expires  time.Time           // session expiry; zero means never
+	// Ends is the expiry of the access key that the identity derives from, or zero if the key never
+	// expires. Credentials created by this identity expire no later.
 	Ends time.Time
-	// Temporary: the credentials are a session's, a role's or one that a user or root made for itself.
+	// Temporary reports whether the credentials belong to a session of a role, user or root.
 	Temporary bool
-	// Lineage is where a session comes from. It is zero for an access key.
+	// Lineage records the origin of a session. It is zero for an access key.
 	Lineage Lineage
 
-	brought map[string][]string // those of Tags that a session alone has
+	brought map[string][]string // the subset of Tags that comes from the session
 
 	key    *Key    // the stored access key, or the one that created the session; see Reference
-	claims *claims // of a session
+	claims *claims // nil unless the identity is a session
 
-	use  *use   // of the access key; nil for sessions
-	mark []byte // of the access key's secret: by it a session that this identity makes knows the secret again
+	use  *use   // last use of the access key; nil for sessions
+	mark []byte // MAC of the secret key; stored in session tokens to detect a changed secret
 }
 
-// SameSecret reports whether two identities of one access key come from the same secret. Those of sessions do: their token has it.
+// SameSecret reports whether two identities of the same access key were authenticated with the same
+// secret. It is always true for sessions, because their secret is part of the token.
 func (i *Identity) SameSecret(as *Identity) bool { return bytes.Equal(i.mark, as.mark) }
 
-// nobody has no fields, and nobody changes it.
+// anonymous is the shared empty Identity. It must not be modified.
 var nobody = &Identity{}
 
-// Nobody is the identity of an anonymous request.
+// Anonymous returns the identity of an unauthenticated request.
 func Nobody() *Identity { return nobody }
 
-// Directory finds accounts and principals; *Store is one.
+// Directory looks up accounts and principals. It is implemented by *Store.
 type Directory interface {
-	// Account finds an account by its ID or its canonical ID.
+	// Account returns the account with the given ID or canonical ID.
 	Account(id string) (Account, bool)
-	// AccountByEmail finds an account by its e-mail address.
+	// AccountByEmail returns the account with the given email address.
 	AccountByEmail(email string) (Account, bool)
-	// PrincipalID finds out whom a principal of a policy names: false if nobody. It returns the unique ID of a user, a role
-	// or a role's session, and "" for an account.
+	// PrincipalID resolves a principal in a policy, and reports whether it exists. It returns the
+	// unique ID of a user, role or role session, and "" for an account.
 	PrincipalID(ctx context.Context, who policy.Named) (string, bool, error)
-	// PrincipalName is the ARN that a unique ID of PrincipalID has now, false if it is gone.
+	// PrincipalName returns the current ARN for a unique ID from PrincipalID. It returns false if
+	// the principal has been deleted.
 	PrincipalName(ctx context.Context, id string) (string, bool, error)
 }

@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// The shortest and longest that a role's session may be allowed to last, in seconds.
+// Limits on a role's maximum session and sign-in durations, in seconds.
 const (
 	minMaxSession     = 3600
 	maxMaxSession     = 12 * 3600
@@ -19,7 +19,7 @@ const (
 	maxMaxSignin      = 90 * 24 * 3600
 )
 
-// Create makes a user, a group or a role of e's account, name, path and what its kind has besides.
+// Create creates the user, group or role that e describes, and assigns its ID and creation time.
 func (s *Store) Create(ctx context.Context, e Entity) (*Entity, error) {
 	t := traits[e.Kind]
 	if err := checkName(t.field, e.Name, t.longest); err != nil {
@@ -66,7 +66,8 @@ func quota(name string, limit int) error {
 	return refuse(CodeLimitExceeded, "Cannot exceed quota for %s: %d", name, limit)
 }
 
-// checkRest looks at tags and at what only roles have.
+// validateAttributes validates the entity's tags and role settings. It also sets the default
+// session duration of a role.
 func (e *Entity) checkRest() error {
 	if err := checkTags(e.Tags); err != nil {
 		return err
@@ -87,7 +88,7 @@ func (e *Entity) checkRest() error {
 	return nil
 }
 
-// Get finds one by its name, whatever its case.
+// Get returns the entity with the given name, which is case-insensitive.
 func (s *Store) Get(ctx context.Context, account string, k Kind, name string) (*Entity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -96,7 +97,7 @@ func (s *Store) Get(ctx context.Context, account string, k Kind, name string) (*
 	return n.entity(account, k, name)
 }
 
-// Find finds one by its unique ID.
+// FindByID returns the entity with the given unique ID.
 func (s *Store) Find(ctx context.Context, id string) (*Entity, bool, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -106,7 +107,7 @@ func (s *Store) Find(ctx context.Context, id string) (*Entity, bool, error) {
 	return e, ok, nil
 }
 
-// List are those of an account whose path begins so, sorted by name.
+// List returns the account's entities of kind k whose path starts with pathPrefix, sorted by name.
 func (s *Store) List(ctx context.Context, account string, k Kind, pathPrefix string) ([]*Entity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -115,7 +116,7 @@ func (s *Store) List(ctx context.Context, account string, k Kind, pathPrefix str
 	return list(n, traits[k].table, account, func(e *Entity) bool { return strings.HasPrefix(e.Path, pathPrefix) }), nil
 }
 
-// Members are the users in a group.
+// Members returns the users in a group.
 func (s *Store) Members(ctx context.Context, g *Entity) ([]*Entity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -128,7 +129,7 @@ func (n *snapshot) members(g *Entity) []*Entity {
 	return list(n, tableUsers, g.Account, func(u *Entity) bool { return slices.Contains(u.Groups, g.ID) })
 }
 
-// GroupsOf are the groups that a user is in, sorted by name.
+// GroupsOf returns the groups that a user belongs to, sorted by name.
 func (s *Store) GroupsOf(ctx context.Context, u *Entity) ([]*Entity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -137,7 +138,7 @@ func (s *Store) GroupsOf(ctx context.Context, u *Entity) ([]*Entity, error) {
 	return list(n, tableGroups, u.Account, func(g *Entity) bool { return slices.Contains(u.Groups, g.ID) }), nil
 }
 
-// update changes a copy of an entity and writes it.
+// updateEntity applies f to a copy of an entity and stores the result.
 func (s *Store) update(ctx context.Context, account string, k Kind, name string, f func(n *snapshot, e *Entity) error) error {
 	return s.change(ctx, func(c *edit) error {
 		old, err := c.n.entity(account, k, name)
@@ -160,7 +161,8 @@ func (s *Store) update(ctx context.Context, account string, k Kind, name string,
 	})
 }
 
-// Rename gives a user or group another name or path; "" leaves it.
+// Rename changes the name or path of a user or group. An empty newName or newPath keeps the current
+// value.
 func (s *Store) Rename(ctx context.Context, account string, k Kind, name, newName, newPath string) error {
 	if newName != "" {
 		if err := checkName("new"+k.String(), newName, traits[k].longest); err != nil {
@@ -183,7 +185,7 @@ func (s *Store) Rename(ctx context.Context, account string, k Kind, name, newNam
 	})
 }
 
-// PutInline gives an entity a policy of its own, in the place of one with that name.
+// PutInline adds an inline policy to an entity, replacing any policy with the same name.
 func (s *Store) PutInline(ctx context.Context, account string, k Kind, name, policyName, doc string) error {
 	if err := checkName("policyName", policyName, 128); err != nil {
 		return err
@@ -208,7 +210,7 @@ func (s *Store) PutInline(ctx context.Context, account string, k Kind, name, pol
 	})
 }
 
-// DeleteInline takes one away.
+// DeleteInline deletes an inline policy from an entity.
 func (s *Store) DeleteInline(ctx context.Context, account string, k Kind, name, policyName string) error {
 	return s.update(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
 		if _, there := e.Inline[policyName]; !there {
@@ -219,7 +221,8 @@ func (s *Store) DeleteInline(ctx context.Context, account string, k Kind, name, 
 	})
 }
 
-// Attach gives an entity a managed policy; to have it already is no error.
+// Attach attaches a managed policy to an entity. It is not an error if the policy is already
+// attached.
 func (s *Store) Attach(ctx context.Context, account string, k Kind, name, arn string) error {
 	return s.update(ctx, account, k, name, func(n *snapshot, e *Entity) error {
 		m, err := n.managed(account, arn)
@@ -235,7 +238,7 @@ func (s *Store) Attach(ctx context.Context, account string, k Kind, name, arn st
 	})
 }
 
-// Detach takes it away.
+// Detach detaches a managed policy from an entity.
 func (s *Store) Detach(ctx context.Context, account string, k Kind, name, arn string) error {
 	return s.update(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
 		before := len(e.Attached)
@@ -247,14 +250,14 @@ func (s *Store) Detach(ctx context.Context, account string, k Kind, name, arn st
 	})
 }
 
-// Join makes a user a member of a group.
+// AddUserToGroup adds a user to a group.
 func (s *Store) Join(ctx context.Context, account, group, user string) error {
 	return s.update(ctx, account, User, user, func(n *snapshot, e *Entity) error {
 		g, err := n.entity(account, Group, group)
 		if err != nil {
 			return err
 		}
-		// Groups that were deleted take no room.
+		// Drop deleted groups, so that they do not count toward the quota.
 		e.Groups = slices.DeleteFunc(e.Groups, func(id string) bool { return id == g.ID || n.byID[id] == nil })
 		e.Groups = append(e.Groups, g.ID)
 		if len(e.Groups) > maxUserGroups {
@@ -264,7 +267,7 @@ func (s *Store) Join(ctx context.Context, account, group, user string) error {
 	})
 }
 
-// Leave ends that; not to be a member is no error.
+// RemoveUserFromGroup removes a user from a group. It is not an error if the user is not a member.
 func (s *Store) Leave(ctx context.Context, account, group, user string) error {
 	return s.update(ctx, account, User, user, func(n *snapshot, e *Entity) error {
 		g, err := n.entity(account, Group, group)
@@ -276,7 +279,7 @@ func (s *Store) Leave(ctx context.Context, account, group, user string) error {
 	})
 }
 
-// Retag changes the tags of an entity.
+// UpdateTags replaces the tags of an entity with the result of f.
 func (s *Store) Retag(ctx context.Context, account string, k Kind, name string, f func([]Tag) []Tag) error {
 	return s.update(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
 		e.Tags = f(e.Tags)
@@ -284,7 +287,8 @@ func (s *Store) Retag(ctx context.Context, account string, k Kind, name string, 
 	})
 }
 
-// SetRole changes what roles alone have: f gets a copy.
+// UpdateRole applies f to a copy of a role and stores its trust policy, description and duration
+// limits.
 func (s *Store) SetRole(ctx context.Context, account, name string, f func(e *Entity)) error {
 	return s.update(ctx, account, Role, name, func(n *snapshot, e *Entity) error {
 		c := *e
@@ -300,7 +304,8 @@ func (s *Store) SetRole(ctx context.Context, account, name string, f func(e *Ent
 	})
 }
 
-// Delete deletes an entity. Without force it must have no policies, no members and no keys, as on AWS.
+// Delete deletes an entity. Unless force is set, the entity must have no policies, group
+// memberships or access keys, as on AWS.
 func (s *Store) Delete(ctx context.Context, account string, k Kind, name string, force bool) error {
 	return s.change(ctx, func(c *edit) error {
 		e, err := c.n.entity(account, k, name)
@@ -337,7 +342,8 @@ func (n *snapshot) deletable(e *Entity, keys int) error {
 	return nil
 }
 
-// Counts are how many there are of each in an account, by the names of IAM's account summary.
+// AccountSummary returns an account's entity counts and quotas, keyed as in IAM's
+// GetAccountSummary.
 func (s *Store) Counts(ctx context.Context, account string) (map[string]int, error) {
 	n, err := s.current(ctx)
 	if err != nil {

@@ -8,15 +8,15 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Error refuses a change or a question. Code and Message are those of AWS's IAM and STS.
+// Error describes a rejected request. Code and Message follow AWS IAM and STS.
 type Error struct {
-	Code    string // one of the Code… constants, or one of package policy's
-	Message string // for the client; names nothing but what it asked for
+	Code    string // a Code constant of this package or of package policy
+	Message string // shown to the client; mentions only resources that the client requested
 }
 
 func (e *Error) Error() string { return "access: " + e.Code + ": " + e.Message }
 
-// The codes of refusals.
+// Error codes, with their HTTP status.
 const (
 	CodeNoSuchEntity         = "NoSuchEntity"           // 404
 	CodeAlreadyExists        = "EntityAlreadyExists"    // 409
@@ -26,17 +26,18 @@ const (
 	CodeValidation           = "ValidationError"        // 400
 	CodeUnmodifiable         = "UnmodifiableEntity"     // 400
 	CodeConcurrent           = "ConcurrentModification" // 409
-	CodeNoPolicies           = "InvalidParameterValue"  // 400: a token lists no policies that exist
+	CodeNoPolicies           = "InvalidParameterValue"  // 400; the token lists no existing policy
 	CodePackedPolicyTooLarge = policy.CodePackedPolicyTooLarge
 )
 
-// IsAbsent reports whether something is not there.
+// IsNotFound reports whether err has the code CodeNoSuchEntity.
 func IsAbsent(err error) bool {
 	e, ok := AsError(err)
 	return ok && e.Code == CodeNoSuchEntity
 }
 
-// AsError finds the Error in err's chain, or makes one of what packages policy and oidc refused.
+// AsError returns the Error in err's chain. It also converts the errors of packages policy and
+// oidc.
 func AsError(err error) (*Error, bool) {
 	var e *Error
 	if errors.As(err, &e) {
@@ -62,6 +63,7 @@ func missing(what, name string) error {
 	return refuse(CodeNoSuchEntity, "The %s with name %s cannot be found.", what, name)
 }
 
-// SecretsNeedTLS refuses a request whose answer would have a new secret key in clear text.
+// SecretsNeedTLS is the error message for a request whose response would send a new secret key in
+// plaintext.
 const SecretsNeedTLS = "New secret keys are answered over HTTPS only. Use https://. If a proxy ends TLS in front of this server, name it by --trusted-proxy. " +
 	"To allow plain HTTP, start the server with --secrets-over-http."

@@ -16,47 +16,49 @@ import (
 )
 
 const (
-	// exportInfo binds an export to its purpose and its form.
+	// exportInfo is the HPKE info string. It binds the ciphertext to its purpose and format
+	// version.
 	exportInfo = "holdfast/accounts/v1"
-	// maxExport bounds an export in bytes, before it is compressed.
+	// maxExportSize is the maximum uncompressed size of an export in bytes.
 	maxExport = 256 << 20
 )
 
-// Export is all that a cluster knows of accounts, users and their keys. It leaves the cluster only sealed for an Importer.
+// Export holds all IAM data of a cluster, including secret keys. It is always encrypted for an
+// Importer before it leaves the cluster.
 type Export struct {
-	First     string         `json:"first"`     // ID of the first account, which each cluster has, with an ID of its own
-	Canonical string         `json:"canonical"` // its canonical ID
+	First     string         `json:"first"`     // ID of the first account, which differs in every cluster
+	Canonical string         `json:"canonical"` // canonical ID of the first account
 	Accounts  []*accountDoc  `json:"accounts"`
-	Entities  [3][]*Entity   `json:"entities"` // by Kind
+	Entities  [3][]*Entity   `json:"entities"` // indexed by Kind
 	Policies  []*Managed     `json:"policies"`
 	Providers []*Provider    `json:"providers"`
 	Keys      []*exportedKey `json:"keys"`
-	Unread    []string       `json:"unread,omitempty"` // records that are missing here because they cannot be read
+	Unread    []string       `json:"unread,omitempty"` // records that were omitted because they are unreadable
 }
 
 type exportedKey struct {
 	AccessKey string    `json:"access_key"`
 	SecretKey string    `json:"secret_key"`
 	Account   string    `json:"account"`
-	User      string    `json:"user,omitempty"` // unique ID; "" is the account's root
+	User      string    `json:"user,omitempty"` // unique ID; empty for the account's root
 	Off       bool      `json:"off,omitempty"`
 	Created   time.Time `json:"created"`
 	Expires   time.Time `json:"expires,omitzero"`
 	Policy    string    `json:"policy,omitempty"`
 }
 
-// Format keeps the secrets out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the secrets for all verbs.
 func (e *Export) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "export (REDACTED)") }
 
-// Format keeps the secret out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the secret key for all verbs.
 func (k *exportedKey) Format(f fmt.State, _ rune) {
 	_, _ = io.WriteString(f, "key "+k.AccessKey+" (REDACTED)")
 }
 
-// Importer is the key that an export is sealed for. It lives as long as one import.
+// Importer holds the private key that decrypts an export. Each import uses a new one.
 type Importer struct{ key hpke.PrivateKey }
 
-// NewImporter draws a key.
+// NewImporter returns an Importer with a newly generated key.
 func NewImporter() (*Importer, error) {
 	key, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
@@ -65,13 +67,14 @@ func NewImporter() (*Importer, error) {
 	return &Importer{key}, nil
 }
 
-// Public is what Export needs.
+// PublicKey returns the public key to pass to Store.Export.
 func (i *Importer) Public() []byte { return i.key.PublicKey().Bytes() }
 
-// Format keeps the key out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the key for all verbs.
 func (i *Importer) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "importer (REDACTED)") }
 
-// Export seals all accounts, users, groups, roles, policies, identity providers and access keys for the owner of a public key.
+// Export returns all accounts, users, groups, roles, policies, identity providers and access keys,
+// encrypted with publicKey.
 func (s *Store) Export(ctx context.Context, to []byte) ([]byte, error) {
 	public, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(to)
 	if err != nil {
@@ -102,7 +105,8 @@ func (n *snapshot) export(first *Account) *Export {
 	return e
 }
 
-// unreadable are the records that cannot be read, as TABLE/NAME. They are in no export.
+// unreadableRecords returns the names of the records that cannot be decoded, as TABLE/NAME. Exports
+// omit these records.
 func (n *snapshot) unreadable() (all []string) {
 	for t := range n.tables {
 		for name, r := range n.tables[t].docs {
@@ -115,7 +119,7 @@ func (n *snapshot) unreadable() (all []string) {
 	return all
 }
 
-// open decrypts an export, and puts a cluster's own first account in the place of the other's.
+// decryptExport decrypts an export and replaces the source cluster's first account with first.
 func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 	packed, err := hpke.Open(i.key, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), sealed)
 	if err != nil {
@@ -135,7 +139,7 @@ func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 	}
 	defer clear(text)
 	var e Export
-	if json.Unmarshal(text, &e) != nil { // its error could quote a secret
+	if json.Unmarshal(text, &e) != nil { // discard the error, which could quote a secret
 		return nil, errors.New("access: the export of the other cluster has an unknown form")
 	}
 	from := Account{ID: e.First, Canonical: e.Canonical}
@@ -145,8 +149,8 @@ func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 	return &e, nil
 }
 
-// Renumbered replaces one account by another in a policy, an access control list or another document, wherever it is named as an account. A
-// policy may itself be a text in JSON.
+// ReplaceAccount replaces all references to one account with another in a policy, ACL or other
+// document. It also handles policies that are embedded in JSON strings.
 func Renumbered(doc string, from, to Account) string {
 	if from.ID == "" || from.Canonical == "" {
 		return doc

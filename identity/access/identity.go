@@ -10,8 +10,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// From is who signed a request: what a Store's Lookup handed on, and Nobody for an anonymous one or
-// one of another Lookup. The identity of a session is found so alone: no access key leads to it.
+// From returns the Identity that Store.Lookup attached to a verified request. It returns Anonymous
+// if the request is unsigned or was verified with a different Lookup. This is the only way to get
+// the identity of a session, because it cannot be looked up by access key.
 func From(id sigv4.Identity) *Identity {
 	if who, ok := id.Who.(*Identity); ok && !id.Anonymous {
 		return who
@@ -19,16 +20,16 @@ func From(id sigv4.Identity) *Identity {
 	return Nobody()
 }
 
-// Caller is the ARN of who speaks: of the session of a role, or else of the principal.
+// CallerARN returns the session ARN for a role session, and the principal's ARN otherwise.
 func (i *Identity) Caller() string { return cmp.Or(i.SessionARN, i.ARN) }
 
-// use is when a key was last used, by what this front has seen.
+// keyUsage records the last use of an access key on this node.
 type use struct {
-	at   atomic.Int64 // Unix seconds; 0: never
+	at   atomic.Int64 // Unix seconds; 0 if never used
 	what atomic.Pointer[string]
 }
 
-// Authenticated implements sigv4.Witness: it notes that a key was used.
+// Authenticated implements sigv4.Witness. It records that the access key was used.
 func (i *Identity) Authenticated(service, region string, at time.Time) {
 	if i.use == nil || i.use.at.Load() == at.Unix() {
 		return
@@ -40,21 +41,20 @@ func (i *Identity) Authenticated(service, region string, at time.Time) {
 	}
 }
 
-// IsRoot reports whether it is the root of its account.
+// IsRoot reports whether the identity is the root of its account.
 func (i *Identity) IsRoot() bool { return i.Type == policy.Root }
 
-// The ARNs of entities: path begins and ends with a slash.
-
-// RootARN is that of an account's root.
+// RootARN returns the ARN of an account's root.
 func RootARN(account string) string { return "arn:aws:iam::" + account + ":root" }
 
-// ARN is that of an entity or policy: kind is user, group, role or policy.
+// ARN returns the ARN of an entity or policy. kind is "user", "group", "role" or "policy", and path
+// must start and end with a slash.
 func ARN(account, kind, path, name string) string {
 	return "arn:aws:iam::" + account + ":" + kind + path + name
 }
 
-// CutARN takes an ARN of IAM apart: the account, what it is (user, role, policy …) and its name without
-// its path; a root has no name.
+// ParseARN splits an IAM ARN into the account, the resource type (such as user, role or policy) and
+// the name without its path. The name is empty for a root.
 func CutARN(arn string) (account, kind, name string, ok bool) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || part[1] != "aws" || part[2] != "iam" || part[3] != "" {

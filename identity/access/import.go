@@ -14,57 +14,63 @@ import (
 )
 
 const (
-	// importBatch is how many records one command writes. An account is two, and one more says that there are changes.
+	// maxImportBatch is the number of records at which a command is full. It leaves space for the
+	// second record of an account and for the change marker.
 	importBatch = 40
-	// importBytes is from which size on a command is full, in bytes: it is one message between nodes.
+	// maxImportBatchBytes is the size at which a command is full. A command must fit in one message
+	// between nodes.
 	importBytes = 512 << 10
 )
 
-// Imported says what came of an export.
+// ImportResult summarizes an import.
 type Imported struct {
-	Accounts, Policies, Groups, Users, Roles, Providers, Keys int // new or updated here
+	Accounts, Policies, Groups, Users, Roles, Providers, Keys int // number of records created or updated
 
-	Same  int      // that were here already and are equal
-	Notes []string // what stays as it is here, or did not come along, with reasons
+	Same  int      // number of records that already existed and are identical
+	Notes []string // records that were left unchanged or not imported, with reasons
 }
 
-// ImportOptions say how to import.
+// ImportOptions configures Store.Import.
 type ImportOptions struct {
-	// Update makes records that came here earlier follow the source.
+	// Update overwrites previously imported records with their current state at the source.
 	Update bool
-	// RootUser is the unique ID of the user who gets the access keys of the source's root. As keys of the root here they could do more than
-	// there. "": they do not come along.
+	// RootUser is the unique ID of the user who receives the access keys of the source's root. As
+	// root keys of this cluster they would gain permissions. If RootUser is empty, these keys are
+	// not imported.
 	RootUser string
 }
 
-// arriving is an import under way.
+// importJob holds the state of an import in progress.
 type arriving struct {
 	ImportOptions
 	s       *Store
 	from    *Export
-	ids     map[string]string // unique IDs here, by those at the source; "" for what did not come along
-	refused map[string]bool   // accounts that belong to somebody else here
+	ids     map[string]string // source ID to local ID; "" if the record was not imported
+	refused map[string]bool   // accounts that are invalid or conflict with a local account
 	out     *Imported
 }
 
-// outcome is what came of one record.
+// importOutcome is the result of importing one record: a counter to increment, or a note.
 type outcome struct {
 	count *int
 	note  string
 }
 
-// step brings one record.
+// An importStep imports one record.
 type step func(c *edit) (outcome, error)
 
-// Import brings the accounts, users and keys of another cluster here, with their unique IDs. What came here earlier is recognised by these. What
-// this cluster already has under the same name is not changed, and gets no keys of the source. A user with a policy or group that cannot be
-// imported is left out, because without a policy that denies something he could do more here than at the source.
+// Import imports the IAM data of another cluster. It preserves unique IDs and uses them to
+// recognize records from earlier imports. An unrelated local record with the same name is left
+// unchanged and receives no keys from the source.
+//
+// A user is skipped if any of its policies or groups cannot be imported, because a missing Deny
+// statement could give it more permissions than it has at the source.
 func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o ImportOptions) (*Imported, error) {
 	from, err := key.open(sealed, &s.root.Account)
 	if err != nil {
 		return nil, err
 	}
-	if len(from.Unread) > 0 { // it may deny something
+	if len(from.Unread) > 0 { // an unreadable record may contain a Deny statement
 		return nil, refuse(CodeUnmodifiable, "The source cannot read its records %s. Delete these users, groups, policies or keys there, and repeat.", strings.Join(from.Unread, ", "))
 	}
 	a := &arriving{ImportOptions: o, s: s, from: from, ids: map[string]string{}, refused: map[string]bool{}, out: &Imported{Notes: []string{}}}
@@ -79,11 +85,11 @@ func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o Impo
 	return a.out, nil
 }
 
-// write carries steps out, many of them with one command.
+// runSteps runs the steps, batching their writes into as few commands as the limits allow.
 func (a *arriving) write(ctx context.Context, steps []step) error {
 	for len(steps) > 0 {
 		var done []outcome
-		err := a.s.change(ctx, func(c *edit) error { // may be called again
+		err := a.s.change(ctx, func(c *edit) error { // may run more than once
 			done = done[:0]
 			for _, do := range steps {
 				if len(c.changes) >= importBatch || sizeOf(c.changes) >= importBytes {
@@ -121,7 +127,8 @@ func sizeOf(changes []*metapb.DocumentChange) (n int) {
 	return n
 }
 
-// put writes a record that is new, or that follows the source. have is the one here, nil for none.
+// putRecord writes want if the record is new, or if it differs and Update is set. have is the local
+// record, or nil.
 func (a *arriving) put(c *edit, table int, at, what string, have, want any, count *int) outcome {
 	switch {
 	case have != nil && sameRecord(have, want):
@@ -133,7 +140,7 @@ func (a *arriving) put(c *edit, table int, at, what string, have, want any, coun
 	return outcome{count: count}
 }
 
-// sameRecord compares what would be stored.
+// sameRecord reports whether a and b have the same JSON encoding.
 func sameRecord(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
@@ -156,7 +163,7 @@ func (a *arriving) accounts() (steps []step) {
 			}
 			if have != nil {
 				d := *d
-				d.Email = have.Email // nobody else may have it: an operator changes it
+				d.Email = have.Email // keep the local address, because the source's may be in use
 				return a.put(c, tableAccounts, at, what, have, &d, &a.out.Accounts), nil
 			}
 			if _, taken := c.n.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
@@ -173,7 +180,7 @@ func (a *arriving) accounts() (steps []step) {
 	return steps
 }
 
-// strange reports whether a record belongs to an account that is not here.
+// isAccountMissing reports whether the account was rejected or does not exist in this cluster.
 func (a *arriving) strange(c *edit, account string) bool {
 	_, there := c.n.accounts[account]
 	return a.refused[account] || !there
@@ -211,12 +218,12 @@ func (a *arriving) policies() (steps []step) {
 	return steps
 }
 
-// another is the outcome of a record whose name belongs to a record of this cluster.
+// nameConflict returns the outcome for a record whose name is used by an unrelated local record.
 func another(what string) outcome {
 	return outcome{note: what + " is another one here, and stays as it is: delete or rename one of the two and repeat"}
 }
 
-// valid checks a policy by the rules for stored ones.
+// validateStoredPolicy compiles doc with the size limit for stored policies and returns any error.
 func valid(doc string, r policy.Rules) error {
 	r.MaxSize = maxDocumentLen
 	_, err := policy.Compile([]byte(doc), r)
@@ -265,7 +272,7 @@ func (a *arriving) entities(k Kind) (steps []step) {
 	return steps
 }
 
-// checkDocuments checks the policies of an entity.
+// validatePolicies validates the entity's inline policies and, for a role, its trust policy.
 func (e *Entity) checkDocuments() error {
 	for _, name := range e.InlineNames() {
 		if err := valid(e.Inline[name], policy.Rules{Name: "inline/" + name}); err != nil {
@@ -278,7 +285,8 @@ func (e *Entity) checkDocuments() error {
 	return valid(e.Trust, e.trustRules())
 }
 
-// alike reports whether two entities have the same name and the same rights.
+// isEquivalent reports whether two entities are equal except for their ID, creation time and group
+// order.
 func (e *Entity) alike(other *Entity) bool {
 	c := *e
 	c.ID, c.Created = other.ID, other.Created
@@ -288,7 +296,8 @@ func (e *Entity) alike(other *Entity) bool {
 	return sameRecord(&c, &o)
 }
 
-// here is an entity of the source that names groups, policies and users by their IDs here. It is whole if all of these policies and groups came along.
+// withLocalIDs returns a copy of a source entity that references groups, policies and users by
+// their local IDs. complete reports whether all of its policies and groups were imported.
 func (a *arriving) here(from *Entity) (e *Entity, whole bool) {
 	e = from.copied()
 	whole = true
@@ -303,13 +312,15 @@ func (a *arriving) here(from *Entity) (e *Entity, whole bool) {
 	if len(from.TrustIDs) > 0 {
 		e.TrustIDs = map[string]string{}
 		for arn, id := range from.TrustIDs {
-			e.TrustIDs[arn] = cmp.Or(a.id(id), id) // who did not come along is nobody here, and not somebody of the same name
+			// a skipped principal keeps its source ID, so it cannot match a local one with the same
+			// name
+			e.TrustIDs[arn] = cmp.Or(a.id(id), id)
 		}
 	}
 	return e, whole
 }
 
-// id is the unique ID here of somebody or something at the source; "" if that belongs to somebody else here.
+// localID maps a unique ID at the source to the local ID. It returns "" if the record was rejected.
 func (a *arriving) id(there string) string {
 	if here, known := a.ids[there]; known {
 		return here

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// otherBench is a cluster with another root key, and so with another first account.
+// newSecondFixture returns a fixture with a different root key, and therefore a different first
+// account.
 func otherBench(t *testing.T) *bench {
 	t.Helper()
 	b := newBench(t)
@@ -19,7 +20,7 @@ func otherBench(t *testing.T) *bench {
 	return b
 }
 
-// bring imports all that a store has into another one.
+// exportAndImport imports all IAM data of one Store into another.
 func bring(t *testing.T, from, to *Store, o ImportOptions) *Imported {
 	t.Helper()
 	key := must[*Importer](t)(NewImporter())
@@ -27,7 +28,7 @@ func bring(t *testing.T, from, to *Store, o ImportOptions) *Imported {
 	return must[*Imported](t)(to.Import(t.Context(), key, sealed, o))
 }
 
-// people gives a store one of everything, and returns the credentials of its users by name.
+// populateStore creates records of every type in s, and returns the credentials by name.
 func people(t *testing.T, b *bench, s *Store) map[string][2]string {
 	t.Helper()
 	ctx, first := t.Context(), s.First().ID
@@ -57,8 +58,8 @@ func people(t *testing.T, b *bench, s *Store) map[string][2]string {
 	return out
 }
 
-// TestImportKeepsWhoMayDoWhat: users, groups, roles and accounts work with their keys in another cluster, whose first account has another ID. A
-// repeated import changes nothing, and with Update it follows the source.
+// Imported users, groups, roles and accounts keep working in a cluster whose first account has a
+// different ID. A repeated import changes nothing, unless Update is set.
 func TestImportKeepsWhoMayDoWhat(t *testing.T) {
 	from, to := newBench(t), otherBench(t)
 	home, away := from.store(t), to.store(t)
@@ -100,7 +101,8 @@ func TestImportKeepsWhoMayDoWhat(t *testing.T) {
 	}
 }
 
-// TestImportLendsNobodyRights: somebody of the same name here stays as he is, and who would lose a policy that may deny something does not come.
+// A local record with a conflicting name is left unchanged, and users that would lose a policy are
+// not imported.
 func TestImportLendsNobodyRights(t *testing.T) {
 	from, to := newBench(t), otherBench(t)
 	home, away := from.store(t), to.store(t)
@@ -127,7 +129,8 @@ func TestImportLendsNobodyRights(t *testing.T) {
 	}
 }
 
-// TestImportTellsUsersByTheirKeys: a user here with the name and the policies of one at the source is the same only with an equal secret key.
+// A local user with the same name and policies as a source user is only treated as the same user if
+// they share a key and secret.
 func TestImportTellsUsersByTheirKeys(t *testing.T) {
 	from, to := newBench(t), otherBench(t)
 	home, away := from.store(t), to.store(t)
@@ -155,7 +158,7 @@ func TestImportTellsUsersByTheirKeys(t *testing.T) {
 	}
 }
 
-// TestImportListsKeysThatAreGone: an access key that was deleted at the source is named, until operators change users here.
+// An access key that was deleted at the source is reported only if Update is set.
 func TestImportListsKeysThatAreGone(t *testing.T) {
 	from, to := newBench(t), otherBench(t)
 	home, away := from.store(t), to.store(t)
@@ -177,7 +180,7 @@ func TestImportListsKeysThatAreGone(t *testing.T) {
 	}
 }
 
-// TestExportOpensForItsImporterAlone: what is between the clusters reads nothing.
+// An export can only be decrypted by the Importer that it was created for.
 func TestExportOpensForItsImporterAlone(t *testing.T) {
 	from := newBench(t)
 	home := from.store(t)

@@ -9,7 +9,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// sharesKey reports whether a user here is one of the source: names and policies can be equal by chance, an access key with its secret cannot.
+// sharesKey reports whether a local user and a source user have an access key and secret in common.
+// That proves they are the same user, whereas names and policies can match by chance.
 func (e *Export) sharesKey(n *snapshot, here, there string) bool {
 	own := collect(n, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.User == here })
 	return there != "" && here != "" && slices.ContainsFunc(e.Keys, func(x *exportedKey) bool {
@@ -17,8 +18,9 @@ func (e *Export) sharesKey(n *snapshot, here, there string) bool {
 	})
 }
 
-// Strangers are the principals of a policy of another cluster whose names belong to other users or roles here. The policy names the accounts of this
-// cluster already.
+// ConflictingPrincipals returns the principals in a source cluster's policy whose names belong to
+// different users or roles in this cluster. The account IDs in named must already be translated to
+// this cluster's.
 func (s *Store) Strangers(ctx context.Context, key *Importer, sealed []byte, named []policy.Named) ([]string, error) {
 	from, err := key.open(sealed, &s.root.Account)
 	if err != nil {
@@ -40,7 +42,7 @@ func (s *Store) Strangers(ctx context.Context, key *Importer, sealed []byte, nam
 		id, _ := n.principalID(who)
 		id, _, _ = strings.Cut(id, ":")
 		e := n.byID[id]
-		if e == nil { // an account, or nobody
+		if e == nil { // an account or an unknown principal
 			continue
 		}
 		if was := there[e.ARN()]; was != id && (e.Kind != User || !from.sharesKey(n, id, was)) {
@@ -50,7 +52,8 @@ func (s *Store) Strangers(ctx context.Context, key *Importer, sealed []byte, nam
 	return strangers, nil
 }
 
-// extraKeys lists the access keys of imported users that the source does not have. They were deleted there, or made here: only an operator knows.
+// reportExtraKeys adds a note for each access key of an imported user that does not exist at the
+// source. Only an operator knows whether such a key was deleted at the source or created locally.
 func (a *arriving) extraKeys(ctx context.Context) error {
 	n, err := a.s.fresh(ctx)
 	if err != nil {
@@ -67,7 +70,7 @@ func (a *arriving) extraKeys(ctx context.Context) error {
 	delete(owners, "")
 	for _, d := range a.from.Accounts {
 		if !a.refused[d.ID] {
-			owners[d.ID] = true // its root
+			owners[d.ID] = true // the account's root
 		}
 	}
 	for _, k := range every[*Key](n, tableKeys) {

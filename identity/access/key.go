@@ -15,7 +15,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// keysOf are the keys of a user by its unique ID, or of the account's root (""), sorted.
+// keysOf returns the sorted access keys of the user with the given unique ID, or of the account's
+// root if user is empty.
 func (n *snapshot) keysOf(account, user string) []*Key {
 	var out []*Key
 	for _, r := range n.tables[tableKeys].docs {
@@ -27,7 +28,8 @@ func (n *snapshot) keysOf(account, user string) []*Key {
 	return out
 }
 
-// owner is the unique ID of a user by its name; "" is the root.
+// userID returns the unique ID of the named user. An empty name stands for the root and yields an
+// empty ID.
 func (n *snapshot) owner(account, user string) (string, error) {
 	if user == "" {
 		return "", nil
@@ -39,7 +41,7 @@ func (n *snapshot) owner(account, user string) (string, error) {
 	return e.ID, nil
 }
 
-// Keys are those of a user by its name, or of the account's root ("").
+// Keys returns the access keys of the named user, or of the account's root if user is empty.
 func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -52,7 +54,7 @@ func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) 
 	return n.keysOf(account, id), nil
 }
 
-// Key finds one by itself.
+// Key returns the access key with the given ID.
 func (s *Store) Key(ctx context.Context, accessKey string) (*Key, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -68,14 +70,15 @@ func noKey(accessKey string) error {
 	return refuse(CodeNoSuchEntity, "The Access Key with id %s cannot be found.", accessKey)
 }
 
-// GivenKey is an access key that its owner has from elsewhere. Without both texts the key is drawn.
+// KeySpec describes an access key to create. If both AccessKey and SecretKey are empty, they are
+// generated.
 type GivenKey struct {
 	AccessKey, SecretKey string
-	Policy               string // limits the key to less than its user may do; "": it does not
+	Policy               string // optional; restricts the key to a subset of its user's permissions
 	Off                  bool
 }
 
-// Format keeps the secret out of every message.
+// Format implements fmt.Formatter. It redacts the secret key.
 func (g GivenKey) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
 func (s *Store) checkGiven(g GivenKey) error {
@@ -93,7 +96,8 @@ func (s *Store) checkGiven(g GivenKey) error {
 	return nil
 }
 
-// newKey draws a key, or takes the given one, and seals its secret.
+// newKey validates or generates the credentials of a key, and returns them with a document that
+// holds the sealed secret.
 func (s *Store) newKey(given *GivenKey, expires time.Time) (GivenKey, keyDoc, error) {
 	var g GivenKey
 	var err error
@@ -118,7 +122,8 @@ func (s *Store) newKey(given *GivenKey, expires time.Time) (GivenKey, keyDoc, er
 	return g, d, err
 }
 
-// checkTerms checks the policy and, if it is new, the end of a key.
+// validateKeyLimits validates a key's policy. If checkExpiry is set, it also rejects an expiry in
+// the past.
 func (s *Store) checkTerms(d *keyDoc, end bool) error {
 	if end && !d.Expires.IsZero() && !d.Expires.After(s.cfg.Now()) {
 		return refuse(CodeInvalidInput, "The key would have expired already.")
@@ -130,7 +135,7 @@ func (s *Store) checkTerms(d *keyDoc, end bool) error {
 	return err
 }
 
-// addKey has a change write a key that nobody has yet.
+// addKey adds a new access key to the change set. It fails if the key already exists.
 func (c *edit) addKey(g GivenKey, d keyDoc) error {
 	if _, there := c.n.tables[tableKeys].docs[g.AccessKey]; there {
 		return refuse(CodeAlreadyExists, "The access key is taken.")
@@ -139,19 +144,20 @@ func (c *edit) addKey(g GivenKey, d keyDoc) error {
 	return nil
 }
 
-// dropKey has a change delete a key, and when it was used.
+// deleteKey deletes an access key and its usage record.
 func (c *edit) dropKey(accessKey string) {
 	c.drop(tableKeys, accessKey)
 	c.changes = append(c.changes, &metapb.DocumentChange{Collection: usageCollection, Name: accessKey})
 }
 
-// CreateKey makes a key for a user, or for the account's root (""). What it returns is the only copy of a secret
-// that was drawn.
+// CreateKey creates an access key for a user, or for the account's root if user is empty. A
+// generated secret key cannot be retrieved later.
 func (s *Store) CreateKey(ctx context.Context, account, user string, given *GivenKey, expires time.Time) (*Key, sigv4.Credentials, error) {
 	return s.writeKey(ctx, account, user, given, expires, false)
 }
 
-// PutKey makes a key, or replaces the one of that name if it is the user's. If it is refused, the former one still works.
+// PutKey creates an access key, or replaces it if the user already owns it. If PutKey fails, the
+// existing key remains valid.
 func (s *Store) PutKey(ctx context.Context, account, user string, given GivenKey) error {
 	_, _, err := s.writeKey(ctx, account, user, &given, time.Time{}, true)
 	return err
@@ -180,7 +186,8 @@ func (s *Store) writeKey(ctx context.Context, account, user string, given *Given
 			limit = maxOwnKeys
 		}
 		if all := c.n.keysOf(account, id); len(all) >= limit {
-			// One that has ended makes room: the one that ended first. A key that was given may be named in a bootstrap file, which would bring it back.
+			// Evict the key that expired first, if any. Keys supplied by the caller are never
+			// evicted, because a bootstrap file might recreate them.
 			old := slices.MinFunc(all, func(a, b *Key) int { return cmp.Compare(a.end(), b.end()) })
 			if old.end() > s.cfg.Now().Unix() {
 				return quota("AccessKeysPerUser", limit)
@@ -196,7 +203,8 @@ func (s *Store) writeKey(ctx context.Context, account, user string, given *Given
 	return k, sigv4.Credentials{AccessKey: g.AccessKey, SecretKey: g.SecretKey}, nil
 }
 
-// end is in Unix seconds, of a key that was drawn here.
+// evictableAt returns the expiry of a generated key in Unix seconds. It returns math.MaxInt64 for a
+// key that never expires or was supplied by the caller.
 func (k *Key) end() int64 {
 	if k.Expires.IsZero() || !strings.HasPrefix(k.AccessKey, prefixUserKey) {
 		return math.MaxInt64
@@ -204,13 +212,15 @@ func (k *Key) end() int64 {
 	return k.Expires.Unix()
 }
 
-// HasSecret reports whether a key has a secret, whether it works or not.
+// HasSecret reports whether secretKey is the secret of accessKey, even if the key is disabled or
+// has expired.
 func (s *Store) HasSecret(ctx context.Context, accessKey, secretKey string) (bool, error) {
 	k, err := s.Key(ctx, accessKey)
 	return err == nil && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secretKey)) == 1, err
 }
 
-// ownKey finds a key that is a user's, or the root's.
+// findOwnedKey returns the access key if it belongs to the named user, or to the root if user is
+// empty.
 func (n *snapshot) ownKey(account, user, accessKey string) (*Key, error) {
 	id, err := n.owner(account, user)
 	if err != nil {
@@ -223,23 +233,23 @@ func (n *snapshot) ownKey(account, user, accessKey string) (*Key, error) {
 	return k, nil
 }
 
-// KeyChange is what changes of a key. Nil and "" leave it as it is.
+// KeyChange describes an update to an access key. Nil and empty fields are left unchanged.
 type KeyChange struct {
 	SecretKey string
-	Policy    *string // limits the key to less than its user may do; "": it does not
+	Policy    *string // restricts the key to a subset of its user's permissions; "" removes the policy
 	Active    *bool
-	Expires   *time.Time // the zero time: never
+	Expires   *time.Time // the zero time means never
 }
 
-// Format keeps the secret out of every message.
+// Format implements fmt.Formatter. It redacts the secret key.
 func (k KeyChange) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
-// SetKey switches a key on or off.
+// SetKeyActive enables or disables an access key.
 func (s *Store) SetKey(ctx context.Context, account, user, accessKey string, active bool) error {
 	return s.ChangeKey(ctx, account, user, accessKey, KeyChange{Active: &active})
 }
 
-// ChangeKey changes a key of a user, or of the account's root ("").
+// ChangeKey updates an access key of a user, or of the account's root if user is empty.
 func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, want KeyChange) error {
 	return s.change(ctx, func(c *edit) error {
 		k, err := c.n.ownKey(account, user, accessKey)
@@ -277,8 +287,9 @@ func docOf(k *Key) *keyDoc {
 	return &keyDoc{Account: k.Account, User: k.User, Off: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy}
 }
 
-// SetKeys switches a user on or off, as MinIO knows it: all of its keys go off. Those that were off before stay off when the others come back.
-// The key that has the user's name is the user for MinIO, and always comes back.
+// SetUserActive emulates MinIO's user status by enabling or disabling all of a user's keys. Keys
+// that were disabled individually stay disabled when the user is enabled again. The exception is
+// the key with the user's name, which represents the user in MinIO and is always enabled.
 func (s *Store) SetKeys(ctx context.Context, account, user string, active bool) error {
 	return s.change(ctx, func(c *edit) error {
 		id, err := c.n.owner(account, user)
@@ -300,7 +311,7 @@ func (s *Store) SetKeys(ctx context.Context, account, user string, active bool) 
 	})
 }
 
-// DeleteKey deletes one.
+// DeleteKey deletes an access key of a user, or of the account's root if user is empty.
 func (s *Store) DeleteKey(ctx context.Context, account, user, accessKey string) error {
 	return s.change(ctx, func(c *edit) error {
 		if _, err := c.n.ownKey(account, user, accessKey); err != nil {

@@ -7,9 +7,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// IsKeyID reports whether text is known to be an access key ID, and so is not a secret key that a
-// client sent in its place. That holds for a key that exists, even if it is disabled or has expired,
-// and for any text in the format of generated IDs. It returns false if lookup fails.
+// IsKeyID reports whether text is known to be an access key ID, rather than a secret key that a
+// client sent by mistake. This is true for any existing key, even if it is disabled or has expired,
+// and for any string in the format of generated IDs. It returns false if lookup fails.
 func IsKeyID(ctx context.Context, lookup sigv4.Lookup, text string) bool {
 	for _, prefix := range []string{prefixUserKey, prefixSession, prefixSource} {
 		if id, ok := strings.CutPrefix(text, prefix); ok && len(id) == idLetters && strings.Trim(id, capitals) == "" {

@@ -9,8 +9,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// TestKeyWithPolicyStaysLimited: the policy of a key bounds requests with it, and sessions that it makes. It survives switching
-// the key off and on, and a version that reads no policies of keys cannot use the key.
+// A key's policy restricts the key and its sessions, and survives disabling and enabling the key. A
+// release without key policies cannot use the key.
 func TestKeyWithPolicyStaysLimited(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)
@@ -56,7 +56,7 @@ func TestKeyWithPolicyStaysLimited(t *testing.T) {
 	if d.Secret, err = s.secrets.seal([]byte(k.secret), d.bound("service")); err != nil {
 		t.Fatal(err)
 	}
-	d.Policy = "" // as an earlier version reads it
+	d.Policy = "" // simulate an older release, which ignores the field
 	text, err := json.Marshal(&d)
 	if err != nil {
 		t.Fatal(err)

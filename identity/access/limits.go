@@ -2,8 +2,8 @@ package access
 
 import "strings"
 
-// The limits of each account, where AWS has them as AWS has by default or allows on request; each keeps the
-// snapshot that every front holds small.
+// IAM quotas. Where AWS has an equivalent, the value is its default or the maximum that it grants
+// on request. The quotas keep the snapshot that every node caches small.
 const (
 	maxAccounts   = 1000
 	maxUsers      = 5000
@@ -11,24 +11,26 @@ const (
 	maxRoles      = 1000
 	maxPolicies   = 1500
 	maxVersions   = 5
-	maxKeys       = 10  // that a user is given; AWS has 2
-	maxOwnKeys    = 100 // of a user, with those brought along: a user of MinIO has many service accounts
+	maxKeys       = 10  // generated keys per user; AWS allows 2
+	maxOwnKeys    = 100 // keys per user including imported keys, since a MinIO user can have many service accounts
 	maxAttached   = 20
 	maxUserGroups = 10
 	maxTags       = 50
-	maxInline     = 100 // inline policies of one entity, however short
+	maxInline     = 100 // inline policies per entity, regardless of size
 
 	maxPath        = 512
 	maxDescription = 1000
 	maxEmail       = 254
-	maxDocumentLen = 128 << 10 // bytes of a policy as it is sent
+	maxDocumentLen = 128 << 10 // bytes per policy document, including white space
 
-	// The access key and the secret that an operator brings along, as other servers and clients take them.
+	// Length limits for credentials that an operator supplies, chosen for compatibility with other
+	// servers and clients.
 	minAccessKey, maxAccessKey = 3, 128
 	minSecret, maxSecret       = 8, 128
 )
 
-// The characters of IAM's names besides letters and digits.
+// namePunctuation lists the characters that IAM names may contain in addition to letters and
+// digits.
 const nameMarks = "_+=,.@-"
 
 func isWord(s, marks string, longest int) bool {
@@ -43,7 +45,8 @@ func isWord(s, marks string, longest int) bool {
 	return true
 }
 
-// checkName refuses what is no name: of a user and a role up to 64 characters, else up to 128.
+// validateName returns an error unless name is a valid IAM name of at most maxLen characters. The
+// limit is 64 for users and roles, and 128 for groups and policies.
 func checkName(field, name string, longest int) error {
 	switch {
 	case name == "" || len(name) > longest:
@@ -54,7 +57,7 @@ func checkName(field, name string, longest int) error {
 	return nil
 }
 
-// checkPath takes "" for "/".
+// validatePath validates an IAM path. It replaces an empty path with "/".
 func checkPath(path *string) error {
 	if *path == "" {
 		*path = "/"
@@ -66,7 +69,7 @@ func checkPath(path *string) error {
 	return nil
 }
 
-// Tag is a key and a value that an entity or a session bears.
+// Tag is a key-value pair attached to an entity or a session.
 type Tag struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
@@ -92,13 +95,13 @@ func checkTags(tags []Tag) error {
 	return nil
 }
 
-// SetTags adds tags to a list, in the place of those with the same keys.
+// MergeTags returns list with the tags in more added, replacing any tags with the same keys.
 func SetTags(list, more []Tag) []Tag {
 	out := DropTags(list, more)
 	return append(out, more...)
 }
 
-// DropTags takes those with the same keys, whatever their case, out of a list.
+// RemoveTags returns list without the tags whose keys appear in drop. Keys are case-insensitive.
 func DropTags(list, drop []Tag) []Tag {
 	var out []Tag
 	for _, t := range list {

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxLineageKeys limits Lineage.Keys, because roles can be chained without end.
+	// maxLineageKeys limits the length of Lineage.Keys, because roles can be chained indefinitely.
 	maxLineageKeys = 8
 	// maxSubject is the longest subject that OpenID Connect allows, in bytes.
 	maxSubject = 255
@@ -38,7 +38,8 @@ func (b *Bearer) Lineage() Lineage {
 	return Lineage{Issuer: b.Issuer, Subject: kind.Clip(b.Subject, maxSubject)}
 }
 
-// lineage returns the session's lineage. For the session of a user or root, Of is all there is.
+// lineage returns the session's lineage. For a session of a user or root, it consists only of the
+// key in Of.
 func (c *claims) lineage() Lineage {
 	if len(c.Lineage.Keys) == 0 && c.Of != "" {
 		return c.Lineage.Extend(c.Of)

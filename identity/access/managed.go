@@ -10,7 +10,8 @@ import (
 	"holdfast/identity/policy"
 )
 
-// CreatePolicy makes a managed policy of m's account, name, path, description and tags.
+// CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
+// description and tags are taken from m.
 func (s *Store) CreatePolicy(ctx context.Context, m Managed, doc string) (*Managed, error) {
 	if err := checkName("policyName", m.Name, 128); err != nil {
 		return nil, err
@@ -49,7 +50,8 @@ func (s *Store) CreatePolicy(ctx context.Context, m Managed, doc string) (*Manag
 	})
 }
 
-// Policy finds a managed policy by its ARN, as somebody of the account may name it.
+// Policy returns the managed policy with the given ARN, which must be built in or belong to the
+// account.
 func (s *Store) Policy(ctx context.Context, account, arn string) (*Managed, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -58,7 +60,8 @@ func (s *Store) Policy(ctx context.Context, account, arn string) (*Managed, erro
 	return n.managed(account, arn)
 }
 
-// PolicyByName finds one by its name or ARN: the account's own, or one that every cluster has.
+// PolicyByName returns the managed policy with the given name or ARN. The account's own policies
+// take precedence over built-in ones.
 func (s *Store) PolicyByName(ctx context.Context, account, name string) (*Managed, error) {
 	if strings.HasPrefix(name, "arn:") {
 		return s.Policy(ctx, account, name)
@@ -80,7 +83,8 @@ func (n *snapshot) policyNamed(account, name string) (*Managed, error) {
 	return nil, missing("policy", name)
 }
 
-// Policies are the account's own, and with canned those that every cluster has, by name whatever its case.
+// Policies returns the managed policies whose path starts with pathPrefix, sorted by name without
+// regard to case. own selects the account's policies, and canned selects the built-in ones.
 func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, canned bool) ([]*Managed, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -101,12 +105,12 @@ func (s *Store) Policies(ctx context.Context, account, pathPrefix string, own, c
 	return out, nil
 }
 
-// byName orders policies as tables do: by name, whatever its case.
+// comparePolicyNames orders policies by case-insensitive name, which matches the order of a table.
 func byName(a, b *Managed) int {
 	return cmp.Or(strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name)), strings.Compare(a.Name, b.Name))
 }
 
-// Holders are the entities of an account that have a policy attached.
+// EntitiesWithPolicy returns the account's entities to which m is attached.
 func (s *Store) Holders(ctx context.Context, account string, m *Managed) ([]*Entity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -124,13 +128,14 @@ func (n *snapshot) holders(account string, m *Managed) (out []*Entity) {
 	return out
 }
 
-// Attached counts the entities of an account that have each policy. Nobody changes what it returns.
+// AttachmentCounts returns the number of the account's entities that each policy is attached to.
+// The caller must not modify the map.
 func (s *Store) Attached(ctx context.Context, account string) (map[Attachment]int, error) {
 	n, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if known, ok := n.held.Load(account); ok { // a list of many pages counts once
+	if known, ok := n.held.Load(account); ok { // cached, so that a paginated listing counts only once
 		return known.(map[Attachment]int), nil
 	}
 	count := map[Attachment]int{}
@@ -145,7 +150,7 @@ func (s *Store) Attached(ctx context.Context, account string) (map[Attachment]in
 	return count, nil
 }
 
-// AddVersion gives a policy another text.
+// AddVersion adds a version to a managed policy, and optionally makes it the default.
 func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, use bool) (Version, error) {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return Version{}, err
@@ -165,7 +170,8 @@ func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, use bo
 	})
 }
 
-// Replace gives a policy another text that holds at once; the oldest of the others goes if there are too many.
+// ReplacePolicy adds a version to a managed policy and makes it the default. If the policy already
+// has maxVersions versions, the oldest is deleted.
 func (s *Store) Replace(ctx context.Context, account, arn, doc string) error {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return err
@@ -181,7 +187,7 @@ func (s *Store) Replace(ctx context.Context, account, arn, doc string) error {
 	})
 }
 
-// UseVersion makes one the default.
+// SetDefaultVersion sets the default version of a managed policy.
 func (s *Store) UseVersion(ctx context.Context, account, arn, version string) error {
 	return s.edit(ctx, account, arn, func(m *Managed) error {
 		if _, ok := m.Version(version); !ok {
@@ -192,7 +198,7 @@ func (s *Store) UseVersion(ctx context.Context, account, arn, version string) er
 	})
 }
 
-// DeleteVersion deletes one that is not the default.
+// DeleteVersion deletes a version of a managed policy. The default version cannot be deleted.
 func (s *Store) DeleteVersion(ctx context.Context, account, arn, version string) error {
 	return s.edit(ctx, account, arn, func(m *Managed) error {
 		if _, ok := m.Version(version); !ok {
@@ -210,7 +216,7 @@ func noVersion(arn, version string) error {
 	return refuse(CodeNoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn, version)
 }
 
-// RetagPolicy changes the tags of a policy.
+// UpdatePolicyTags replaces the tags of a managed policy with the result of f.
 func (s *Store) RetagPolicy(ctx context.Context, account, arn string, f func([]Tag) []Tag) error {
 	return s.edit(ctx, account, arn, func(m *Managed) error {
 		m.Tags = f(m.Tags)
@@ -218,7 +224,7 @@ func (s *Store) RetagPolicy(ctx context.Context, account, arn string, f func([]T
 	})
 }
 
-// edit changes a copy of a policy of the account and writes it.
+// updatePolicy applies f to a copy of one of the account's policies and stores the result.
 func (s *Store) edit(ctx context.Context, account, arn string, f func(m *Managed) error) error {
 	return s.change(ctx, func(c *edit) error {
 		old, err := c.n.own(account, arn)
@@ -234,7 +240,7 @@ func (s *Store) edit(ctx context.Context, account, arn string, f func(m *Managed
 	})
 }
 
-// own finds a policy that the account may change.
+// modifiablePolicy returns the account's policy with the given ARN. It fails for a built-in policy.
 func (n *snapshot) own(account, arn string) (*Managed, error) {
 	m, err := n.managed(account, arn)
 	if err == nil && m.Account != account {
@@ -243,7 +249,8 @@ func (n *snapshot) own(account, arn string) (*Managed, error) {
 	return m, err
 }
 
-// DeletePolicy deletes a policy. Without force nobody may have it attached, and it must have one version alone.
+// DeletePolicy deletes a managed policy. Unless force is set, the policy must be unattached and
+// have only one version.
 func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force bool) error {
 	return s.change(ctx, func(c *edit) error {
 		m, err := c.n.own(account, arn)

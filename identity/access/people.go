@@ -6,14 +6,14 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Person is a user or a role, with the identity by which its requests are judged.
+// NamedIdentity is a user or role together with the Identity used to authorize its requests.
 type Person struct {
-	Kind string // user or role
+	Kind string // "user" or "role"
 	Name string
 	*Identity
 }
 
-// People are all users and roles of an account, those of a disabled one included.
+// UsersAndRoles returns all users and roles of an account, even if the account is disabled.
 func (s *Store) People(ctx context.Context, account string) ([]Person, error) {
 	n, err := s.current(ctx)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"holdfast/identity/policy"
 )
 
-// principalID finds out whom a principal of a policy names; see Directory.
+// principalID resolves a principal in a policy. See Directory.PrincipalID.
 func (n *snapshot) principalID(who policy.Named) (id string, known bool) {
 	if a := n.accounts[who.Name]; a != nil {
 		return "", (who.Provider == "CanonicalUser") == (who.Name == a.Canonical)
@@ -22,7 +22,7 @@ func (n *snapshot) principalID(who policy.Named) (id string, known bool) {
 	}
 	kind, name, _ := strings.Cut(part[5], "/")
 	switch part[2] + " " + kind {
-	case "iam root", "sts federated-user": // the latter is known to an identity provider alone
+	case "iam root", "sts federated-user": // only the identity provider knows which federated users exist
 		return "", true
 	case "iam user", "iam role":
 		k := User
@@ -45,7 +45,7 @@ func (n *snapshot) principalID(who policy.Named) (id string, known bool) {
 	return "", false
 }
 
-// principalName is the ARN of a principal by the ID that principalID found.
+// principalName returns the ARN for an ID returned by principalID.
 func (n *snapshot) principalName(id string) (string, bool) {
 	entity, session, isSession := strings.Cut(id, ":")
 	e := n.byID[entity]
@@ -58,12 +58,13 @@ func (n *snapshot) principalName(id string) (string, bool) {
 	return e.ARN(), true
 }
 
-// sessionARN is that of a role's session.
+// sessionARN returns the ARN of a role session.
 func sessionARN(role *Entity, session string) string {
 	return "arn:aws:sts::" + role.Account + ":assumed-role/" + role.Name + "/" + session
 }
 
-// Principal returns the user or role with a unique ID (see Identity.ID) and its present rights; nil if there is none.
+// Principal returns the identity with the given unique ID (see Identity.ID) and its current
+// permissions. It returns nil if there is none.
 func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -83,8 +84,9 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	return s.sessionIdentity(n, &claims{Account: e.Account, Entity: e.ID, Name: session}), nil
 }
 
-// Lasts reports whether Principal finds this identity with the same rights when its session is over. The policies of a session and the
-// condition keys that it brought are gone then.
+// OutlivesSession reports whether Store.Principal returns the same permissions for this identity
+// after its session has expired. That is not the case if they depend on session policies or on the
+// session's condition keys.
 func (i *Identity) Lasts() bool {
 	return len(i.Session) == 0 && i.Type != policy.Federated && !slices.ContainsFunc(i.Policies, func(p *policy.Policy) bool {
 		return slices.ContainsFunc(p.Keys(), func(key string) bool { return i.brought[key] != nil })
@@ -117,7 +119,8 @@ func (s *Store) PrincipalName(ctx context.Context, id string) (string, bool, err
 	return name, known, nil
 }
 
-// pinTrust refuses a trust policy that names somebody who does not exist, and notes who the others are.
+// resolveTrustPrincipals stores the unique IDs of the trust policy's principals in TrustIDs. It
+// fails if a principal does not exist.
 func (e *Entity) pinTrust(n *snapshot) error {
 	p, err := policy.Compile([]byte(e.Trust), policy.Rules{Kind: policy.Trust, Account: e.Account, Strict: true})
 	if err != nil {
@@ -139,14 +142,14 @@ func (e *Entity) pinTrust(n *snapshot) error {
 	return nil
 }
 
-// TrustDocument is a role's trust policy as it was put. Where somebody whom it names has another name now, or is gone, it has
-// the new name or the unique ID, as on AWS.
+// TrustDocument returns a role's trust policy as it was submitted. As on AWS, a renamed principal
+// is shown with its new name, and a deleted one with its unique ID.
 func (s *Store) TrustDocument(ctx context.Context, role *Entity) string {
 	if len(role.TrustIDs) == 0 {
 		return role.Trust
 	}
 	n, err := s.current(ctx)
-	if err != nil { // what it is now cannot be found out
+	if err != nil { // the current names are unavailable
 		return role.Trust
 	}
 	return policy.Shown(role.Trust, role.trustRules(), n.principalName)

@@ -49,7 +49,7 @@ func TestPrincipalsAreFound(t *testing.T) {
 	}
 }
 
-// A policy can name a user that another node has just created.
+// A policy can reference a user that another node has just created.
 func TestPrincipalsOfOtherNodesAreFound(t *testing.T) {
 	b := newBench(t)
 	here, there := b.store(t), b.store(t)
@@ -102,14 +102,14 @@ func TestTrustNamesWhoExists(t *testing.T) {
 	next := must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: "ann"}))
 	shows(ann.ID)
 	may(false, next.ID, next.ARN())
-	// The rest of the role can be changed although somebody whom it trusts is gone.
+	// Other role settings can be changed even though a trusted principal has been deleted.
 	if err := s.SetRole(t.Context(), account, "r", func(e *Entity) { e.Description = "d" }); err != nil {
 		t.Error(err)
 	}
 	wantCode(t, s.SetRole(t.Context(), account, "r", func(e *Entity) { e.Trust = trusting(renamed) }), policy.CodeMalformedPolicyDocument)
 }
 
-// White space in a session policy takes no room in the session's token.
+// White space in a session policy does not count toward the token size.
 func TestIndentedSessionPoliciesFit(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)
@@ -121,7 +121,8 @@ func TestIndentedSessionPoliciesFit(t *testing.T) {
 	}
 }
 
-// TestOnlyLastingIdentitiesLast: what a session alone has is not known when it is over.
+// Permissions that depend on session policies or session tags cannot be reconstructed after the
+// session expires.
 func TestOnlyLastingIdentitiesLast(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)

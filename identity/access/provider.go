@@ -9,7 +9,7 @@ import (
 	"holdfast/identity/oidc"
 )
 
-// The limits of identity providers, as on AWS.
+// Quotas for identity providers, matching AWS.
 const (
 	maxProviders    = 100
 	maxClientIDs    = 100
@@ -18,7 +18,8 @@ const (
 	thumbprintHexes = 40
 )
 
-// Provider is an identity provider whose users may assume roles of an account. Those that a Store returns are shared: nobody changes them.
+// Provider is an identity provider whose users can assume roles in an account. Providers returned
+// by a Store are shared and must not be modified.
 type Provider struct {
 	oidc.Provider
 	Account string    `json:"account"`
@@ -28,16 +29,17 @@ type Provider struct {
 
 const providerKind = "oidc-provider/"
 
-// Name is the issuer without https://, as ARNs and condition keys have it.
+// Name returns the issuer without its scheme, as used in ARNs and condition keys.
 func (p *Provider) Name() string {
 	_, name, _ := strings.Cut(p.Issuer, "://")
 	return name
 }
 
-// ARN is the provider's.
+// ARN returns the provider's ARN.
 func (p *Provider) ARN() string { return ARN(p.Account, "oidc-provider", "/", p.Name()) }
 
-// check validates what can be set, and spells thumbprints as AWS does: without colons.
+// validate checks the provider's settings. It also removes colons from thumbprints, to match the
+// AWS format.
 func (p *Provider) check() error {
 	for i, t := range p.Thumbprints {
 		p.Thumbprints[i] = strings.ReplaceAll(strings.TrimSpace(t), ":", "")
@@ -70,7 +72,8 @@ func (n *snapshot) provider(account, arn string) (*Provider, error) {
 	return nil, refuse(CodeNoSuchEntity, "OpenIDConnect Provider not found for arn %s", arn)
 }
 
-// CreateProvider registers a provider by its account, issuer, client IDs, thumbprints and tags.
+// CreateProvider registers a provider with the account, issuer, client IDs, thumbprints and tags in
+// p.
 func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, error) {
 	if err := p.check(); err != nil {
 		return nil, err
@@ -80,7 +83,8 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 		if _, ok := c.n.account(p.Account); !ok {
 			return missing("account", p.Account)
 		}
-		// Condition keys have neither case nor a slash at the end, so issuers that differ in these alone cannot be told apart there.
+		// Condition keys ignore case and a trailing slash, so policies could not distinguish
+		// issuers that differ only in these.
 		same := func(have *Provider) bool {
 			return strings.EqualFold(strings.TrimSuffix(have.Name(), "/"), strings.TrimSuffix(p.Name(), "/"))
 		}
@@ -95,7 +99,7 @@ func (s *Store) CreateProvider(ctx context.Context, p Provider) (*Provider, erro
 	})
 }
 
-// Provider finds one by its ARN.
+// Provider returns the identity provider with the given ARN.
 func (s *Store) Provider(ctx context.Context, account, arn string) (*Provider, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -104,7 +108,7 @@ func (s *Store) Provider(ctx context.Context, account, arn string) (*Provider, e
 	return n.provider(account, arn)
 }
 
-// Providers are those of an account, sorted by name.
+// Providers returns the account's identity providers, sorted by name.
 func (s *Store) Providers(ctx context.Context, account string) ([]*Provider, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -113,7 +117,7 @@ func (s *Store) Providers(ctx context.Context, account string) ([]*Provider, err
 	return list(n, tableProviders, account, all[*Provider]), nil
 }
 
-// SetProvider changes a provider: f gets a copy.
+// UpdateProvider applies f to a copy of a provider and stores the result.
 func (s *Store) SetProvider(ctx context.Context, account, arn string, f func(p *Provider)) error {
 	return s.change(ctx, func(c *edit) error {
 		old, err := c.n.provider(account, arn)
@@ -131,7 +135,8 @@ func (s *Store) SetProvider(ctx context.Context, account, arn string, f func(p *
 	})
 }
 
-// DeleteProvider ends new sign-ins by a provider. Roles that name it stay.
+// DeleteProvider deletes a provider, which prevents new sign-ins through it. Roles that reference
+// it are not changed.
 func (s *Store) DeleteProvider(ctx context.Context, account, arn string) error {
 	return s.change(ctx, func(c *edit) error {
 		p, err := c.n.provider(account, arn)

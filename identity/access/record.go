@@ -14,17 +14,20 @@ import (
 	"holdfast/identity/policy"
 )
 
-// The collections of documents; the values are JSON, and fields are only ever added.
+// Document collections. Values are JSON, and fields may be added but never removed.
 //
-//	accounts     name in lower case            accountDoc
-//	emails       address in lower case         emailDoc: whose it is, so that nobody else takes it
-//	users, groups, roles                       Entity, by ACCOUNT/name in lower case
-//	policies     ACCOUNT/name in lower case    Managed
-//	access-keys  the access key                keyDoc, with the secret sealed
-//	oidc-providers  ACCOUNT/host/path in lower case  Provider
-//	replication-sources  name in lower case   sourceDoc
-//	key-usage    the access key                usageDoc: when it was last used, coarsely
-//	access       "changed"                     written with every change of the others but key-usage
+//	collection           document name                    value
+//	accounts             name in lower case               accountDoc
+//	emails               address in lower case            emailDoc, which reserves the address
+//	users, groups, roles ACCOUNT/name in lower case       Entity
+//	policies             ACCOUNT/name in lower case       ManagedPolicy
+//	access-keys          access key                       keyDoc, with the sealed secret
+//	oidc-providers       ACCOUNT/host/path in lower case  Provider
+//	replication-sources  name in lower case               sourceDoc
+//	key-usage            access key                       usageDoc, the approximate last use
+//	access               "changed"                        marker, see below
+//
+// The marker is rewritten with every change to any of these collections except key-usage.
 const (
 	tableAccounts = iota
 	tableEmails
@@ -59,17 +62,18 @@ type emailDoc struct {
 
 type keyDoc struct {
 	Account string    `json:"account"`
-	User    string    `json:"user,omitempty"` // unique ID; "" is the account's root
-	Secret  []byte    `json:"secret"`         // sealed, bound to the access key
+	User    string    `json:"user,omitempty"` // unique ID; empty for the account's root
+	Secret  []byte    `json:"secret"`         // sealed and bound to the access key
 	Off     bool      `json:"off,omitempty"`
-	Paused  bool      `json:"paused,omitempty"` // off with its user; see SetKeys
+	Paused  bool      `json:"paused,omitempty"` // disabled together with its user; see SetUserActive
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires,omitzero"`
-	Policy  string    `json:"policy,omitempty"` // limits the key to less than its user may do
+	Policy  string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
 }
 
-// bound is what the secret is sealed for. It has the policy, so that a version which does not know policies of keys cannot open the
-// secret, and does not serve the key without its limits.
+// additionalData returns the authenticated data that the secret is sealed with. It includes the
+// key's policy, so that a release without key policies cannot decrypt the secret and use the key
+// unrestricted.
 func (d *keyDoc) bound(accessKey string) string {
 	if d.Policy == "" {
 		return accessKey
@@ -82,7 +86,7 @@ type usageDoc struct {
 	What string    `json:"what"` // service/region
 }
 
-// Kind is one of the three that have policies.
+// Kind is the type of an Entity: user, group or role.
 type Kind uint8
 
 const (
@@ -91,16 +95,16 @@ const (
 	Role
 )
 
-// kindTraits are what differs between them.
+// kindTraits holds the properties that depend on an entity's Kind.
 type kindTraits struct {
 	table   int
-	word    string // in ARNs and sentences
-	prefix  string // of unique IDs
-	field   string // of names in refusals
-	longest int    // name
-	limit   int    // of them in an account
-	quota   string // the limit's name
-	inline  int    // bytes of all inline policies
+	word    string // used in ARNs and messages
+	prefix  string // prefix of unique IDs
+	field   string // name of the request parameter, for validation errors
+	longest int
+	limit   int // per account
+	quota   string
+	inline  int // total bytes of inline policies
 }
 
 var traits = [...]kindTraits{
@@ -109,51 +113,55 @@ var traits = [...]kindTraits{
 	Role:  {tableRoles, "role", prefixRole, "roleName", 64, maxRoles, "RolesPerAccount", policy.MaxRole},
 }
 
-// String is user, group or role.
+// String returns "user", "group" or "role".
 func (k Kind) String() string { return traits[k].word }
 
-// Attachment is a managed policy that an entity has. A policy that was deleted and made again is another.
+// Attachment references a managed policy. The ID distinguishes it from a later policy with the same
+// ARN.
 type Attachment struct {
 	ARN string `json:"arn"`
 	ID  string `json:"id"`
 }
 
-// Entity is a user, a group or a role. Those that a Store returns are shared: nobody changes them.
+// Entity is a user, group or role. Entities returned by a Store are shared and must not be
+// modified.
 type Entity struct {
 	Kind     Kind              `json:"-"`
 	Account  string            `json:"account"`
 	Name     string            `json:"name"`
 	Path     string            `json:"path"`
-	ID       string            `json:"id"` // unique, also in time
+	ID       string            `json:"id"` // unique and never reused
 	Created  time.Time         `json:"created"`
-	Inline   map[string]string `json:"inline,omitempty"` // documents by name
+	Inline   map[string]string `json:"inline,omitempty"` // inline policy documents by name
 	Attached []Attachment      `json:"attached,omitempty"`
 	Tags     []Tag             `json:"tags,omitempty"`
-	Groups   []string          `json:"groups,omitempty"` // a user's, by ID
+	Groups   []string          `json:"groups,omitempty"` // group IDs; users only
 
-	Trust       string            `json:"trust,omitempty"`     // a role's, and what follows
-	TrustIDs    map[string]string `json:"trust_ids,omitempty"` // unique IDs of those whom Trust names, by the ARNs there
+	// trust policy; this and the following fields apply only to roles
+	Trust       string            `json:"trust,omitempty"`
+	TrustIDs    map[string]string `json:"trust_ids,omitempty"` // unique IDs of the principals in Trust, by ARN
 	Description string            `json:"description,omitempty"`
 	MaxSession  int               `json:"max_session,omitempty"` // seconds
-	MaxSignin   int               `json:"max_signin,omitempty"`  // seconds of a sign-in by OAuth, which nobody can do here; 0: unset
+	// OAuth sign-in duration in seconds, stored but unused; 0 if unset
+	MaxSignin int `json:"max_signin,omitempty"`
 
-	own   []*policy.Policy // compiled, by name
+	own   []*policy.Policy // compiled from Inline, sorted by name
 	trust *policy.Policy
 }
 
-// ARN is the entity's.
+// ARN returns the entity's ARN.
 func (e *Entity) ARN() string { return ARN(e.Account, e.Kind.String(), e.Path, e.Name) }
 
-// TrustPolicy says who may assume a role.
+// TrustPolicy returns the policy that determines who can assume the role.
 func (e *Entity) TrustPolicy() *policy.Policy { return e.trust }
 
-// InlineNames are those of the inline policies, sorted.
+// InlineNames returns the sorted names of the entity's inline policies.
 func (e *Entity) InlineNames() []string {
 	names := slices.Sorted(maps.Keys(e.Inline))
 	return names
 }
 
-// copied is the entity for somebody who changes it.
+// clone returns a copy of the entity for modification, without its compiled policies.
 func (e *Entity) copied() *Entity {
 	c := *e
 	c.own, c.trust = nil, nil
@@ -163,7 +171,8 @@ func (e *Entity) copied() *Entity {
 	return &c
 }
 
-// compile reads the documents of a stored entity. One that cannot be read denies everything.
+// compile compiles the policies of a stored entity. An invalid policy is replaced by one that
+// denies everything.
 func (e *Entity) compile(log *slog.Logger) {
 	for _, name := range e.InlineNames() {
 		e.own = append(e.own, compiled(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
@@ -173,7 +182,7 @@ func (e *Entity) compile(log *slog.Logger) {
 	}
 }
 
-// trustRules are those that a stored trust policy is read by.
+// trustRules returns the rules for compiling the role's stored trust policy.
 func (e *Entity) trustRules() policy.Rules {
 	return policy.Rules{Kind: policy.Trust, Name: e.Name, Account: e.Account, IDs: e.TrustIDs, MaxSize: maxDocumentLen}
 }
@@ -187,16 +196,16 @@ func compiled(log *slog.Logger, doc string, r policy.Rules) *policy.Policy {
 	return p
 }
 
-// Version is one text of a managed policy.
+// Version is a version of a managed policy.
 type Version struct {
-	ID       string    `json:"id"` // v1, v2 …; never used again
+	ID       string    `json:"id"` // v1, v2 and so on; never reused
 	Created  time.Time `json:"created"`
 	Document string    `json:"document"`
 }
 
-// Managed is a policy that can be attached to any number of entities of its account.
+// ManagedPolicy is a policy that can be attached to any number of entities in its account.
 type Managed struct {
-	Account     string    `json:"account"` // "aws" for those that every cluster has
+	Account     string    `json:"account"` // "aws" for built-in policies
 	Name        string    `json:"name"`
 	Path        string    `json:"path"`
 	ID          string    `json:"id"`
@@ -204,17 +213,17 @@ type Managed struct {
 	Created     time.Time `json:"created"`
 	Updated     time.Time `json:"updated"`
 	Default     string    `json:"default"`
-	Last        int       `json:"last"` // number of the newest version that there ever was
+	Last        int       `json:"last"` // highest version number ever assigned
 	Versions    []Version `json:"versions"`
 	Tags        []Tag     `json:"tags,omitempty"`
 
 	compiled *policy.Policy // the default version
 }
 
-// ARN is the policy's.
+// ARN returns the policy's ARN.
 func (m *Managed) ARN() string { return ARN(m.Account, "policy", m.Path, m.Name) }
 
-// Version finds one by its ID.
+// Version returns the version with the given ID.
 func (m *Managed) Version(id string) (Version, bool) {
 	for _, v := range m.Versions {
 		if v.ID == id {
@@ -235,40 +244,41 @@ func (m *Managed) compile(log *slog.Logger) {
 	m.compiled = compiled(log, v.Document, policy.Rules{Name: m.Name, MaxSize: maxDocumentLen})
 }
 
-// Key is an access key without its secret.
+// Key describes an access key. It does not expose the secret.
 type Key struct {
 	AccessKey string
 	Account   string
-	User      string // the unique ID of whose it is; "" is the account's root
+	User      string // unique ID of the owner; empty for the account's root
 	Active    bool
-	Paused    bool // not active, because its user is not
+	Paused    bool // inactive because its user is disabled
 	Created   time.Time
-	Expires   time.Time // zero: never
-	Policy    string    // limits the key to less than its user may do; "": it does not
+	Expires   time.Time // zero means never
+	Policy    string    // optional; restricts the key to a subset of its user's permissions
 
 	limits []*policy.Policy // compiled from Policy
 	secret string
-	mark   []byte // see Identity
+	mark   []byte // see Identity.secretMAC
 	use    *use
 }
 
-// Format keeps the secret out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the secret key for all verbs.
 func (k Key) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "key "+k.AccessKey+" (REDACTED)") }
 
-// LogValue keeps it out of logs.
+// LogValue implements slog.LogValuer. It redacts the secret key.
 func (k Key) LogValue() slog.Value { return slog.StringValue("key " + k.AccessKey + " (REDACTED)") }
 
-// Has reports whether this is the secret of the key.
+// HasSecret reports whether secret is the key's secret.
 func (k *Key) Has(secret string) bool {
 	return k.secret != "" && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secret)) == 1
 }
 
-// works reports whether the key is on and its time not over.
+// isUsable reports whether the key is active and has not expired.
 func (k *Key) works(now time.Time) bool {
 	return k.Active && (k.Expires.IsZero() || now.Before(k.Expires))
 }
 
-// decode reads one document; nil if it cannot be read.
+// decodeDocument decodes a document of table t. It logs an error and returns nil if the document is
+// unreadable.
 func (s *Store) decode(t int, name string, value []byte) any {
 	var v any
 	switch t {
@@ -320,10 +330,10 @@ func (s *Store) decode(t int, name string, value []byte) any {
 	return v
 }
 
-// keyRules are those by which the policy of a key is read.
+// keyPolicyRules returns the rules for compiling the policy of an access key.
 func keyRules() policy.Rules {
 	return policy.Rules{Kind: policy.Session, Name: "access key", MaxSize: maxDocumentLen}
 }
 
-// place is where something of an account lies in its table.
+// documentName returns the name under which an account's entity, policy or provider is stored.
 func place(account, name string) string { return account + "/" + strings.ToLower(name) }

@@ -56,7 +56,7 @@ func (s *Store) CheckAs(ctx context.Context, ref *Reference, check func(*Identit
 	return check(s.resolve(n, ref))
 }
 
-// resolve returns the identity that ref has in n, or nil if it has none.
+// resolveReference returns the identity for ref in snapshot n, or nil if there is none.
 func (s *Store) resolve(n *snapshot, ref *Reference) *Identity {
 	user := ref.User
 	if ref.Session != nil {

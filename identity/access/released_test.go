@@ -11,7 +11,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// TestReleasedExportsImport imports the account exports that released versions have sealed.
+// TestReleasedExportsImport checks that exports created by released versions can be imported.
 func TestReleasedExportsImport(t *testing.T) {
 	key := &Importer{must[hpke.PrivateKey](t)(hpke.DHKEM(ecdh.X25519()).NewPrivateKey(set.ExportKey()))}
 	exports := 0

@@ -11,13 +11,13 @@ import (
 	"io"
 )
 
-// box seals secrets of keys and session tokens, each kind under a key of its own that derives from the
-// cluster's secret:
+// box encrypts secret keys and session tokens. Each purpose has its own key, derived from the
+// cluster secret. The sealed format is:
 //
 //	version 1 | salt 32 | AES-256-GCM ciphertext and tag
 //
-// The key and the nonce of one sealing are HKDF-SHA256 of the kind's key with the random salt, so that
-// no number of sealings repeats a nonce.
+// The AES key and nonce of each message are derived from the box's key and the random salt with
+// HKDF-SHA256, so nonces do not repeat however many messages are sealed.
 type box struct {
 	key  []byte
 	rand io.Reader
@@ -31,7 +31,7 @@ const (
 
 var errSealed = errors.New("access: what was sealed does not open")
 
-// Format keeps the key out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the key for all verbs.
 func (b box) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "REDACTED") }
 
 func (b box) gcm(salt []byte) (cipher.AEAD, []byte, error) {
@@ -75,7 +75,8 @@ func (b box) open(sealed []byte, bound string) ([]byte, error) {
 	return plain, nil
 }
 
-// mark tells whether a secret is still the same one, to who has the key, and nothing to others.
+// secretMAC returns an HMAC of secret. It detects a changed secret without revealing anything to a
+// party that lacks the box's key.
 func (b box) mark(secret []byte) []byte {
 	h := hmac.New(sha256.New, b.key)
 	h.Write(secret)
@@ -83,8 +84,8 @@ func (b box) mark(secret []byte) []byte {
 }
 
 const (
-	capitals = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"                                 // of identifiers: 5 bits each
-	letters  = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/" // of secrets: 6 bits each
+	capitals = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"                                 // 5 bits per character
+	letters  = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/" // 6 bits per character
 
 	prefixUserKey = "AKIA"
 	prefixSession = "ASIA"
@@ -97,7 +98,8 @@ const (
 	secretLetters = 40 // 240 bits
 )
 
-// draw makes n random letters; the alphabet's length divides 256.
+// randomString returns prefix followed by n random characters from alphabet. The length of alphabet
+// must divide 256, to avoid bias.
 func draw(rand io.Reader, prefix, alphabet string, n int) (string, error) {
 	b := make([]byte, n)
 	if _, err := io.ReadFull(rand, b); err != nil {

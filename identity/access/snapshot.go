@@ -10,19 +10,19 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// record is one document as it was last read.
+// record is a cached, decoded document.
 type record struct {
 	revision uint64
-	value    any // nil: it cannot be read
+	value    any // nil if the document is unreadable
 }
 
 type table struct {
-	revision uint64 // of the collection when its first page was read
+	revision uint64 // revision of the collection when its first page was read
 	docs     map[string]record
-	names    []string // of docs, sorted
+	names    []string // sorted keys of docs
 }
 
-// with is the table after some changes, which got it to a revision.
+// withChanges returns a copy of the table at the given revision, with changes applied.
 func (t table) with(changes []*metapb.DocumentChange, revision uint64, decode func(name string, value []byte) any) table {
 	next := table{revision: revision, docs: maps.Clone(t.docs), names: slices.Clone(t.names)}
 	for _, c := range changes {
@@ -41,29 +41,29 @@ func (t table) with(changes []*metapb.DocumentChange, revision uint64, decode fu
 	return next
 }
 
-// of are the names of what belongs to an account, sorted.
+// namesInAccount returns the sorted names of the account's documents.
 func (t table) of(account string) []string {
 	begin, _ := slices.BinarySearch(t.names, account+"/")
-	end, _ := slices.BinarySearch(t.names, account+"0") // the byte after the slash
+	end, _ := slices.BinarySearch(t.names, account+"0") // '0' follows '/' in ASCII
 	return t.names[begin:end]
 }
 
-// snapshot is all that is known at one moment. It is immutable, but for the identities that are made of it
-// when they are first asked for.
+// snapshot holds all IAM data at one point in time. It is immutable except for its lazily filled
+// caches.
 type snapshot struct {
-	changes uint64 // revision of the collection of changes
+	changes uint64 // revision of changesCollection
 	tables  [tables]table
 
 	accounts map[string]*Account // by ID and by canonical ID
 	emails   map[string]*Account
 	byID     map[string]*Entity
 	canned   map[string]*Managed // by ARN
-	unread   map[string]bool     // accounts with a group that cannot be read
-	byKey    sync.Map            // access key: *Identity
-	held     sync.Map            // account: how many of its entities have each policy, map[Attachment]int
+	unread   map[string]bool     // by account ID
+	byKey    sync.Map            // cache from access key to *Identity
+	held     sync.Map            // cache from account ID to map[Attachment]int
 }
 
-// index makes what the tables are looked up by.
+// buildIndexes builds the snapshot's lookup maps from its tables.
 func (s *Store) index(n *snapshot) {
 	n.accounts, n.emails, n.byID, n.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
 	add := func(a *Account) {
@@ -101,7 +101,8 @@ func (n *snapshot) entity(account string, kind Kind, name string) (*Entity, erro
 	return nil, missing(kind.String(), name)
 }
 
-// managed finds a policy by its ARN, as somebody of the account may name it.
+// managedPolicy returns the policy with the given ARN, which must be built in or belong to the
+// account.
 func (n *snapshot) managed(account, arn string) (*Managed, error) {
 	if m, ok := n.canned[arn]; ok {
 		return m, nil
@@ -116,7 +117,8 @@ func (n *snapshot) managed(account, arn string) (*Managed, error) {
 	return nil, refuse(CodeNoSuchEntity, "Policy %s does not exist or is not attachable.", arn)
 }
 
-// attached compiles what an entity has attached. A policy that was deleted allows nothing.
+// attachedPolicies returns the compiled policies for a list of attachments. Deleted policies are
+// skipped.
 func (n *snapshot) attached(account string, list []Attachment) []*policy.Policy {
 	var all []*policy.Policy
 	for _, a := range list {
@@ -124,13 +126,14 @@ func (n *snapshot) attached(account string, list []Attachment) []*policy.Policy 
 		if m, err := n.managed(account, a.ARN); err == nil && m.ID == a.ID {
 			all = append(all, m.compiled)
 		} else if r, there := n.tables[tablePolicies].docs[place(account, name)]; there && r.value == nil {
-			all = append(all, policy.DenyAll(policy.Identity, name)) // it cannot be read: it may deny anything
+			all = append(all, policy.DenyAll(policy.Identity, name)) // an unreadable policy might deny anything
 		}
 	}
 	return all
 }
 
-// policies are all that an entity has, a user's groups' included.
+// effectivePolicies returns all policies that apply to an entity, including the policies of a
+// user's groups.
 func (n *snapshot) policies(e *Entity) []*policy.Policy {
 	all := append(slices.Clone(e.own), n.attached(e.Account, e.Attached)...)
 	for _, id := range e.Groups {
@@ -143,13 +146,14 @@ func (n *snapshot) policies(e *Entity) []*policy.Policy {
 	return all
 }
 
-// account finds one that is not disabled.
+// enabledAccount returns the account with the given ID, and reports whether it exists and is
+// enabled.
 func (n *snapshot) account(id string) (*Account, bool) {
 	a, ok := n.accounts[id]
 	return a, ok && !a.Disabled
 }
 
-// rootOf is the identity of an account's root.
+// rootIdentity returns the identity of an account's root.
 func rootOf(a *Account, u *use) *Identity {
 	return &Identity{
 		Principal: policy.Principal{Type: policy.Root, Account: a.ID, CanonicalID: a.Canonical, ARN: RootARN(a.ID), ID: a.ID},
@@ -157,7 +161,7 @@ func rootOf(a *Account, u *use) *Identity {
 	}
 }
 
-// userOf is the identity of a user.
+// userIdentity returns the identity of a user.
 func (n *snapshot) userOf(a *Account, e *Entity, u *use) *Identity {
 	return &Identity{
 		Principal: policy.Principal{Type: policy.User, Account: a.ID, CanonicalID: a.Canonical, ARN: e.ARN(), Name: e.Name, ID: e.ID},
@@ -165,7 +169,8 @@ func (n *snapshot) userOf(a *Account, e *Entity, u *use) *Identity {
 	}
 }
 
-// identity is who has a key, nil if nobody has.
+// keyIdentity returns the identity of the key's owner, or nil if the owner is deleted or its
+// account is disabled.
 func (n *snapshot) identity(k *Key) *Identity {
 	if i, ok := n.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
@@ -194,12 +199,13 @@ func (n *snapshot) make(account, user string, u *use) *Identity {
 	return n.userOf(a, e, u)
 }
 
-// list collects what one table has of an account, sorted by name whatever its case.
+// listInAccount returns the account's records in a table that satisfy match, sorted by
+// case-insensitive name.
 func list[T any](n *snapshot, table int, account string, want func(T) bool) []T {
 	return collect(n, table, n.tables[table].of(account), want)
 }
 
-// every is what a table has of all accounts, sorted by name.
+// listAll returns a table's records for all accounts, sorted by document name.
 func every[T any](n *snapshot, table int) []T {
 	return collect(n, table, n.tables[table].names, all[T])
 }

@@ -16,42 +16,47 @@ import (
 )
 
 const (
-	// prefixSource begins the access keys of sources.
+	// prefixSource is the prefix of the access keys of replication sources.
 	prefixSource = "HFRS"
-	// maxSources bounds the sources of a cluster, and maxSourceBuckets the buckets of each.
+	// maxSources is the maximum number of sources per cluster, and maxSourceBuckets the maximum
+	// number of buckets per source.
 	maxSources, maxSourceBuckets = 100, 1000
-	// refusedCollection lists the users that were refused as sources lately, in up to refusedNotes documents; a hash of the bucket's name finds its document.
+	// rejectedCollection records recent attempts to replicate with a user's key, in up to
+	// rejectedSlots documents. A hash of the bucket name selects the document.
 	refusedCollection, refusedNotes = "replication-refused", 64
-	// refusedEvery is the time between two notes of a bucket, and refusedFor how long one is shown.
+	// rejectedWriteInterval is the minimum time between writes to one such document, and
+	// rejectedTTL is how long an attempt is reported.
 	refusedEvery, refusedFor = 10 * time.Minute, time.Hour
 )
 
-// Source is another cluster that may deliver replicas to some buckets here, and do nothing else. It is no principal: Lookup, policies and
-// sessions do not know it. Only s3 asks for it, by Source.
+// Source is another cluster whose only permission is to replicate to specific buckets. It is not a
+// principal, so Lookup, policies and sessions do not apply to it. Only the S3 API authenticates it,
+// with LookupSource.
 type Source struct {
 	Name      string    `json:"name"`
 	AccessKey string    `json:"access_key"`
 	Buckets   []string  `json:"buckets"`
-	LiftLocks bool      `json:"lift_locks"` // it may also end legal holds and governance retention
+	LiftLocks bool      `json:"lift_locks"` // whether it may remove legal holds and governance retention
 	Created   time.Time `json:"created"`
 	Changed   time.Time `json:"changed"`
 
-	owners map[string]string // canonical IDs of the buckets' owners
+	owners map[string]string // canonical ID of each bucket's owner, by bucket name
 	secret string
 }
 
-// Format keeps the secret out of every message.
+// Format implements fmt.Formatter. It redacts the secret key.
 func (s Source) Format(f fmt.State, _ rune) {
 	_, _ = io.WriteString(f, "source "+s.Name+" (REDACTED)")
 }
 
-// Takes reports whether the source may deliver to a bucket. One of the same name that belongs to somebody else is another.
+// CanReplicateTo reports whether the source may replicate to a bucket. The owner must match, so a
+// bucket that another account recreates under the same name is excluded.
 func (s *Source) Takes(bucket, owner string) bool {
 	own, ok := s.owners[bucket]
 	return ok && own == owner
 }
 
-// RefusedSource is a user's key that another cluster wants to replicate with.
+// RejectedSource records an attempt by another cluster to replicate with a user's access key.
 type RefusedSource struct {
 	Bucket    string    `json:"bucket"`
 	AccessKey string    `json:"access_key"`
@@ -76,8 +81,8 @@ type RefusedSource struct {
 type sourceDoc struct {
 	Name      string            `json:"name"`
 	AccessKey string            `json:"access_key"`
-	Secret    []byte            `json:"secret"`  // sealed, bound to the access key
-	Buckets   map[string]string `json:"buckets"` // canonical IDs of the owners by name
+	Secret    []byte            `json:"secret"`  // sealed and bound to the access key
+	Buckets   map[string]string `json:"buckets"` // canonical ID of each bucket's owner, by bucket name
 	LiftLocks bool              `json:"lift_locks,omitempty"`
 	Created   time.Time         `json:"created"`
 	Changed   time.Time         `json:"changed"`
@@ -95,7 +100,7 @@ func (s *Store) openSource(d *sourceDoc) (*Source, error) {
 	return one, nil
 }
 
-// sources are those that can be read, by name.
+// sources returns the readable replication sources, sorted by name.
 func (n *snapshot) sources() []*Source {
 	all := []*Source{}
 	for _, r := range n.tables[tableSources].docs {
@@ -107,12 +112,14 @@ func (n *snapshot) sources() []*Source {
 	return all
 }
 
-// Source is a sigv4.Lookup that knows sources alone. Identity.Who is a *Source then.
+// LookupSource is a sigv4.Lookup that finds only replication sources. The resulting
+// sigv4.Identity.Who is a *Source.
 func (s *Store) Source(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 	if !strings.HasPrefix(accessKey, prefixSource) {
 		return sigv4.Credentials{}, false, nil
 	}
-	// Operators test a source as soon as it is made, so one that is not known is looked for again. Only one request asks at a time.
+	// Operators test a source right after creating it, so refresh the snapshot on a miss. Refreshes
+	// are serialized.
 	for _, look := range []func(context.Context) (*snapshot, error){s.current, s.fresh} {
 		n, err := look(ctx)
 		if err != nil {
@@ -127,7 +134,7 @@ func (s *Store) Source(ctx context.Context, accessKey string) (sigv4.Credentials
 	return sigv4.Credentials{}, false, nil
 }
 
-// Sources are all that there are.
+// Sources returns all replication sources, sorted by name.
 func (s *Store) Sources(ctx context.Context) ([]*Source, error) {
 	n, err := s.current(ctx)
 	if err != nil {
@@ -136,8 +143,9 @@ func (s *Store) Sources(ctx context.Context) ([]*Source, error) {
 	return n.sources(), nil
 }
 
-// AddSource names a source of some buckets, of which owners has the canonical IDs by name. One of the same name gets these buckets, too, and
-// keeps its credentials: the secret key is "" then.
+// AddSource allows the named source to replicate to the buckets in owners, which maps bucket names
+// to the canonical IDs of their owners. If the source already exists, the buckets are added to it,
+// it keeps its credentials, and the returned secret key is empty.
 func (s *Store) AddSource(ctx context.Context, name string, owners map[string]string, liftLocks bool) (*Source, sigv4.Credentials, error) {
 	if err := checkName("source", name, 64); err != nil {
 		return nil, sigv4.Credentials{}, err
@@ -180,7 +188,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 	return one, made, err
 }
 
-// drawSource makes the credentials of a new source.
+// generateSourceKey generates credentials for a new source and stores them in d.
 func (s *Store) drawSource(d *sourceDoc) (c sigv4.Credentials, err error) {
 	if c.AccessKey, err = draw(s.cfg.Rand, prefixSource, capitals, idLetters); err != nil {
 		return c, err
@@ -193,7 +201,7 @@ func (s *Store) drawSource(d *sourceDoc) (c sigv4.Credentials, err error) {
 	return c, err
 }
 
-// RemoveSource ends what a source may do.
+// RemoveSource deletes a replication source, which revokes its credentials.
 func (s *Store) RemoveSource(ctx context.Context, name string) error {
 	return s.change(ctx, func(c *edit) error {
 		at := strings.ToLower(name)
@@ -205,7 +213,8 @@ func (s *Store) RemoveSource(ctx context.Context, name string) error {
 	})
 }
 
-// NoteRefused remembers for operators that another cluster wants to replicate to a bucket with a user's key. Nothing depends on it.
+// RecordRejectedSource records, for operators, that another cluster tried to replicate to a bucket
+// with a user's key. It is best effort.
 func (s *Store) NoteRefused(ctx context.Context, bucket, accessKey string) {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(bucket))
@@ -225,7 +234,8 @@ func (s *Store) NoteRefused(ctx context.Context, bucket, accessKey string) {
 	}
 }
 
-// RefusedSources are those of the last hour whose bucket has got no source since.
+// RejectedSources returns the attempts that were rejected in the last hour, except for buckets that
+// have since been given a source.
 func (s *Store) RefusedSources(ctx context.Context) ([]RefusedSource, error) {
 	n, err := s.current(ctx)
 	if err != nil {

@@ -19,35 +19,36 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Store is a Directory over the documents of the system group. Safe for concurrent use.
+// Store manages the IAM documents in the system group and implements Directory. It is safe for
+// concurrent use.
 type Store struct {
 	cfg            Config
 	secrets, marks box
-	root           *Identity // of the first account
+	root           *Identity // root of the first account
 	rootSecret     string
 	canned         map[string]*Managed
 
 	state atomic.Pointer[state] // nil until the first refresh
-	busy  chan struct{}         // held while asking
-	turn  chan struct{}         // held while changing
+	busy  chan struct{}         // held during a refresh
+	turn  chan struct{}         // held during a write
 
 	mu   sync.Mutex
 	uses map[string]*use // by access key
 	told map[string]int64
-	// refused is when each note of a refused source was written.
+	// rejectedAt holds the time of the last write to each document in rejectedCollection.
 	refused [refusedNotes]time.Time
 }
 
-// state is a snapshot and when it was known to hold.
+// timedSnapshot is a snapshot and the time at which it was last known to be current.
 type state struct {
 	*snapshot
 	at time.Time
 }
 
-// Format prints no more than the type: it holds secrets.
+// Format implements fmt.Formatter. It prints only the type name, because a Store contains secrets.
 func (s *Store) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("access.Store")) }
 
-// New makes a Store; Run keeps it fresh.
+// New returns a Store. Call Run to keep its cache up to date.
 func New(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -75,10 +76,12 @@ func New(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// nameOfFirst is the first account's. Lists of public buckets show it: it must not be the root's access key.
+// firstAccountName is the name of the first account. It appears in listings of public buckets, so
+// it must not be the root access key.
 const nameOfFirst = "root"
 
-// FirstAccount is the account of the configured root: the same on every node, and it tells nothing.
+// FirstAccount returns the account of the configured root. Its IDs are derived from the cluster
+// secret, so they are the same on every node and reveal nothing about the credentials.
 func FirstAccount(cfg Config) (Account, error) {
 	canonical, err := cfg.Secret.Derive("owner", 32)
 	if err != nil {
@@ -91,7 +94,7 @@ func FirstAccount(cfg Config) (Account, error) {
 	return Account{ID: accountNumber(number), Canonical: hex.EncodeToString(canonical), Name: nameOfFirst}, nil
 }
 
-// accountNumber makes twelve digits, the first of them not 0, of eight bytes.
+// formatAccountID converts eight bytes to a 12-digit account ID with no leading zero.
 func accountNumber(b []byte) string {
 	var n uint64
 	for _, x := range b {
@@ -100,10 +103,10 @@ func accountNumber(b []byte) string {
 	return fmt.Sprintf("%012d", 100_000_000_000+n%900_000_000_000)
 }
 
-// First is the first account, whose root may do everything.
+// FirstAccount returns the first account, whose root has all permissions.
 func (s *Store) First() Account { return s.root.Account }
 
-// Run looks for changes until ctx ends, and writes down now and then which keys were used.
+// Run polls for changes and periodically saves key usage, until ctx is done.
 func (s *Store) Run(ctx context.Context) {
 	for n := 0; ; n++ {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
@@ -120,7 +123,8 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// current is a snapshot that is fresh enough to decide by.
+// currentSnapshot returns a snapshot that is no older than maxSnapshotAge, refreshing it if
+// necessary.
 func (s *Store) current(ctx context.Context) (*snapshot, error) {
 	if n := s.state.Load(); n != nil && s.cfg.Now().Sub(n.at) <= maxAge {
 		return n.snapshot, nil
@@ -128,7 +132,7 @@ func (s *Store) current(ctx context.Context) (*snapshot, error) {
 	return s.fresh(ctx)
 }
 
-// fresh asks, and waits for the answer.
+// freshSnapshot refreshes the snapshot from the system group and returns it.
 func (s *Store) fresh(ctx context.Context) (*snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -138,7 +142,7 @@ func (s *Store) fresh(ctx context.Context) (*snapshot, error) {
 	return s.state.Load().snapshot, nil
 }
 
-// refresh makes the snapshot one that is not older than the call.
+// refresh updates the snapshot to include all changes committed before the call.
 func (s *Store) refresh(ctx context.Context) error {
 	called := s.cfg.Now()
 	done, err := hold(ctx, s.busy)
@@ -147,7 +151,7 @@ func (s *Store) refresh(ctx context.Context) error {
 	}
 	defer done()
 	old := s.state.Load()
-	if old != nil && old.at.After(called) { // somebody asked meanwhile
+	if old != nil && old.at.After(called) { // another goroutine refreshed it while we waited
 		return nil
 	}
 	at := s.cfg.Now()
@@ -174,7 +178,8 @@ func (s *Store) refresh(ctx context.Context) error {
 	return nil
 }
 
-// hold takes what one caller at a time may have.
+// acquireLock acquires a lock that is implemented as a channel of capacity one. It fails if ctx is
+// done first.
 func hold(ctx context.Context, one chan struct{}) (done func(), err error) {
 	select {
 	case one <- struct{}{}:
@@ -188,10 +193,10 @@ func (s *Store) ask(ctx context.Context, q *metapb.ListDocuments) (*metapb.Answe
 	return s.cfg.Metadata.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
 }
 
-// pageSize is how many documents one question asks for; the group bounds their bytes.
+// pageSize is the maximum number of documents per query. The group also limits their total size.
 const pageSize = 1000
 
-// read reads a collection, unless it is as known.
+// readTable reads a collection. It returns cached if the collection has not changed.
 func (s *Store) read(ctx context.Context, t int, known table) (table, error) {
 	all, revision, err := documents.List(ctx, s.cfg.Metadata, collections[t], known.revision)
 	if err != nil {
@@ -212,15 +217,15 @@ func (s *Store) read(ctx context.Context, t int, known table) (table, error) {
 	return out, nil
 }
 
-// adopt makes the snapshot what a change has made of n, if nothing else has changed since n was read. So a change costs no look at
-// everything that there is.
+// applyToSnapshot installs a snapshot that is n with changes applied, which avoids rereading the
+// tables after a write. No other write may have been committed since n was read.
 func (s *Store) adopt(ctx context.Context, n *snapshot, changes []*metapb.DocumentChange, revision uint64, at time.Time) error {
 	done, err := hold(ctx, s.busy)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if s.state.Load().changes >= revision { // somebody has read it meanwhile
+	if s.state.Load().changes >= revision { // a concurrent refresh already saw this write
 		return nil
 	}
 	next := &snapshot{changes: revision, tables: n.tables}
@@ -240,14 +245,14 @@ func (s *Store) adopt(ctx context.Context, n *snapshot, changes []*metapb.Docume
 	return nil
 }
 
-// edit is what a change writes, all or none.
+// changeSet collects document changes that are committed atomically.
 type edit struct {
 	n       *snapshot
 	changes []*metapb.DocumentChange
 	err     error
 }
 
-// put writes a document in the place of the one that the snapshot has, if that is still there.
+// put writes a document, on condition that it has not changed since the snapshot.
 func (e *edit) put(t int, name string, value any) {
 	b, err := json.Marshal(value)
 	if err != nil && e.err == nil {
@@ -257,13 +262,13 @@ func (e *edit) put(t int, name string, value any) {
 	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, Value: b, IfRevision: old.revision, IfAbsent: !there})
 }
 
-// drop deletes one that is as the snapshot has it.
+// delete deletes a document, on condition that it has not changed since the snapshot.
 func (e *edit) drop(t int, name string) {
 	e.changes = append(e.changes, &metapb.DocumentChange{Collection: collections[t], Name: name, IfRevision: e.n.tables[t].docs[name].revision})
 }
 
-// change decides on a fresh snapshot what to write, and writes it if nothing of that has changed meanwhile; else it
-// decides again. decide may be called several times.
+// transact calls build with a fresh snapshot and commits the resulting changes. It retries if any
+// of the affected documents changed in the meantime, so build may be called several times.
 func (s *Store) change(ctx context.Context, decide func(e *edit) error) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -285,7 +290,9 @@ func (s *Store) change(ctx context.Context, decide func(e *edit) error) error {
 			return e.err
 		}
 		told := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
-		alone := try == 0 // the first try is for when nobody else changes anything: then it is known what there is afterwards
+		// the first attempt requires that nothing else changed, so the new state is known without a
+		// read
+		alone := try == 0
 		if alone {
 			told.IfRevision, told.IfAbsent = n.changes, n.changes == 0
 		}
@@ -298,7 +305,8 @@ func (s *Store) change(ctx context.Context, decide func(e *edit) error) error {
 		if err != nil {
 			return fmt.Errorf("access: %w", err)
 		}
-		// What was just done holds here at once. If it cannot be read now, nothing is served until it can.
+		// Make the write visible on this node immediately. If that fails, mark the snapshot as
+		// stale, so that it is not used until a refresh succeeds.
 		if alone {
 			err = s.adopt(ctx, n, e.changes, revision, at)
 		} else {
@@ -322,9 +330,10 @@ func (s *Store) AccountByEmail(email string) (Account, bool) {
 	return s.find(func(n *snapshot) *Account { return n.emails[strings.ToLower(email)] })
 }
 
-// find looks for an account. Who an account is does not change, and allows nothing: where nothing can be asked, what was known is
-// good enough, and the first account is always known. Otherwise the owner of a bucket would be denied what is his, instead
-// of being told to try again.
+// lookupAccount finds an account with the given lookup function. If the system group is
+// unavailable, it uses the last snapshot, or else one that has only the first account. This is safe
+// because an account's IDs never change and grant no permissions. Without the fallback, a bucket
+// owner would be denied access instead of getting a retryable error.
 func (s *Store) find(by func(*snapshot) *Account) (Account, bool) {
 	n, err := s.current(context.Background())
 	if last := s.state.Load(); err != nil && last != nil {
@@ -341,7 +350,8 @@ func (s *Store) find(by func(*snapshot) *Account) (Account, bool) {
 
 var _ Directory = (*Store)(nil)
 
-// Lookup is a sigv4.Lookup: it knows the first root, the keys that are active, and sessions by their tokens.
+// Lookup is a sigv4.Lookup. It finds the root of the first account, active access keys, and
+// sessions.
 func (s *Store) Lookup(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 	switch {
 	case accessKey == s.cfg.Root.User:

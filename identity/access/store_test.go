@@ -25,14 +25,14 @@ import (
 
 const allowAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
 
-// bench is a system group, and Stores over it with a clock that only the test moves.
+// fixture provides a system group and a fake clock for the Stores of a test.
 type bench struct {
 	groups *metatest.Groups
 	secret secret.Cluster
 	mu     sync.Mutex
 	now    time.Time
 	log    bytes.Buffer
-	rand   io.Reader // nil: crypto/rand
+	rand   io.Reader // crypto/rand if nil
 }
 
 func newBench(t testing.TB) *bench {
@@ -96,7 +96,7 @@ func wantCode(t testing.TB, err error, code string) {
 	}
 }
 
-// user makes a user with a key.
+// createUser creates a user with an access key.
 func (b *bench) user(t testing.TB, s *Store, account, name string) sigv4.Credentials {
 	t.Helper()
 	must[*Entity](t)(s.Create(t.Context(), Entity{Kind: User, Account: account, Name: name}))
@@ -109,7 +109,7 @@ func (b *bench) user(t testing.TB, s *Store, account, name string) sigv4.Credent
 
 func who(t testing.TB, s *Store, accessKey string) *Identity {
 	t.Helper()
-	c, _, _ := s.Lookup(t.Context(), accessKey) // what cannot be told is nobody
+	c, _, _ := s.Lookup(t.Context(), accessKey) // an error yields a nil identity
 	i, _ := c.Who.(*Identity)
 	return i
 }
@@ -140,7 +140,7 @@ func TestTheFirstAccountNeedsNoDocumentAndIsTheSameOnEveryNode(t *testing.T) {
 	if a, ok := s.Account(i.Account.Canonical); !ok || a != i.Account {
 		t.Error("the first account is not found by its canonical ID")
 	}
-	b.groups.Silence(kind.New(kind.Unavailable, "no leader")) // the root gets in when nothing can be asked
+	b.groups.Silence(kind.New(kind.Unavailable, "no leader")) // the root can authenticate without the system group
 	if _, ok, err := b.store(t).Lookup(t.Context(), "rooter"); !ok || err != nil {
 		t.Errorf("without the system group: %v %v", ok, err)
 	}
@@ -192,7 +192,7 @@ func TestAUserMayWhatItsPoliciesAndItsGroupsAllow(t *testing.T) {
 	wantCode(t, s.Attach(ctx, a, User, "ann", "arn:aws:iam::111111111111:policy/reader"), CodeNoSuchEntity)
 }
 
-// TestWhatIsMadeAgainUnderAnOldNameInheritsNothing: attachments, memberships and keys are by unique ID.
+// Attachments, memberships and keys reference unique IDs, not names.
 func TestWhatIsMadeAgainUnderAnOldNameInheritsNothing(t *testing.T) {
 	b := newBench(t)
 	s, ctx := b.store(t), context.Background()
@@ -246,7 +246,7 @@ func TestALostPermissionIsLostOnEveryFrontWithinTwoSeconds(t *testing.T) {
 	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
 		t.Error("the front that took the change still allows")
 	}
-	b.pass(maxAge + time.Millisecond) // and the other one could not poll
+	b.pass(maxAge + time.Millisecond) // the other node has not polled
 	if who(t, other, c.AccessKey).may("s3:GetObject", "x") {
 		t.Error("a front that did not refresh for two seconds still allows")
 	}
@@ -306,12 +306,12 @@ func TestKeysExpireAndAreBounded(t *testing.T) {
 	wantCode(t, err, CodeLimitExceeded)
 }
 
-// TestEndedKeysMakeRoom: a job that makes a key with an end each night can do so for ever.
+// A job that creates an expiring key every night must never reach the quota.
 func TestEndedKeysMakeRoom(t *testing.T) {
 	b := newBench(t)
 	s, ctx := b.store(t), t.Context()
 	a := s.First().ID
-	b.user(t, s, a, "job") // with a key that never ends
+	b.user(t, s, a, "job") // creates a key that never expires
 	for night := range 2 * maxKeys {
 		if _, _, err := s.CreateKey(ctx, a, "job", nil, b.clock().Add(time.Hour)); err != nil {
 			t.Fatalf("night %d: %v", night, err)
@@ -340,7 +340,7 @@ func TestNoSecretIsStoredOrPrinted(t *testing.T) {
 			t.Errorf("the secret of %s is there", what)
 		}
 	}
-	// A sealed secret belongs to its key: moved to another, it does not open.
+	// A sealed secret is bound to its access key and cannot be opened with a different one.
 	sealed := must[[]byte](t)(s.secrets.seal([]byte("x"), "one"))
 	if _, err := s.secrets.open(sealed, "two"); err == nil {
 		t.Error("a secret opens under another access key")
@@ -383,7 +383,7 @@ func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
 		fronts = append(fronts, b.store(t))
 	}
 	const each = 2
-	for _, s := range fronts { // no change of one front undoes another's, or keeps it from its turn
+	for _, s := range fronts { // concurrent writes must neither overwrite nor starve each other
 		wait.Go(func() {
 			for n := range each {
 				if err := s.PutInline(context.Background(), a, User, "ann", fmt.Sprintf("p%p%d", s, n), allowAll); err != nil {
@@ -442,7 +442,7 @@ func TestAccountsAreApart(t *testing.T) {
 	}
 }
 
-// The name of an account is shown to whoever may list a public bucket.
+// An account's name is visible to anyone who can list a public bucket.
 func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
 	b := newBench(t)
 	s, ctx := b.store(t), t.Context()
@@ -457,7 +457,7 @@ func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
 	}
 	_, _, err := s.CreateAccount(ctx, NewAccount{Name: "root"})
 	wantCode(t, err, CodeAlreadyExists)
-	// Before, another one could have that name: it keeps it.
+	// An account that an older release created with that name keeps it.
 	old := accountDoc{ID: "111122223333", Canonical: strings.Repeat("0e", 32), Name: "root"}
 	if err := s.change(ctx, func(c *edit) error { c.put(tableAccounts, "root", &old); return nil }); err != nil {
 		t.Fatal(err)

@@ -14,42 +14,45 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// A session's credentials are kept by nobody but who has them. The session token holds all of them:
+// Session credentials are not stored on the server. The session token contains all of them:
 //
-//	base64url, without padding, of a box (see secrets.go) of claims as JSON, bound to the access key
+//	unpadded base64url of a box (see secrets.go) of the claims as JSON, bound to the access key
 //
-// A user or role that is deleted ends its sessions; what they may do follows its policies. A session that somebody
-// made of the own access key ends with that, or whoever had a key for a moment could keep it for a day and a half.
+// A session's permissions follow the current policies of its user or role, and deleting the user or
+// role invalidates the session. A session of a user or root is also invalidated with the access key
+// that created it. Otherwise brief possession of a key would give access for 36 hours.
 
 const (
 	sessionKeyLen = len(prefixSession) + idLetters
-	maxToken      = 8 << 10 // bytes as text: what package sigv4 takes
+	maxToken      = 8 << 10 // encoded length; the most that package sigv4 accepts
 )
 
-// claims are what a token says.
+// claims is the content of a session token.
 type claims struct {
 	Key     string       `json:"key"`
 	Secret  string       `json:"secret"`
 	Account string       `json:"account"`
-	Entity  string       `json:"entity,omitempty"` // unique ID of a user or role; "" is the account's root
-	Of      string       `json:"of,omitempty"`     // the access key that a user's or root's session was made with
-	Mark    []byte       `json:"mark,omitempty"`   // of that key's secret; a session without one has ended
-	Name    string       `json:"name,omitempty"`   // of a role's session
+	Entity  string       `json:"entity,omitempty"` // unique ID of the user or role; empty for the account's root
+	Of      string       `json:"of,omitempty"`     // access key that created the session of a user or root
+	Mark    []byte       `json:"mark,omitempty"`   // MAC of that key's secret; such a session is invalid without it
+	Name    string       `json:"name,omitempty"`   // role session name
 	Policy  string       `json:"policy,omitempty"`
 	Managed []Attachment `json:"managed,omitempty"`
 	Tags    []Tag        `json:"tags,omitempty"`
 	Issued  int64        `json:"issued"` // Unix seconds
 	Expires int64        `json:"expires"`
-	Ends    int64        `json:"ends,omitempty"` // as Identity.Ends, of a role's session
+	Ends    int64        `json:"ends,omitempty"` // Identity.Ends for a role session
 	Padding string       `json:"padding,omitempty"`
-	Web     *web         `json:"web,omitempty"`    // of a session made with the token of an identity provider
+	Web     *web         `json:"web,omitempty"`    // set if the session was created with an identity provider's token
 	Lineage Lineage      `json:"lineage,omitzero"` // releases up to 0.3.0 ignore it
 
 	outlivesKey bool // set for a Reference, which stays valid after the key in Of is rotated
 }
 
-// bound is what the claims are sealed for. A version that does not know Web cannot open the token: it would pass over denials that go by it, and
-// take a session without a role for the root's.
+// additionalData returns the authenticated data that the claims are sealed with. It differs when
+// Web is set, so that a release without that field cannot open the token. Such a release would miss
+// Deny statements that depend on Web, and would mistake a session without a role for a root
+// session.
 func (c *claims) bound() string {
 	if c.Web == nil {
 		return c.Key
@@ -59,39 +62,40 @@ func (c *claims) bound() string {
 
 const webBound = "\nweb"
 
-// maxRootSession is the longest life of a session of an account's root.
+// maxRootSession is the maximum duration of a session of an account's root.
 const maxRootSession = 36 * time.Hour
 
-// limitRootSession shortens a session of a root to maxRootSession. It also applies to tokens that
-// are read, because release 0.3.0 issues them for up to a week.
+// limitRootSession shortens a root session to maxRootSession. It is also applied when a token is
+// decoded, because release 0.3.0 issues root sessions for up to a week.
 func (c *claims) limitRootSession() {
 	if c.Entity == "" && c.Web == nil {
 		c.Expires = min(c.Expires, c.Issued+int64(maxRootSession/time.Second))
 	}
 }
 
-// Session is a session that was made, with its credentials.
+// Session holds the credentials of a newly created session.
 type Session struct {
 	sigv4.Credentials
 	Expires time.Time
-	Packed  int // percent of the space for policies and tags that is in use
-	// ARN and ID of a session without a role; "" for others.
+	Packed  int // percentage of the maximum token size that is used
+	// ARN and ID are set only for a federated session, which has no role.
 	ARN, ID string
 }
 
-// Terms are what a session is made with.
+// SessionOptions holds the parameters of a new session.
 type Terms struct {
-	Name       string // of a role's session
-	Policy     string // a session policy, "" for none
+	Name       string // role session name
+	Policy     string // optional inline session policy
 	PolicyARNs []string
 	Tags       []Tag
 	Duration   time.Duration
-	Ends       time.Time // of who makes the session, as Identity.Ends
-	NotAfter   time.Time // expiry of the session that makes this one; zero for none
-	MinToken   int       // bytes of the session token; it is padded to that
-	// Bearer of a provider's token who assumes the role; nil: somebody with credentials.
+	Ends       time.Time // Identity.Ends of the caller
+	NotAfter   time.Time // expiry of the caller's own session; zero if there is none
+	MinToken   int       // the session token is padded to this many bytes
+	// Bearer is the identity provider's user who assumes the role. It is nil if the caller signed
+	// the request.
 	Bearer *Bearer
-	// Lineage is where the session comes from. It is taken from Bearer if that is set.
+	// Lineage records the origin of the session. It is taken from Bearer if that is set.
 	Lineage Lineage
 
 	web *web
@@ -101,13 +105,15 @@ func isSession(accessKey string) bool {
 	return len(accessKey) == sessionKeyLen && strings.HasPrefix(accessKey, prefixSession)
 }
 
-// maxSessionPolicies is how many managed policies may bound a session.
+// maxSessionPolicies is the maximum number of managed session policies.
 const maxSessionPolicies = 10
 
-// SessionOf makes a session of a user or of an account's root, who signs with accessKey. Of the Terms it takes Duration and
-// MinToken, and the policies: they bound it to less than its maker may do.
+// NewUserSession creates a session for the user or root who signed with accessKey. It uses only
+// Duration, MinTokenLen and the policies in t, which restrict the session to a subset of the
+// caller's permissions.
 func (s *Store) SessionOf(ctx context.Context, who *Identity, accessKey string, t Terms) (Session, error) {
-	if len(who.Session) > 0 && (t.Policy != "" || len(t.PolicyARNs) > 0) { // one would allow what the other does not
+	// session policies are additive, so this could exceed the key's policy
+	if len(who.Session) > 0 && (t.Policy != "" || len(t.PolicyARNs) > 0) {
 		return Session{}, refuse(CodeValidation, "The access key has a policy of its own, so its sessions cannot have another. Use a key without one.")
 	}
 	c := claims{Account: who.Account.ID, Of: accessKey, Mark: who.mark}
@@ -117,7 +123,8 @@ func (s *Store) SessionOf(ctx context.Context, who *Identity, accessKey string, 
 	return s.sessionFor(ctx, c, Terms{Policy: t.Policy, PolicyARNs: t.PolicyARNs, Duration: t.Duration, Ends: who.Ends, MinToken: t.MinToken})
 }
 
-// SessionFor makes a session of a role; that the caller may assume it is decided already.
+// NewRoleSession creates a session for a role. The caller must already have authorized the request
+// to assume it.
 func (s *Store) SessionFor(ctx context.Context, role *Entity, t Terms) (Session, error) {
 	if t.Bearer != nil {
 		t.Lineage = t.Bearer.Lineage()
@@ -129,7 +136,7 @@ func (s *Store) SessionFor(ctx context.Context, role *Entity, t Terms) (Session,
 	return s.sessionFor(ctx, claims{Account: role.Account, Entity: role.ID}, t)
 }
 
-// sessionFor makes a session of the account, and the role if there is one, that c has.
+// newSession validates t and creates a session for the account and entity in c.
 func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, error) {
 	c.Name, c.Tags, c.Web, c.Lineage = t.Name, t.Tags, t.web, t.Lineage
 	if err := checkTags(t.Tags); err != nil {
@@ -139,7 +146,7 @@ func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, err
 		if _, err := policy.Compile([]byte(t.Policy), policy.Rules{Kind: policy.Session}); err != nil {
 			return Session{}, err
 		}
-		c.Policy = string(policy.Compact([]byte(t.Policy))) // white space must not fill the token
+		c.Policy = string(policy.Compact([]byte(t.Policy))) // strip white space to keep the token small
 	}
 	if len(t.PolicyARNs) > maxSessionPolicies {
 		return Session{}, refuse(CodePackedPolicyTooLarge, "At most %d managed policies may bound a session.", maxSessionPolicies)
@@ -161,7 +168,8 @@ func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, err
 	return s.issue(c, t.Duration, t.MinToken, t.Ends, t.NotAfter)
 }
 
-// issue creates a session that lasts for d, or until the earliest deadline that is not zero.
+// issueSession generates credentials and a token for c. The session expires after d or at the
+// earliest nonzero deadline, whichever comes first.
 func (s *Store) issue(c claims, d time.Duration, least int, deadlines ...time.Time) (out Session, err error) {
 	if c.Key, err = draw(s.cfg.Rand, prefixSession, capitals, idLetters); err != nil {
 		return out, err
@@ -202,13 +210,13 @@ func (s *Store) issue(c claims, d time.Duration, least int, deadlines ...time.Ti
 	return out, nil
 }
 
-// readToken opens a token.
+// decodeToken decrypts a session token and reports whether it is authentic for accessKey.
 func (s *Store) readToken(accessKey, token string) (c claims, ok bool) {
 	if len(token) > maxToken {
 		return c, false
 	}
 	sealed, err := base64.RawURLEncoding.Strict().DecodeString(token)
-	if err != nil || strings.ContainsAny(token, "\r\n") { // which the decoder passes over
+	if err != nil || strings.ContainsAny(token, "\r\n") { // the decoder ignores newlines
 		return c, false
 	}
 	boxes, err := s.tokenBoxes()
@@ -227,10 +235,10 @@ func (s *Store) readToken(accessKey, token string) (c claims, ok bool) {
 	return c, false
 }
 
-// purposeTokens separates the keys of tokens, and of the marks in them, from other keys.
+// purposeTokens is the key derivation label for session tokens and the secret MACs in them.
 const purposeTokens = "session-tokens"
 
-// tokenBoxes are what tokens are sealed in: the first is for new ones.
+// tokenBoxes returns the boxes that can open session tokens. New tokens are sealed with the first.
 func (s *Store) tokenBoxes() (boxes []box, err error) {
 	for _, of := range s.cfg.Sessions() {
 		key, err := of.Derive(purposeTokens, 32)
@@ -245,7 +253,8 @@ func (s *Store) tokenBoxes() (boxes []box, err error) {
 	return boxes, nil
 }
 
-// open finds the credentials and the identity that a token stands for. Without one the key is unknown.
+// lookupSession returns the credentials and identity for a session token. If token is empty, it
+// returns empty credentials, which means that the access key is unknown.
 func (s *Store) open(ctx context.Context, accessKey, token string) (sigv4.Credentials, error) {
 	if token == "" {
 		return sigv4.Credentials{}, nil
@@ -265,7 +274,8 @@ func (s *Store) open(ctx context.Context, accessKey, token string) (sigv4.Creden
 	return sigv4.Credentials{AccessKey: accessKey, SecretKey: c.Secret, SessionToken: token, Expires: who.Expires, Who: who}, nil
 }
 
-// keyHolds reports whether the key that a session was made with still works, with the secret that it had.
+// isParentKeyValid reports whether the access key that created a session is still usable and has
+// the same secret.
 func (s *Store) keyHolds(n *snapshot, c *claims) bool {
 	if c.Of == s.cfg.Root.User {
 		return c.Account == s.root.Account.ID && c.Entity == "" && bytes.Equal(c.Mark, s.root.mark)
@@ -274,7 +284,8 @@ func (s *Store) keyHolds(n *snapshot, c *claims) bool {
 	return ok && k.Account == c.Account && k.User == c.Entity && bytes.Equal(c.Mark, k.mark) && k.works(s.cfg.Now())
 }
 
-// sessionIdentity is who a session is of; nil if the account, user or role is gone, or the key that made it.
+// sessionIdentity returns the identity of a session. It returns nil if the account, user, role or
+// parent key is no longer valid.
 func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 	a, ok := n.account(c.Account)
 	if !ok {
@@ -308,7 +319,8 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		who.Ends = time.Unix(c.Ends, 0).UTC()
 	}
 	if k, ok := n.tables[tableKeys].docs[c.Of].value.(*Key); ok && c.Of != "" && who.Type != policy.AssumedRole {
-		if len(k.limits) > 0 && (c.Policy != "" || len(c.Managed) > 0) { // the key got its policy later: see SessionOf
+		// the key's policy was added later; see NewUserSession
+		if len(k.limits) > 0 && (c.Policy != "" || len(c.Managed) > 0) {
 			return nil
 		}
 		who.Session, who.Ends = append(who.Session, k.limits...), k.Expires
@@ -326,14 +338,15 @@ func (s *Store) sessionIdentity(n *snapshot, c *claims) *Identity {
 		maps.Copy(who.brought, c.Web.keys())
 	}
 	maps.Copy(who.Tags, who.brought)
-	// A role's sessions are revoked by a denial of those that were made before. Only sessions have these keys, as on AWS.
+	// Role sessions are revoked with a Deny statement on their issue time. As on AWS, only sessions
+	// have these condition keys.
 	who.Tags["aws:tokenissuetime"] = []string{time.Unix(c.Issued, 0).UTC().Format(time.RFC3339)}
 	who.Tags["aws:multifactorauthpresent"] = []string{"false"}
 	if c.Policy != "" {
 		who.Session = append(who.Session, compiled(s.cfg.Logger, c.Policy, policy.Rules{Kind: policy.Session, Name: "session"}))
 	}
 	for _, m := range c.Managed {
-		bound := policy.DenyAll(policy.Session, m.ARN) // the policy is gone
+		bound := policy.DenyAll(policy.Session, m.ARN) // applies if the policy was deleted
 		if p, err := n.managed(c.Account, m.ARN); err == nil && p.ID == m.ID {
 			bound = p.compiled
 		}

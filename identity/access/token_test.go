@@ -14,7 +14,7 @@ import (
 
 const trustAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":["sts:AssumeRole","sts:TagSession"]}]}`
 
-// role makes a role that may do all, and a session of it.
+// createRoleSession creates a role with all permissions and a session for it.
 func (b *bench) role(t testing.TB, s *Store, terms Terms) (*Entity, Session) {
 	t.Helper()
 	a := s.First().ID
@@ -79,7 +79,7 @@ func TestASessionIsOfItsRoleWithinItsPolicies(t *testing.T) {
 	}
 }
 
-// Somebody who knew a secret for a moment is rid of with it: a session that was made by it does not outlive it.
+// Changing a leaked secret must also invalidate the sessions that were created with it.
 func TestAttack_A15_ASessionEndsWithTheSecretThatMadeIt(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)
@@ -116,7 +116,8 @@ func TestAttack_A15_ASessionEndsWithTheSecretThatMadeIt(t *testing.T) {
 	}
 }
 
-// TestAttack_A15_SessionTokensAreAuthentic: any bit flipped, cut, moved to another key, under another secret.
+// A token must be rejected if it is modified, truncated, or used with a different access key or
+// secret.
 func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 	b := newBench(t)
 	s := b.store(t)
@@ -150,7 +151,7 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 		}
 		raw[bit/8] ^= 1 << (bit % 8)
 	}
-	for n := range len(one.SessionToken) { // of the text: no second spelling of a token
+	for n := range len(one.SessionToken) { // a token must have only one valid encoding
 		for _, x := range []byte{1, 2, 4, 8, 16, 32} {
 			text := []byte(one.SessionToken)
 			text[n] ^= x
@@ -188,7 +189,7 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 
 func FuzzToken(f *testing.F) {
 	b := newBench(f)
-	b.rand = rand.NewChaCha8([32]byte{}) // every worker has the same session
+	b.rand = rand.NewChaCha8([32]byte{}) // give every fuzz worker the same session
 	s := b.store(f)
 	_, one := b.role(f, s, Terms{Name: "me", Duration: time.Hour})
 	f.Add(one.AccessKey, one.SessionToken)

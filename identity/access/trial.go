@@ -7,18 +7,19 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Trial is how a role's trust policy decides about a token.
+// TrustCheck is the result of evaluating a role's trust policy for a token.
 type Trial struct {
 	Role    string `json:"role_arn"`
 	Allowed bool   `json:"allowed"`
-	// Failed are the conditions that do not hold.
+	// Failed lists the conditions that were not met.
 	Failed []policy.Miss `json:"failed,omitempty"`
-	// Reason of a refusal that no condition explains.
+	// Reason explains a denial that is not caused by a failed condition.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Try verifies a token, and decides about it for each role of the account that names its provider. Only what the token has is known: conditions on
-// the address of a client do not hold.
+// CheckToken verifies a token and evaluates it against every role in the account whose trust policy
+// references the token's provider. Only the token's claims are available, so conditions on the
+// client's address fail.
 func (s *Store) Try(ctx context.Context, account, raw string) (*Bearer, []Trial, error) {
 	b, err := s.Bearer(ctx, account, raw)
 	if err != nil {
@@ -49,7 +50,7 @@ func (s *Store) try(b *Bearer, role *Entity) (t Trial, named bool) {
 		}
 	}
 	switch t.Allowed = d.Allowed(); {
-	case t.Allowed: // another statement may have failed
+	case t.Allowed: // ignore the failed conditions of other statements
 		t.Failed = nil
 	case t.Reason != "":
 	case d.Effect == policy.ExplicitDeny:
@@ -60,7 +61,8 @@ func (s *Store) try(b *Bearer, role *Entity) (t Trial, named bool) {
 	return t, named
 }
 
-// ClaimedPolicies are the names of the policies that a token's claim lists, if the operator has that: see SessionByClaim.
+// ClaimedPolicies verifies a token and returns the names of the existing policies listed in its
+// policy claim. See NewClaimSession.
 func (s *Store) ClaimedPolicies(ctx context.Context, raw string) (*Bearer, []string, error) {
 	b, policies, err := s.claimedPolicies(ctx, raw)
 	names := make([]string, len(policies))

@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	// usageEvery is the number of polls between two looks at which keys were used.
+	// pollsPerUsageSave is the number of polls between calls to saveUsage.
 	usageEvery = 60
-	// usageGrain is how much later a use must be than the one that was written down.
+	// usageGranularity is the minimum time between two saved uses of a key.
 	usageGrain = 15 * time.Minute
-	// usageBatch bounds the documents of one command; the rest waits for the next look.
+	// maxUsageBatch is the maximum number of documents per save. Any others wait for the next save.
 	usageBatch = 50
 )
 
-// LastUse is when a key was last used, to a quarter of an hour.
+// LastUse describes the last use of an access key, accurate to 15 minutes.
 type LastUse struct {
-	At   time.Time // zero: never
+	At   time.Time // zero if never used
 	What string    // service/region
 }
 
-// useOf is the note of a key, which outlives snapshots.
+// usageForKey returns the usage record of an access key. The record is shared by all snapshots.
 func (s *Store) useOf(accessKey string) *use {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,7 +44,8 @@ func (u *use) last() (LastUse, bool) {
 	return LastUse{time.Unix(at, 0).UTC(), *what}, true
 }
 
-// saveUsage writes down which keys were used here. Nothing depends on it: an error waits for the next time.
+// saveUsage stores the last use of the keys that were used on this node. It is best effort, and
+// errors are only logged.
 func (s *Store) saveUsage(ctx context.Context) {
 	st := s.state.Load()
 	if st == nil {
@@ -77,7 +78,7 @@ func (s *Store) saveUsage(ctx context.Context) {
 	}
 }
 
-// LastUsed is when a key was last used on any front, as far as that is written down.
+// LastUsed returns the last use of an access key, as saved by any node or seen by this one.
 func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error) {
 	var found LastUse
 	if accessKey == "" {

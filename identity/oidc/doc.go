@@ -1,47 +1,51 @@
-// Package oidc knows identity providers that speak OpenID Connect: it reads their addresses and verifies their tokens.
+// Package oidc discovers the keys of OpenID Connect identity providers and verifies their tokens.
 //
-// Nouns:
+// Terms:
 //
-//   - Issuer: the URL of a provider, as the claim iss of its tokens has it.
-//   - Provider: an issuer with the client IDs and certificates that are accepted for it.
-//   - Verifier: checks tokens with the keys that providers publish, and remembers these.
-//   - SignIn: the provider and client ID with which people sign in, as the operator set them.
+//   - Issuer: the URL of a provider, as it appears in the iss claim of its tokens.
+//   - Provider: an issuer with its accepted client IDs and certificates.
+//   - Verifier: verifies tokens with the keys that providers publish, and caches those keys.
+//   - SignIn: the provider and client ID that the operator configured for interactive sign-in.
 //
 // Invariants:
 //
-//   - Requests go to registered providers, and to where these publish their keys. A token can cause one per ten seconds, and never chooses the host.
-//   - Redirects are refused. Answers and the time for them are bounded.
-//   - The keys of a provider serve for a day while it does not answer.
-//   - No error and no log line has any part of a token but its issuer, audience and times.
+//   - Requests are sent only to registered providers and their key URLs. Tokens can trigger at most
+//     one fetch per provider every ten seconds, and never determine the host.
+//   - Redirects are rejected. Responses are limited in size and time.
+//   - While a provider is unreachable, its cached keys remain valid for a day.
+//   - Errors and logs contain no part of a token except its issuer, audience and timestamps.
 //
-// # For the console
+// # Console sign-in
 //
-// GET /-/oidc answers a SignIn as JSON, without credentials. It is {} if the operator has not set --oidc-issuer; then there is
-// no sign-in by OpenID Connect.
+// GET /-/oidc requires no credentials and returns a SignIn as JSON. It returns {} if --oidc-issuer
+// is not set, which disables OpenID Connect sign-in.
 //
 //	{"issuer": "https://id.example.com/realms/staff", "client_id": "holdfast", "scopes": ["openid"],
 //	 "role_arn": "arn:aws:iam::123456789012:role/staff"}
 //
-// A page signs a person in with these steps:
+// A web page signs a user in as follows:
 //
-//  1. Read the endpoints at ISSUER/.well-known/openid-configuration, without a second slash if the issuer ends with one.
+//  1. Read the endpoints from ISSUER/.well-known/openid-configuration, after removing any trailing
+//     slash from the issuer.
+//  2. Run the authorization code flow with PKCE (S256), the client ID and all scopes. The client is
+//     public and has no secret. The operator must register the page's address as a redirect URI,
+//     and as a web origin for CORS.
+//  3. Send the ID token, not the access token, to the node that served the page, as shown below.
+//  4. Read the XML response. Its Credentials (AccessKeyId, SecretAccessKey, SessionToken,
+//     Expiration) can sign requests for the s3, iam and sts services. On failure the response is an
+//     ErrorResponse with a Code and a Message that can be shown to the user.
 //
-//  2. Run the authorization-code flow with PKCE (S256), the client ID and all of the scopes. The client is public: there is no
-//     client secret. The operator registers the page's address as a redirect URI, and as a web origin for CORS.
+// The request in step 3 is:
 //
-//  3. Send the ID token, not the access token, to the node that served the page:
+//	POST / HTTP/1.1
+//	Content-Type: application/x-www-form-urlencoded
 //
-//     POST / HTTP/1.1
-//     Content-Type: application/x-www-form-urlencoded
+//	Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=…&RoleSessionName=…&WebIdentityToken=…
 //
-//     Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=…&RoleSessionName=…&WebIdentityToken=…
+// Set RoleArn to role_arn. If there is no role_arn, omit RoleArn, and a claim in the token lists
+// the user's policies. RoleSessionName consists of 2 to 64 characters from A-Z a-z 0-9 _+=,.@- and
+// appears in the session's ARN.
 //
-//     RoleArn is role_arn. Without a role_arn, leave RoleArn out: the token's own claim lists the person's policies.
-//     RoleSessionName has 2 to 64 characters of A-Z a-z 0-9 _+=,.@- and appears in the ARN of the session.
-//
-//  4. The answer is XML with Credentials (AccessKeyId, SecretAccessKey, SessionToken, Expiration) that sign requests for the
-//     services s3, iam and sts. A refusal is an ErrorResponse with Code and Message; the message is meant for people.
-//
-// The request in step 3 goes to the page's own origin, so it needs no CORS rules, and the server sends no CORS headers for it. Steps 1 and 2
-// reach the provider: connect-src in the page's Content-Security-Policy has to have SignIn.Origin().
+// This is a same-origin request, so the server sends no CORS headers for it. Steps 1 and 2 contact
+// the provider, so connect-src in the page's Content-Security-Policy must include SignIn.Origin().
 package oidc

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The codes of refusals, as AWS's STS has them.
+// Error codes, matching AWS STS.
 const (
 	CodeInvalidToken = "InvalidIdentityToken"
 	CodeExpired      = "ExpiredTokenException"
@@ -13,11 +13,12 @@ const (
 	CodeUnreachable  = "IDPCommunicationError"
 )
 
-// Error refuses a token. It never holds any part of one but its issuer, audience and times.
+// Error describes why a token was rejected. It contains no part of the token except its issuer,
+// audience and timestamps.
 type Error struct {
-	Code    string // one of the Code… constants
-	Message string // for the bearer of the token
-	Cause   error  // for operators: why the provider's keys are not known; else nil
+	Code    string // one of the Code constants
+	Message string // shown to the client
+	Cause   error  // why the provider's keys could not be fetched, if applicable; for operators only
 }
 
 func (e *Error) Error() string {
@@ -29,7 +30,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Cause }
 
-// AsError finds the Error in err's chain.
+// AsError returns the Error in err's chain.
 func AsError(err error) (*Error, bool) {
 	var e *Error
 	ok := errors.As(err, &e)

@@ -3,7 +3,7 @@ package oidc
 import (
 	"context"
 	"crypto"
-	"crypto/sha1" // AWS's thumbprints are SHA-1; to forge one takes a second preimage
+	"crypto/sha1" // AWS thumbprints use SHA-1; forging one requires a second preimage
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
@@ -22,13 +22,14 @@ import (
 )
 
 const (
-	// fetchTimeout bounds both requests to a provider together: a sign-in waits for them.
+	// fetchTimeout limits the combined duration of the discovery and key requests, because a
+	// sign-in waits for them.
 	fetchTimeout = 5 * time.Second
-	// maxDocument bounds each answer of a provider in bytes.
+	// maxResponseSize is the maximum size of a provider's response in bytes.
 	maxDocument = 256 << 10
 )
 
-// fetchKeys asks a provider for its settings, and then for its keys.
+// fetchKeys fetches the provider's discovery document and then its signing keys.
 func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicKey, error) {
 	at := strings.TrimSuffix(p.Issuer, "/") + discoveryPath
 	text, err := v.get(ctx, p, at)
@@ -46,7 +47,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 		return nil, fmt.Errorf("%s belongs to the issuer %.300q: register the provider with that URL", at, settings.Issuer)
 	}
 	u, err := url.Parse(settings.Keys)
-	local := strings.HasPrefix(p.Issuer, "http://") // on this machine
+	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
 	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !loopback.Host(u.Hostname())) {
 		return nil, fmt.Errorf("%s names %.300q for its keys, which is no https:// URL", at, settings.Keys)
 	}
@@ -56,17 +57,18 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 	return readKeys(text)
 }
 
-// client makes a client for one host. It follows no redirect: only the provider itself says where its keys are.
+// newHTTPClient returns a client for one host. It does not follow redirects, so that only the
+// provider determines where its keys come from.
 func (v *Verifier) client(p *Provider, host string) *http.Client {
 	conf := &tls.Config{
-		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, // VerifyConnection does it
+		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true, // VerifyConnection verifies the certificate
 		VerifyConnection: v.trust(host, p.Thumbprints),
 	}
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			TLSClientConfig: conf, Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{}).DialContext, MaxResponseHeaderBytes: 64 << 10,
-			DisableCompression: true, // nothing small expands to something large
+			DisableCompression: true, // prevents decompression bombs
 		},
 	}
 }
@@ -80,7 +82,7 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(r)
 	if err != nil {
-		return nil, err // names the URL
+		return nil, err // already includes the URL
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument+1))
@@ -99,8 +101,9 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 	return text, nil
 }
 
-// trust accepts a certificate under a known authority, as always, or one below a certificate of the chain that has one of the thumbprints. The
-// connection's own ServerName is empty where host is an IP address.
+// certificateVerifier returns a function for tls.Config.VerifyConnection. It accepts a certificate
+// that chains to a trusted CA, or to a presented certificate with one of the thumbprints. host is
+// passed explicitly, because the connection's ServerName is empty for an IP address.
 func (v *Verifier) trust(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {
@@ -117,7 +120,7 @@ func (v *Verifier) trust(host string, thumbprints []string) func(tls.ConnectionS
 		}
 		var have []string
 		for _, cert := range c.PeerCertificates {
-			sum := sha1.Sum(cert.Raw) // see the import
+			sum := sha1.Sum(cert.Raw) // see the comment on the import
 			print := hex.EncodeToString(sum[:])
 			have = append(have, print)
 			if slices.ContainsFunc(thumbprints, func(t string) bool { return strings.EqualFold(t, print) }) {

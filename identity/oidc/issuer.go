@@ -10,17 +10,19 @@ import (
 	"holdfast/internal/loopback"
 )
 
-// maxIssuer bounds an issuer in bytes, as on AWS.
+// maxIssuerLen is the maximum length of an issuer in bytes, as on AWS.
 const maxIssuer = 255
 
-// services begin condition keys of their own, such as aws:SourceIp. Those of an issuer begin with its host and path.
+// reservedKeyPrefixes lists the prefixes of built-in condition keys, such as aws in aws:SourceIp.
+// An issuer's host and path, which prefix its own condition keys, must differ from them.
 var services = []string{"aws", "iam", "jwt", "kms", "s3", "sts"}
 
-// discoveryPath follows the issuer in the address of its settings.
+// discoveryPath is appended to the issuer to form the URL of its discovery document.
 const discoveryPath = "/.well-known/openid-configuration"
 
-// ParseIssuer reads the URL of a provider as people write it: also the address of its settings, which MinIO wants, and without
-// https://. A trailing slash stays, because it is part of some issuers.
+// ParseIssuer validates and normalizes a provider URL. It also accepts a URL without https://, and
+// the discovery URL that MinIO requires. It preserves a trailing slash, which is part of some
+// issuers.
 func ParseIssuer(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	for strings.HasSuffix(text, discoveryPath) {
@@ -51,5 +53,5 @@ func ParseIssuer(text string) (string, error) {
 		return "", fmt.Errorf("the issuer must begin with https://, not %s://", u.Scheme)
 	}
 	_, rest, _ := strings.Cut(text, "://")
-	return u.Scheme + "://" + rest, nil // the scheme in lower case
+	return u.Scheme + "://" + rest, nil // url.Parse has converted the scheme to lower case
 }

@@ -45,7 +45,8 @@ func TestParseIssuerErrorsNameTheCause(t *testing.T) {
 	}
 }
 
-// An accepted issuer is a URL that goes into ARNs, and stays the same when it is read again.
+// An accepted issuer must be a URL that is valid in an ARN, and parsing it again must not change
+// it.
 func FuzzParseIssuer(f *testing.F) {
 	for _, seed := range []string{"https://id.example.com/realms/staff", "id.example.com:8443/", "http://localhost:8080" + discoveryPath, "http://[::1]", "https://a@b", "a:b", "//x"} {
 		f.Add(seed)

@@ -18,31 +18,34 @@ import (
 )
 
 const (
-	// refreshAfter is the age at which keys are fetched again, so that one which the provider has withdrawn stops working.
+	// keyRefreshInterval is the age at which keys are fetched again, so that revoked keys stop
+	// working.
 	refreshAfter = 5 * time.Minute
-	// keepFor is how long keys serve while the provider does not answer.
+	// maxKeyAge is how long cached keys remain valid while the provider is unreachable.
 	keepFor = 24 * time.Hour
-	// retryAfter is the least time between two fetches: anybody can send tokens with unknown keys.
+	// minFetchInterval is the minimum time between fetches. It is needed because anyone can send
+	// tokens signed with unknown keys.
 	retryAfter = 10 * time.Second
-	// retryOld is that time for keys that still serve: a provider that hangs holds up one sign-in per minute.
+	// staleRetryInterval is the time between refresh attempts while the cached keys are still
+	// valid. A hung provider therefore delays only one sign-in per minute.
 	retryOld = time.Minute
-	// maxKeys bounds the keys of a provider, each of which is tried.
+	// maxKeys is the maximum number of keys per provider. Verification tries each of them.
 	maxKeys = 50
-	// maxSources bounds the providers whose keys are remembered.
+	// maxKeyCaches is the maximum number of providers whose keys are cached.
 	maxSources = 1000
 )
 
-// source has the keys of one provider.
+// keyCache caches the signing keys of one provider.
 type source struct {
 	v        *Verifier
 	provider Provider
-	busy     chan struct{} // held while the provider is asked
+	busy     chan struct{} // held during a fetch
 
 	mu      sync.Mutex
 	keys    []crypto.PublicKey
-	fetched time.Time // when the keys came
-	tried   time.Time // when the provider was last asked
-	why     error     // of the last fetch
+	fetched time.Time // time of the last successful fetch
+	tried   time.Time // time of the last fetch
+	why     error     // error from the last fetch
 }
 
 func (v *Verifier) source(p *Provider) *source {
@@ -60,7 +63,8 @@ func (v *Verifier) source(p *Provider) *source {
 	return s
 }
 
-// known are the keys that may serve now; due reports whether the provider should be asked again.
+// cachedKeys returns the keys that are still valid, whether a refresh is due, and the error from
+// the last fetch.
 func (s *source) known() (keys []crypto.PublicKey, due bool, why error) {
 	now := s.v.cfg.Now()
 	s.mu.Lock()
@@ -72,7 +76,8 @@ func (s *source) known() (keys []crypto.PublicKey, due bool, why error) {
 	return keys, age >= refreshAfter && now.Sub(s.tried) >= pause, s.why
 }
 
-// fetch asks the provider, unless somebody has done so since a moment. With keys in hand nobody waits for others who ask.
+// fetch refreshes the keys, unless another fetch finished after since. If a fetch is in progress
+// and wait is false, it returns immediately.
 func (s *source) fetch(ctx context.Context, since time.Time, wait bool) {
 	if wait {
 		select {
@@ -94,7 +99,7 @@ func (s *source) fetch(ctx context.Context, since time.Time, wait bool) {
 	if asked {
 		return
 	}
-	// The answer serves others too: it does not end with the request that asks.
+	// Other requests need the result too, so do not cancel the fetch with this request.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
 	keys, err := s.v.fetchKeys(ctx, &s.provider)
@@ -109,7 +114,8 @@ func (s *source) fetch(ctx context.Context, since time.Time, wait bool) {
 	}
 }
 
-// keySet verifies one token with the keys of a source. It is an oidclib.KeySet that remembers how it went, for the library makes text of errors.
+// keySet is an oidclib.KeySet that verifies a single token with the keys in a keyCache. It records
+// the outcome, because the library flattens errors to strings.
 type keySet struct {
 	source   *source
 	verified bool
@@ -148,7 +154,8 @@ func (s *source) mayRetry() bool {
 	return s.v.cfg.Now().Sub(s.tried) >= retryAfter
 }
 
-// readKeys reads a JSON Web Key Set. Keys of unknown kinds, and secret ones, are left out.
+// parseKeySet parses a JSON Web Key Set. It skips encryption keys, secret keys and keys of unknown
+// types.
 func readKeys(text []byte) ([]crypto.PublicKey, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`

@@ -8,21 +8,22 @@ import (
 	"strings"
 )
 
-// scopeOpenID is the scope that makes a request one of OpenID Connect.
+// scopeOpenID is the scope that identifies an OpenID Connect request.
 const scopeOpenID = "openid"
 
-// SignIn is how people sign in, as the operator set it. The zero value turns that off.
+// SignIn holds the operator's settings for interactive sign-in. The zero value disables sign-in.
 type SignIn struct {
 	Issuer   string   `json:"issuer,omitempty"`
 	ClientID string   `json:"client_id,omitempty"`
 	Scopes   []string `json:"scopes,omitempty"`
-	// Role is the ARN of the role that people assume.
+	// Role is the ARN of the role that users assume.
 	Role string `json:"role_arn,omitempty"`
-	// PolicyClaim is the claim that lists the policies of a person, as on MinIO. "": people need a role.
+	// PolicyClaim is the claim that lists a user's policies, as in MinIO. If it is empty, users
+	// must assume a role.
 	PolicyClaim string `json:"-"`
 }
 
-// Check validates the settings and completes them. Names of flags stand for the fields in its errors.
+// Validate checks and normalizes the settings. Its errors refer to fields by their flag names.
 func (s *SignIn) Check() (err error) {
 	if s.Issuer == "" {
 		if s.ClientID != "" || s.Role != "" || s.PolicyClaim != "" || len(s.Scopes) > 0 {
@@ -52,7 +53,8 @@ func (s *SignIn) Check() (err error) {
 	return nil
 }
 
-// Origin is that of the issuer, as a Content-Security-Policy has it; "" for none. Providers have their token endpoint there too.
+// Origin returns the issuer's origin for use in a Content-Security-Policy, or "" if no issuer is
+// set. Providers serve their token endpoint from the same origin.
 func (s *SignIn) Origin() string {
 	u, err := url.Parse(s.Issuer)
 	if err != nil || s.Issuer == "" {

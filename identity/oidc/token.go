@@ -14,37 +14,38 @@ import (
 )
 
 const (
-	// maxToken bounds a token in bytes, as on AWS.
+	// maxTokenLen is the maximum length of a token in bytes, as on AWS.
 	maxToken = 20000
-	// maxNesting is how deep an object in a claim is read.
+	// maxNesting is the maximum depth to which nested claims are read.
 	maxNesting = 5
-	// tagsClaim has the tags of the session, as AWS wants them.
+	// tagsClaim is the claim that AWS defines for session tags.
 	tagsClaim = "https://aws.amazon.com/tags"
 )
 
-// Token is a token that was verified.
+// Token is a verified ID token.
 type Token struct {
 	Issuer   string
 	Subject  string
 	Audience []string
 	Expires  time.Time
-	// Claims are the values of all claims by their names in lower case, as condition keys are. A claim in an object has the names
-	// of both, joined by a dot: realm_access.roles.
+	// Claims maps claim names to their values. Names are in lower case, like condition keys. The
+	// name of a nested claim is its dotted path, such as realm_access.roles.
 	Claims map[string][]string
-	// Tags are those of the session, from the claim https://aws.amazon.com/tags.
+	// Tags holds the session tags from the claim https://aws.amazon.com/tags.
 	Tags []Tag
 }
 
-// Tag is a session tag. Some providers have several values for one.
+// Tag is a session tag. Some providers send multiple values per key.
 type Tag struct {
 	Key    string
 	Values []string
 }
 
-// algorithms that a provider may sign with: those whose keys can be published.
+// signingAlgorithms lists the accepted signature algorithms, all of which are asymmetric.
 var algorithms = []string{oidclib.RS256, oidclib.RS384, oidclib.RS512, oidclib.ES256, oidclib.ES384, oidclib.ES512, oidclib.PS256, oidclib.PS384, oidclib.PS512, oidclib.EdDSA}
 
-// ClaimedIssuer is the issuer that a token names. Nothing is verified: it serves to choose the provider.
+// UnverifiedIssuer returns a token's iss claim without verifying the token. Use it only to select
+// the provider.
 func ClaimedIssuer(raw string) (string, error) {
 	part := strings.Split(raw, ".")
 	var header struct {
@@ -73,12 +74,13 @@ func decodePart(part string, into any) bool {
 	return err == nil && json.Unmarshal(text, into) == nil
 }
 
-// SameIssuer compares issuers as people and providers write them: with or without https:// and a slash at the end.
+// SameIssuer reports whether two issuers are equal, ignoring a leading https:// and a trailing
+// slash.
 func SameIssuer(a, b string) bool { return trimIssuer(a) == trimIssuer(b) }
 
 func trimIssuer(s string) string { return strings.TrimSuffix(strings.TrimPrefix(s, "https://"), "/") }
 
-// readClaims takes the payload of a token apart.
+// parseClaims parses the JSON payload of a token.
 func readClaims(payload []byte) (*Token, error) {
 	d := json.NewDecoder(bytes.NewReader(payload))
 	d.UseNumber()
@@ -102,7 +104,8 @@ func readClaims(payload []byte) (*Token, error) {
 	return t, nil
 }
 
-// flatten notes a claim. Where two names differ in case alone, the one in lower case counts: claims of the standard are so.
+// addClaim adds a claim to t.Claims, flattening nested objects. If two names differ only in case,
+// the lower-case one wins, because standard claims are in lower case.
 func (t *Token) flatten(name string, v any, depth int) {
 	if o, ok := v.(map[string]any); ok {
 		if depth < maxNesting {
@@ -119,7 +122,8 @@ func (t *Token) flatten(name string, v any, depth int) {
 	}
 }
 
-// scalars are the texts of a value, or of those in a list. Other values have none.
+// scalarStrings converts a JSON scalar, or the scalars in an array, to strings. It returns nil for
+// other values.
 func scalars(v any) []string {
 	switch v := v.(type) {
 	case string:
@@ -140,8 +144,12 @@ func scalars(v any) []string {
 	return nil
 }
 
-// readTags reads the session tags: {"principal_tags": {KEY: [VALUE]}}, the same in a list, as Keycloak makes it, or each tag as a claim of its own
-// (https://aws.amazon.com/tags/principal_tags/KEY) from providers that cannot nest claims.
+// parseTags parses session tags in any of three forms:
+//
+//   - the object {"principal_tags": {KEY: [VALUE]}};
+//   - an array of such objects, as Keycloak produces;
+//   - one claim per tag (https://aws.amazon.com/tags/principal_tags/KEY), for providers that cannot
+//     nest claims.
 func (t *Token) readTags(below string, v any) {
 	const principalTags = "principal_tags"
 	if list, ok := v.([]any); ok && below == "" {
@@ -160,7 +168,7 @@ func (t *Token) readTags(below string, v any) {
 	if below == "" {
 		o, _ = o[principalTags].(map[string]any)
 	} else if below != principalTags {
-		return // transitive_tag_keys: sessions of roles cannot hand tags on
+		return // ignore transitive_tag_keys, because role sessions do not pass on tags
 	}
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		t.addTag(key, scalars(o[key]))

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Connections to an IP address have no server name, but the certificate still has to be for the address.
+// A connection to an IP address has no server name, but the certificate must still match the
+// address.
 func TestThumbprintKeepsHostCheck(t *testing.T) {
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()
@@ -26,7 +27,8 @@ func TestThumbprintKeepsHostCheck(t *testing.T) {
 	}
 }
 
-// Whatever comes as a token is refused or read, and its claims are texts by names in lower case.
+// Any input must be either rejected or parsed into a token with a subject and no empty claims or
+// tags.
 func FuzzToken(f *testing.F) {
 	f.Add("eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJhIn0.x", `{"iss":"a","sub":"b","aud":["c"],"x":{"y":[1,true,null,[2]]}}`)
 	f.Add("a.b.c.d.e", `{"sub":"b","https://aws.amazon.com/tags":[{"principal_tags":{"a":["b"]}}],"https://aws.amazon.com/tags/principal_tags/c":"d"}`)

@@ -17,22 +17,23 @@ import (
 	"holdfast/internal/pki"
 )
 
-// Provider is an identity provider as its users registered it.
+// Provider holds the settings of a registered identity provider.
 type Provider struct {
 	Issuer string `json:"issuer"`
-	// ClientIDs are the audiences that tokens may be for.
+	// ClientIDs lists the accepted token audiences.
 	ClientIDs []string `json:"client_ids,omitempty"`
-	// Thumbprints are SHA-1 sums, in hex, of certificates that are trusted for this provider besides the known authorities.
+	// Thumbprints lists the hex SHA-1 hashes of certificates that are trusted for this provider, in
+	// addition to the trusted CAs.
 	Thumbprints []string `json:"thumbprints,omitempty"`
 }
 
-// Config is what a Verifier is made of.
+// Config configures a Verifier.
 type Config struct {
-	// CAFile has certificates, as PEM, that are trusted for providers besides the system's. "": none.
+	// CAFile is an optional PEM file with CA certificates to trust in addition to the system's.
 	CAFile string
-	// Now is time.Now but in tests.
+	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
-	// Logger gets a line when the keys of a provider cannot be fetched.
+	// Logger receives a warning when a provider's keys cannot be fetched.
 	Logger *slog.Logger
 }
 
@@ -42,7 +43,7 @@ func (c *Config) validate() (roots *x509.CertPool, err error) {
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.CAFile == "" {
-		return nil, nil // the system's
+		return nil, nil // use the system roots
 	}
 	if roots, err = x509.SystemCertPool(); err != nil {
 		roots = x509.NewCertPool()
@@ -53,16 +54,16 @@ func (c *Config) validate() (roots *x509.CertPool, err error) {
 	return roots, nil
 }
 
-// Verifier verifies tokens. It remembers the keys of providers, and is safe for concurrent use.
+// Verifier verifies tokens and caches the providers' keys. It is safe for concurrent use.
 type Verifier struct {
 	cfg   Config
-	roots *x509.CertPool // nil: the system's
+	roots *x509.CertPool // nil means the system roots
 
 	mu      sync.Mutex
 	sources map[string]*source // by issuer and thumbprints
 }
 
-// New makes a Verifier. It asks no provider yet.
+// New returns a Verifier. Keys are fetched on first use.
 func New(cfg Config) (*Verifier, error) {
 	roots, err := cfg.validate()
 	if err != nil {
@@ -71,7 +72,7 @@ func New(cfg Config) (*Verifier, error) {
 	return &Verifier{cfg: cfg, roots: roots, sources: map[string]*source{}}, nil
 }
 
-// Verify reads a token of a provider, or says why it does not hold. What it refuses is an *Error.
+// Verify verifies and parses a token issued by p. If the token is rejected, the error is an *Error.
 func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token, error) {
 	claimed, err := ClaimedIssuer(raw)
 	if err != nil {
@@ -96,7 +97,8 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token,
 	return t, nil
 }
 
-// check verifies signature and times, and returns the claims as JSON. The library's errors may quote the token, so their texts go nowhere.
+// verifySignatureAndTimes verifies a token's signature and validity period, and returns its claims
+// as JSON. It discards the library's error messages, because they may quote the token.
 func (v *Verifier) check(ctx context.Context, issuer string, keys *keySet, raw string) (payload json.RawMessage, expires time.Time, err error) {
 	now := v.cfg.Now()
 	token, err := oidclib.NewVerifier(issuer, keys, &oidclib.Config{

@@ -19,7 +19,7 @@ import (
 	"holdfast/identity/oidc/oidctest"
 )
 
-// bench is a Verifier with a clock that only the test moves.
+// fixture is a Verifier with a fake clock.
 type bench struct {
 	*oidc.Verifier
 	log bytes.Buffer
@@ -50,7 +50,7 @@ func (b *bench) pass(d time.Duration) {
 	b.now = b.now.Add(d)
 }
 
-// refused wants a code, and part of the message or the cause. No part of the token may be in them.
+// wantRejected checks that err has the given code, contains part, and does not leak the token.
 func refused(t *testing.T, err error, raw, code, part string) {
 	t.Helper()
 	e, ok := oidc.AsError(err)
@@ -123,7 +123,8 @@ func TestVerifyRefusesWithAWSCodes(t *testing.T) {
 	}
 }
 
-// A provider that restarts stops no sign-ins, a key that it withdraws stops working, and a new key works soon.
+// Sign-in keeps working during a provider outage. After a key rotation, the new key soon works and
+// the old one does not.
 func TestKeysOutliveTheProvider(t *testing.T) {
 	idp, b := oidctest.New(t), newBench(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}
@@ -156,7 +157,7 @@ func TestKeysOutliveTheProvider(t *testing.T) {
 	}
 	idp.Rotate(t)
 	before := idp.Asked.Load()
-	for range 5 { // tokens with unknown keys do not make a request each
+	for range 5 { // tokens with unknown keys must not each trigger a fetch
 		refused(t, verify(), "", oidc.CodeInvalidToken, "none of the keys")
 	}
 	if n := idp.Asked.Load() - before; n != 0 {
@@ -230,11 +231,12 @@ func TestPrivateAuthorities(t *testing.T) {
 	if err := verify(ca, good); err != nil {
 		t.Errorf("with the CA: %v", err)
 	}
-	// The certificate is for 127.0.0.1 and example.com. A thumbprint does not make it good for other names.
+	// The certificate is for 127.0.0.1 and example.com. A thumbprint does not make it valid for
+	// other names.
 	refused(t, verify("", strings.Replace(good, "127.0.0.1", "localhost", 1), print), "", oidc.CodeUnreachable, "localhost")
 }
 
-// Many programs that start at once make one request for the keys, not one each.
+// Concurrent verifications with an empty cache must share one fetch.
 func TestFirstTokensShareOneFetch(t *testing.T) {
 	idp, b := oidctest.New(t), newBench(t, "")
 	p := &oidc.Provider{Issuer: idp.Issuer, ClientIDs: []string{"app"}}

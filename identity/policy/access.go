@@ -6,15 +6,16 @@ import (
 	"strings"
 )
 
-// Access is what somebody may do with the objects of a bucket whose keys match a pattern.
+// Access describes a principal's permissions on the objects whose keys match a pattern.
 type Access struct {
-	Keys  string `json:"keys"` // "*" for all
+	Keys  string `json:"keys"` // "*" for all keys
 	Read  bool   `json:"read,omitempty"`
 	Write bool   `json:"write,omitempty"`
 }
 
-// Accesses lists what a principal may do in a bucket. It tries an example of each pattern for which the policies allow something, so a
-// yes is always one that would be allowed. Conditions count as far as r has their keys.
+// ListAccess returns a principal's permissions in a bucket. It evaluates an example key for each
+// resource pattern in the Allow statements, so it never reports access that would be denied.
+// Conditions are evaluated with the keys in r.
 func Accesses(r *Request, p *Policies, bucket string) []Access {
 	q := *r
 	try := func(keys, key string) Access {
@@ -45,7 +46,7 @@ func Accesses(r *Request, p *Policies, bucket string) []Access {
 	return slices.DeleteFunc(all, func(a Access) bool { return !a.Read && !a.Write })
 }
 
-// keys is the part of a pattern of objects that is about their keys.
+// keyPattern returns the part of an object resource pattern that follows the bucket name.
 func (p pattern) keys(e *env) string {
 	tokens, _ := e.resolve(p.tokens, nil)
 	var text strings.Builder

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// The list has the rights that a request would get: wide rights hide narrower ones that add nothing, and denials count.
+// The result must agree with Evaluate. It omits patterns that a broader grant covers, and respects
+// Deny statements.
 func TestAccessesAreWhatIsAllowed(t *testing.T) {
 	for _, row := range []struct{ name, own, bucket, want string }{
 		{name: "all buckets", own: `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, want: "[{* true true}]"},

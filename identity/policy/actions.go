@@ -1,7 +1,7 @@
 package policy
 
-// The actions of S3 that Holdfast asks about. An operation on a version that is named by its ID asks
-// for the Version form, without the other.
+// S3 actions that Holdfast authorizes. An operation that specifies a version ID requires only the
+// Version form of its action.
 const (
 	AbortMultipartUpload             = "s3:AbortMultipartUpload"
 	BypassGovernanceRetention        = "s3:BypassGovernanceRetention"
@@ -34,9 +34,9 @@ const (
 	GetInventoryConfiguration        = "s3:GetInventoryConfiguration"
 	GetLifecycleConfiguration        = "s3:GetLifecycleConfiguration"
 	GetMetricsConfiguration          = "s3:GetMetricsConfiguration"
-	GetObject                        = "s3:GetObject" // also Head
+	GetObject                        = "s3:GetObject" // also HeadObject
 	GetObjectAcl                     = "s3:GetObjectAcl"
-	GetObjectAttributes              = "s3:GetObjectAttributes" // beside GetObject
+	GetObjectAttributes              = "s3:GetObjectAttributes" // required in addition to GetObject
 	GetObjectLegalHold               = "s3:GetObjectLegalHold"
 	GetObjectRetention               = "s3:GetObjectRetention"
 	GetObjectTagging                 = "s3:GetObjectTagging"
@@ -47,7 +47,8 @@ const (
 	GetObjectVersionTagging          = "s3:GetObjectVersionTagging"
 	GetReplicationConfiguration      = "s3:GetReplicationConfiguration"
 	ListAllMyBuckets                 = "s3:ListAllMyBuckets"
-	ListBucket                       = "s3:ListBucket" // also HeadBucket, and a 404 instead of 403 for keys
+	// also HeadBucket, and getting 404 instead of 403 for a missing key
+	ListBucket                       = "s3:ListBucket"
 	ListBucketMultipartUploads       = "s3:ListBucketMultipartUploads"
 	ListBucketVersions               = "s3:ListBucketVersions"
 	ListMultipartUploadParts         = "s3:ListMultipartUploadParts"
@@ -70,7 +71,7 @@ const (
 	PutInventoryConfiguration        = "s3:PutInventoryConfiguration"
 	PutLifecycleConfiguration        = "s3:PutLifecycleConfiguration"
 	PutMetricsConfiguration          = "s3:PutMetricsConfiguration"
-	PutObject                        = "s3:PutObject" // also Copy's target, POST and every step of a multipart upload
+	PutObject                        = "s3:PutObject" // also the target of a copy, POST uploads and multipart uploads
 	PutObjectAcl                     = "s3:PutObjectAcl"
 	PutObjectLegalHold               = "s3:PutObjectLegalHold"
 	PutObjectRetention               = "s3:PutObjectRetention"
@@ -84,7 +85,7 @@ const (
 	RestoreObject                    = "s3:RestoreObject"
 )
 
-// The actions of IAM, STS and KMS that Holdfast asks about. Their resources are ARNs.
+// KMS actions that Holdfast authorizes. Their resources are ARNs.
 const (
 	KMSDecrypt         = "kms:Decrypt"
 	KMSGenerateDataKey = "kms:GenerateDataKey"

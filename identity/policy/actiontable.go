@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// level says what an action is about.
+// resourceLevel is the type of resource that an action applies to.
 type level uint8
 
 const (
@@ -14,7 +14,8 @@ const (
 	onObject
 )
 
-// s3Action is an action that S3 has, also where Holdfast does not: a policy may name it.
+// s3Action describes an action of Amazon S3. Policies can use it even if Holdfast does not
+// implement it.
 type s3Action struct {
 	name      string
 	lowerName string
@@ -27,7 +28,8 @@ func sorted(s []string) []string {
 	return s
 }
 
-// OnBuckets reports whether an action, or a pattern such as s3:List*, names an action of S3 that is about buckets.
+// MatchesBucketAction reports whether an action, or a pattern such as s3:List*, matches any
+// bucket-level S3 action.
 func OnBuckets(action string) bool {
 	p, err := parsePattern(strings.ToLower(action), true, false)
 	return err == nil && slices.ContainsFunc(s3Actions, func(a s3Action) bool { return a.level&onBucket != 0 && matchTokens(p.tokens, a.lowerName) })
@@ -38,7 +40,7 @@ const (
 	objectWrite = keysPut | keysACL | keysEncryption | keysCopy | keysRequestTag | keysLock | keysWrite
 )
 
-// s3Actions is the table of "Actions, resources, and condition keys for Amazon S3".
+// s3Actions is the table from "Actions, resources, and condition keys for Amazon S3".
 var s3Actions = func() []s3Action {
 	var all []s3Action
 	add := func(l level, keys keySet, names ...string) {
@@ -83,7 +85,7 @@ var s3Actions = func() []s3Action {
 		"CreateBucketMetadataTableConfiguration", "GetBucketMetadataTableConfiguration",
 		"DeleteBucketMetadataTableConfiguration", "UpdateBucketMetadataInventoryTableConfiguration", "UpdateBucketMetadataJournalTableConfiguration",
 		"TagResource", "UntagResource", "ListTagsForResource")
-	// The lock's configuration is asked about with the days it would set.
+	// This action is authorized with the retention days that the configuration would set.
 	add(onBucket, keysRetention|keysLock|keysBucketTag, PutBucketObjectLockConfiguration)
 
 	add(onAccount, 0, ListAllMyBuckets, "GetAccountPublicAccessBlock", "PutAccountPublicAccessBlock", "ListAccessPoints", "CreateAccessPoint",
@@ -92,7 +94,7 @@ var s3Actions = func() []s3Action {
 	return all
 }()
 
-// lowerActions spares Evaluate to fold the case of an action that it knows.
+// lowerActions maps known actions to lower case, so that Evaluate need not convert them.
 var lowerActions = func() map[string]string {
 	m := make(map[string]string, len(s3Actions))
 	for i := range s3Actions {

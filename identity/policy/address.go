@@ -16,7 +16,7 @@ const keySourceIP = "aws:sourceip"
 // treated the same way.
 const UnknownAddress = "unknown"
 
-// readsUnknownAddress reports whether keys include aws:SourceIp, and its value is not an address.
+// readsUnknownAddress reports whether keys includes aws:SourceIp and its value is not an address.
 func (e *env) readsUnknownAddress(keys []string) bool {
 	return slices.Contains(keys, keySourceIP) && slices.ContainsFunc(e.Keys[keySourceIP], func(v string) bool {
 		_, err := netip.ParseAddr(v)

@@ -2,7 +2,8 @@ package policy
 
 import "strings"
 
-// checkAction refuses an action by its form, and in bucket and trust policies by its name.
+// validateAction checks the syntax of an action. In bucket and trust policies, it also checks that
+// the action is allowed there.
 func (r Rules) checkAction(a action) error {
 	switch {
 	case r.Kind == Bucket:
@@ -25,7 +26,7 @@ func (r Rules) checkAction(a action) error {
 	return nil
 }
 
-// knownAction reports whether the pattern names at least one action of S3.
+// matchesS3Action reports whether the pattern matches at least one S3 action.
 func knownAction(a action) bool {
 	vendor, _, ok := strings.Cut(a.text, ":")
 	if a.text != "*" && (!ok || !strings.EqualFold(vendor, "s3")) {
@@ -39,8 +40,8 @@ func knownAction(a action) bool {
 	return false
 }
 
-// checkApplies refuses what S3 refuses of a new bucket policy: an action that none of the statement's
-// resources can have, and a condition key of S3 that none of its actions has.
+// validateApplicability performs the checks that S3 applies to a new bucket policy. Each action
+// must apply to one of the statement's resources, and each S3 condition key to one of its actions.
 func (r Rules) checkApplies(s *statement) error {
 	if s.notAction || s.notResource {
 		return nil
@@ -80,7 +81,7 @@ func (r Rules) checkApplies(s *statement) error {
 	return nil
 }
 
-// levelCause says which resource an action lacks.
+// resourceLevelHint returns a message that names the resource an action requires.
 func (r Rules) levelCause(action string, needs level) string {
 	switch needs {
 	case onBucket:
@@ -91,7 +92,7 @@ func (r Rules) levelCause(action string, needs level) string {
 	return action + " is about the account, and no bucket's policy can allow or deny it"
 }
 
-// keyCause says what may stand in the place of a condition key.
+// conditionKeyHint returns a message that explains why a condition key is invalid.
 func (r Rules) keyCause(name string) string {
 	if r.Kind != Bucket {
 		return quoted(name) + " must begin with a service, as aws:SourceIp does"
@@ -99,8 +100,9 @@ func (r Rules) keyCause(name string) string {
 	return "S3 has no condition key " + quoted(name) + "; one of aws:… or of S3 can be here, such as aws:SourceIp or s3:prefix"
 }
 
-// knowsKey reports whether a condition key (in lower case) may stand in the document. S3 takes every
-// key of aws: and its own; IAM every key with a vendor.
+// isValidConditionKey reports whether a lower-case condition key is allowed in the document. Bucket
+// policies accept all aws: keys and known S3 keys. Other policies accept any key with a service
+// prefix.
 func (r Rules) knowsKey(key string) bool {
 	vendor, name, ok := strings.Cut(key, ":")
 	if !ok || vendor == "" || name == "" {
@@ -113,7 +115,7 @@ func (r Rules) knowsKey(key string) bool {
 	return ok
 }
 
-// keyGroup finds the group of one of S3's condition keys.
+// conditionKeyGroup returns the group of an S3 condition key.
 func keyGroup(key string) (keySet, bool) {
 	if front, tag, ok := strings.Cut(key, "/"); ok {
 		if tag == "" {

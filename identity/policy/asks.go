@@ -2,9 +2,9 @@ package policy
 
 import "slices"
 
-// Keys are the condition keys, in lower case, by which the policy decides: those of its conditions and of
-// its variables, each once and sorted. A Request need not have others, for this policy's sake.
-// The list is not to be changed.
+// ConditionKeys returns the condition keys that the policy uses in conditions and variables, in
+// lower case, sorted and without duplicates. No other keys of a Request affect the policy. The
+// caller must not modify the slice.
 func (p *Policy) Keys() []string { return p.keys }
 
 func (p *Policy) gatherKeys() []string {
@@ -22,8 +22,9 @@ func (p *Policy) gatherKeys() []string {
 	return slices.Compact(sorted(all))
 }
 
-// singles counts the question marks. Each of them may have to be tried at each place of a key, for each policy and each
-// of a thousand keys that one request deletes.
+// countQuestionMarks returns the number of ? wildcards in the policy. Their number is limited
+// because each may be tried at every position of a key, for every policy and for each of the 1000
+// keys in a delete request.
 func (p *Policy) singles() (n int) {
 	p.eachToken(func(t *token) {
 		if t.kind == anyOne {
@@ -33,7 +34,7 @@ func (p *Policy) singles() (n int) {
 	return n
 }
 
-// eachToken goes through all patterns.
+// forEachToken calls f for every token of every pattern in the policy.
 func (p *Policy) eachToken(f func(*token)) {
 	in := func(list ...pattern) {
 		for _, q := range list {

@@ -2,9 +2,9 @@ package policy
 
 import "slices"
 
-// maxCachedResults limits the results that a Cache keeps for one condition. The inputs of a
-// condition can differ between the few actions that a request needs. Inputs that differ for every
-// object, such as s3:VersionId, are not worth keeping.
+// maxCachedResults is the maximum number of results that a Cache keeps per condition. A condition's
+// inputs can differ between the few actions that one request needs. Inputs that differ for every
+// object, such as s3:VersionId, are not worth caching.
 const maxCachedResults = 4
 
 // A Cache holds the results of conditions for an HTTP request that is authorized for many objects
@@ -21,7 +21,7 @@ type cachedResult struct {
 	holds  bool
 }
 
-// holds evaluates cond, or returns an earlier result. A nil Cache always evaluates.
+// evaluate returns the result of cond, from the cache if possible. A nil Cache caches nothing.
 func (c *Cache) holds(cond *condition, e *env) bool {
 	if c == nil {
 		return cond.holds(e)

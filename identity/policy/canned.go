@@ -1,16 +1,17 @@
 package policy
 
-// Canned is a policy that every cluster has. Its document cannot be changed.
+// Canned is a built-in policy, which exists in every cluster and cannot be modified.
 type Canned struct {
-	Name     string // the names without a prefix are MinIO's, the others AWS's
+	Name     string // as in MinIO (lower-case initial) or AWS
 	ARN      string
 	Document string
 }
 
 const awsManaged = "arn:aws:iam::aws:policy/"
 
-// cannedPolicies: those of MinIO allow what they allow there; to list a bucket's keys readonly is not
-// enough. The admin: actions are Holdfast's own administration.
+// cannedPolicies lists the built-in policies. MinIO's policies grant the same permissions as in
+// MinIO, so readonly does not allow listing a bucket. The admin: actions apply to Holdfast's admin
+// API.
 var cannedPolicies = []Canned{
 	{"readonly", awsManaged + "readonly",
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":"arn:aws:s3:::*"}]}`},
@@ -34,12 +35,12 @@ var cannedPolicies = []Canned{
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["iam:Get*","iam:List*","iam:Generate*","iam:Simulate*"],"Resource":"*"}]}`},
 }
 
-// CannedPolicies are all of them, in a fixed order.
+// CannedPolicies returns all built-in policies in a fixed order.
 func CannedPolicies() []Canned {
 	return append([]Canned(nil), cannedPolicies...)
 }
 
-// FindCanned finds one by its name or ARN.
+// FindCanned returns the built-in policy with the given name or ARN.
 func FindCanned(nameOrARN string) (Canned, bool) {
 	for _, c := range cannedPolicies {
 		if nameOrARN == c.Name || nameOrARN == c.ARN {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// AWS's sentence comes first, word for word. Then follow the place and what is allowed there.
+// An error starts with AWS's exact message, followed by the location of the problem and a hint.
 func TestErrorsNameTheCause(t *testing.T) {
 	const good = `{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::own/*"}`
 	second := func(statement string) string {
@@ -15,7 +15,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 	for _, row := range []struct {
 		rules Rules
 		doc   string
-		want  []string // parts, in this order
+		want  []string // substrings, in order
 	}{
 		{bucket, second(`{"Sid":"Read all","Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:FetchObject"],"Resource":"arn:aws:s3:::own/*"}`),
 			[]string{"Policy has invalid action (", `statement 2 "Read all"`, `S3 has no action "s3:FetchObject"`}},
@@ -76,7 +76,8 @@ func TestErrorsStayShort(t *testing.T) {
 	}
 }
 
-// A principal with an ID keeps its rights under a new name, and who gets the old name has none of them.
+// A principal with an ID keeps its permissions when renamed, and a new principal with the old name
+// gets none.
 func TestPrincipalsAreKnownByTheirIDs(t *testing.T) {
 	alice := cast()["alice"]
 	role := cast()["role"]

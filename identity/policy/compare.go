@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// holds decides one condition.
+// evaluate reports whether the request satisfies the condition.
 func (c *condition) holds(e *env) bool {
 	have := e.lookup(c.key)
 	if c.class == classNull {
@@ -23,7 +23,7 @@ func (c *condition) holds(e *env) bool {
 	}
 	if len(have) == 0 {
 		switch {
-		case c.set == setAny: // IfExists changes nothing about that, on AWS either
+		case c.set == setAny: // false even with IfExists, as on AWS
 			return false
 		case c.ifExists, c.set == setAll:
 			return true
@@ -46,7 +46,7 @@ func (c *condition) holds(e *env) bool {
 	return c.set == setAll || c.set == setNone && c.negate
 }
 
-// matchesAny reports whether one value of the request equals, or fits, one of the policy's.
+// matchesAny reports whether a value from the request matches any of the condition's values.
 func (c *condition) matchesAny(e *env, have string) bool {
 	for i := range c.values {
 		if c.matchesOne(e, &c.values[i], have) {
@@ -99,7 +99,7 @@ func (v *value) matchesARN(e *env, have string) bool {
 	return true
 }
 
-// equalFold compares without case what the pattern's literals and variables say.
+// equalFold reports whether text equals the pattern with its variables expanded, ignoring case.
 func (p pattern) equalFold(e *env, text string) bool {
 	if len(p.tokens) == 0 {
 		return text == ""
@@ -118,7 +118,7 @@ func (p pattern) equalFold(e *env, text string) bool {
 	return strings.EqualFold(b.String(), text)
 }
 
-// holds says whether a comparison's result (-1, 0, 1) is what the order asks for.
+// accepts reports whether a comparison result (-1, 0 or 1) satisfies the operator.
 func (o order) holds(result int) bool {
 	switch o {
 	case less:
@@ -133,7 +133,7 @@ func (o order) holds(result int) bool {
 	return result == 0
 }
 
-// number is a decimal number; integers are compared exactly.
+// number is a decimal number. Integers are compared exactly.
 type number struct {
 	whole   int64
 	isWhole bool
@@ -142,7 +142,7 @@ type number struct {
 
 func readNumber(s string) (number, bool) {
 	if strings.Trim(s, "0123456789+-.eE") != "" || len(s) > 64 {
-		return number{}, false // no Inf, no hexadecimal, no underscores
+		return number{}, false // reject Inf, hexadecimal and underscores
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil {
@@ -159,16 +159,16 @@ func (n number) compare(m number) int {
 	return cmp.Compare(n.float, m.float)
 }
 
-// dateForms are those of the W3C's note on ISO 8601.
+// dateLayouts lists the formats of the W3C profile of ISO 8601.
 var dateForms = [...]string{
-	"2006-01-02T15:04:05Z07:00", // also with a fraction of a second
+	"2006-01-02T15:04:05Z07:00", // also accepts fractional seconds
 	"2006-01-02T15:04Z07:00",
 	"2006-01-02",
 	"2006-01",
 	"2006",
 }
 
-// readDate reads a date, or seconds since 1970 (anything that is a number and no year).
+// parseDate parses a date. A number that is not a four-digit year is treated as Unix seconds.
 func readDate(s string) (time.Time, bool) {
 	for _, form := range dateForms {
 		if t, err := time.Parse(form, s); err == nil {
@@ -186,10 +186,10 @@ func readDate(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// maxEpoch is past the year 9999.
+// maxEpoch limits Unix timestamps. It lies after the year 9999.
 const maxEpoch = 1 << 38
 
-// readNetwork reads an address or a network in CIDR form; bits beyond its length are ignored.
+// parseNetwork parses an IP address or a CIDR prefix. Host bits are ignored.
 func readNetwork(s string) (netip.Prefix, bool) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil {

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// condition is one key under one operator.
+// condition applies one operator to one condition key.
 type condition struct {
 	test
 	set      set
 	ifExists bool
 	key      string // in lower case
 	values   []value
-	reads    []string // key, and the keys of the variables in values
+	reads    []string // key and the keys of all variables in values
 
-	operatorText, keyText string // as written
+	operatorText, keyText string // as written in the document
 }
 
-// test is what an operator compares, without its prefix and suffix.
+// comparison describes a condition operator without its set prefix and IfExists suffix.
 type test struct {
 	class  class
-	order  order // of numbers and dates
+	order  order // for numbers and dates
 	negate bool
 }
 
@@ -42,7 +42,7 @@ const (
 	classNull
 )
 
-// wants names what the values of a condition must be.
+// describe returns a description of the class's valid values, for error messages.
 func (c class) wants() string {
 	switch c {
 	case classNumeric:
@@ -79,7 +79,8 @@ const (
 	setAny      // ForAnyValue:
 )
 
-// operators are all there are; ForAllValues:, ForAnyValue: and IfExists are taken off before.
+// operators lists all condition operators, without the ForAllValues: and ForAnyValue: prefixes and
+// the IfExists suffix.
 var operators = map[string]test{
 	"StringEquals":              {class: classString},
 	"StringNotEquals":           {class: classString, negate: true},
@@ -110,11 +111,11 @@ var operators = map[string]test{
 	"Null":                      {class: classNull},
 }
 
-// value is one value of a condition; which fields count depends on the class.
+// conditionValue is one value of a condition. The condition's class determines which field is set.
 type value struct {
-	text    string // as written
+	text    string // as written in the document
 	pattern pattern
-	arn     []pattern // six; none: any ARN
+	arn     []pattern // the six parts of an ARN; nil matches any ARN
 	number  number
 	time    time.Time
 	truth   bool
@@ -122,7 +123,7 @@ type value struct {
 	network netip.Prefix
 }
 
-// readConditions compiles a Condition element.
+// parseConditions compiles a Condition element.
 func (r Rules) readConditions(n node, variables bool) ([]condition, error) {
 	if n.form != formObject {
 		return nil, r.refuse(faultSyntax, "Condition", "Condition must be an object of operators")
@@ -219,7 +220,7 @@ func (c *condition) readValue(text string, variables bool) (v value, ok bool) {
 	return v, err == nil
 }
 
-// readARN compiles the six parts of an ARN; "*" is any.
+// parseARNPattern compiles the six parts of an ARN. It returns nil for "*", which matches any ARN.
 func readARN(text string, variables bool) ([]pattern, bool) {
 	if text == "*" {
 		return nil, true
@@ -238,7 +239,7 @@ func readARN(text string, variables bool) ([]pattern, bool) {
 	return all, true
 }
 
-// splitARN cuts at the first five colons that are not in a variable.
+// splitARN splits text at the first five colons that are outside variables.
 func splitARN(text string, variables bool) (parts [6]string, ok bool) {
 	n, from, inside := 0, 0, false
 	for i := 0; i < len(text) && n < 5; i++ {

@@ -7,16 +7,17 @@ import (
 	"strings"
 )
 
-// Error refuses a document. Code and Message are AWS's.
+// Error describes why a policy document was rejected. Code and Message match AWS.
 type Error struct {
-	Code    string // one of the Code… constants
-	Message string // AWS's sentence, which often does not say what is wrong
-	Cause   string // where the fault is, and what is allowed there; names nothing but what the document says
+	Code    string // one of the Code constants
+	Message string // AWS's message, which is often too generic to locate the problem
+	Cause   string // the location of the problem and how to fix it; reveals nothing beyond the document
 }
 
 func (e *Error) Error() string { return "policy: " + e.Code + ": " + e.Told() }
 
-// Told is the text for the client: AWS's sentence, on which programs match, and then the cause.
+// ClientMessage returns the message for the client. It starts with AWS's message, which programs
+// match on, and appends the cause.
 func (e *Error) Told() string {
 	if e.Cause == "" {
 		return e.Message
@@ -24,7 +25,7 @@ func (e *Error) Told() string {
 	return e.Message + " (" + e.Cause + ")"
 }
 
-// The codes by which documents are refused; all are a 400 but LimitExceeded, which is a 409.
+// Error codes for rejected documents. LimitExceeded has HTTP status 409, and the others have 400.
 const (
 	CodeMalformedPolicy         = "MalformedPolicy"         // S3
 	CodeMalformedPolicyDocument = "MalformedPolicyDocument" // IAM and STS
@@ -32,24 +33,24 @@ const (
 	CodePackedPolicyTooLarge    = "PackedPolicyTooLarge"    // STS: too large
 )
 
-// AsError finds the Error in err's chain.
+// AsError returns the Error in err's chain.
 func AsError(err error) (*Error, bool) {
 	var e *Error
 	ok := errors.As(err, &e)
 	return e, ok
 }
 
-// fault is what can be wrong with a document; each service has its own words for it.
+// fault classifies a problem in a document. S3 and IAM report each with a different message.
 type fault uint8
 
 const (
-	faultNotJSON fault = iota // does not begin as a JSON object
-	faultJSON                 // is not JSON, or is too deep, or has a key twice
-	faultSyntax               // an element of another JSON type than it must have
-	faultUnknown              // an element that there is not; %s is its name
+	faultNotJSON fault = iota // does not start with a JSON object
+	faultJSON                 // invalid JSON, excessive nesting or a duplicate key
+	faultSyntax               // an element has the wrong JSON type
+	faultUnknown              // %s is the unknown element
 	faultVersion
-	faultMissing // %s is the element that is not there
-	faultEmpty   // %s is the element that is there, and empty
+	faultMissing // %s is the missing element
+	faultEmpty   // %s is the empty element
 	faultEffect  // %s is the effect
 	faultSidTwice
 	faultSid
@@ -58,14 +59,14 @@ const (
 	faultResource  // %s is the resource
 	faultOperator  // %s is the condition's operator
 	faultKey       // %s is the condition's key
-	faultAddress   // %s is what should be an address
-	faultValue     // %s is a value that its operator cannot compare
+	faultAddress   // %s is the invalid address
+	faultValue     // %s is a value that is invalid for its operator
 	faultActionApplies
 	faultKeyApplies
-	faultMany // too many statements
+	faultMany // too many statements or ? wildcards
 )
 
-// bucketWords are S3's.
+// s3Messages holds the error messages that S3 returns for bucket policies.
 var bucketWords = [...]string{
 	faultNotJSON:       "Policies must be valid JSON and the first byte must be '{'",
 	faultJSON:          "This policy contains invalid Json",
@@ -89,7 +90,7 @@ var bucketWords = [...]string{
 	faultMany:          "Invalid policy syntax.",
 }
 
-// identityWords are IAM's.
+// iamMessages holds the error messages that IAM returns.
 var identityWords = [...]string{
 	faultNotJSON:       "Syntax errors in policy.",
 	faultJSON:          "Syntax errors in policy.",
@@ -113,10 +114,10 @@ var identityWords = [...]string{
 	faultMany:          "Syntax errors in policy.",
 }
 
-// maxQuoted bounds how much of a document an error repeats, in bytes.
+// maxQuotedLen is the maximum number of bytes of a document that an error quotes at a time.
 const maxQuoted = 200
 
-// short cuts text of a document for an error.
+// truncate shortens text to maxQuotedLen bytes for use in an error message.
 func short(text string) string {
 	if len(text) > maxQuoted {
 		text = strings.ToValidUTF8(text[:maxQuoted], "") + "…"
@@ -126,8 +127,8 @@ func short(text string) string {
 
 func quoted(text string) string { return `"` + short(text) + `"` }
 
-// refuse makes the Error of a fault. what is the name or value at fault, for sentences that quote it; cause says what is
-// wrong with it, and what would be right.
+// newError returns the Error for a fault. subject is the offending name or value, for messages that
+// quote it. cause explains the problem and how to fix it.
 func (r Rules) refuse(f fault, what, cause string) error {
 	what = short(what)
 	code, words := CodeMalformedPolicyDocument, identityWords[f]
@@ -142,7 +143,7 @@ func (r Rules) refuse(f fault, what, cause string) error {
 	return &Error{Code: code, Message: quote(words, what), Cause: cause}
 }
 
-// at adds to an Error in which statement it is, counted from 1, and the statement's Sid.
+// withStatement prefixes the cause of an Error with the statement's 1-based number and its Sid.
 func at(err error, index int, sid string) error {
 	if e, ok := AsError(err); ok {
 		place := "statement " + strconv.Itoa(index+1)
@@ -178,7 +179,7 @@ func quote(words, what string) string {
 	return words
 }
 
-// tooLarge refuses a document by its size in bytes without white space.
+// errTooLarge returns the error for a document that exceeds limit bytes, excluding white space.
 func (r Rules) tooLarge(limit int, cause string) error {
 	switch r.Kind {
 	case Bucket:

@@ -2,32 +2,33 @@ package policy
 
 import "strings"
 
-// Policies are all that has a say in a request. A policy that could not be read must not be left out:
-// put DenyAll in its place.
+// Policies holds all policies that apply to a request. A policy that cannot be read must not be
+// omitted: use DenyAll in its place.
 type Policies struct {
-	// Identity are the user's or role's own policies, managed and inline, and those of the user's groups.
+	// Identity holds the managed and inline policies of the user or role, and of the user's groups.
 	Identity []*Policy
-	// Session are those given when the session was made; where there are any, they bound all else.
+	// Session holds the session policies. If there are any, they restrict what other policies
+	// allow.
 	Session []*Policy
-	// Bucket is the bucket's, or nil.
+	// Bucket is the bucket policy, or nil.
 	Bucket *Policy
-	// ACL says that the access control list of the bucket or object grants the action to the
-	// principal's account, or to all.
+	// ACL reports whether the bucket or object ACL grants the action to the principal's account or
+	// to everyone.
 	ACL bool
-	// RestrictPublicBuckets is that setting of the public access block: what a public policy allows counts
-	// within the bucket owner's account alone.
+	// RestrictPublicBuckets is the public access block setting of that name. If it is set, a public
+	// policy grants access only within the bucket owner's account.
 	RestrictPublicBuckets bool
-	// RootGaveUp: the bucket's policy was put with x-amz-confirm-remove-self-bucket-access, so that
-	// it binds the owner's root too.
+	// RootAccessRemoved reports whether the bucket policy was set with
+	// x-amz-confirm-remove-self-bucket-access. The policy can then lock out the owner's root too.
 	RootGaveUp bool
 }
 
-// Effect is what was decided.
+// Effect is the outcome of an evaluation.
 type Effect uint8
 
 const (
-	ImplicitDeny Effect = iota // nothing allows
-	ExplicitDeny               // a statement denies
+	ImplicitDeny Effect = iota // no statement allows the request
+	ExplicitDeny               // a statement denies the request
 	Allow
 )
 
@@ -41,21 +42,21 @@ func (e Effect) String() string {
 	return "implicit deny"
 }
 
-// Decision is the answer, and what made it, for the audit log.
+// Decision is the result of an evaluation. It identifies the deciding statement for the audit log.
 type Decision struct {
 	Effect Effect
-	// By is the kind of policy that decided ("bucket policy"), "root" or "acl"; for an implicit deny
-	// it is the kind that would have to allow.
+	// By is the kind of policy that decided, such as "bucket policy", or else "root" or "acl". For
+	// an implicit deny, it is the kind of policy that failed to allow the request.
 	By        string
-	Policy    string // its name
-	Sid       string // the statement's; "" if it has none
-	Statement int    // its place, from 0; -1 for none
+	Policy    string // name of the policy
+	Sid       string // Sid of the statement, if any
+	Statement int    // index of the statement, or -1
 }
 
-// Allowed reports whether the request may go on.
+// Allowed reports whether the request is allowed.
 func (d Decision) Allowed() bool { return d.Effect == Allow }
 
-// Reason is AWS's wording of why a request was refused, without names of anything but the action.
+// Reason explains a denial in AWS's wording. It reveals no names except the action.
 func (d Decision) Reason(action string) string {
 	switch d.Effect {
 	case ExplicitDeny:
@@ -68,11 +69,11 @@ func (d Decision) Reason(action string) string {
 
 const (
 	byRoot = "root"
-	// ByACL is Decision.By of what an access control list allows.
+	// ByACL is the value of Decision.By when an ACL allows the request.
 	ByACL = "acl"
 )
 
-// hit is a statement that is about the request.
+// statementMatch identifies a statement that applies to the request.
 type hit struct {
 	policy *Policy
 	index  int
@@ -87,12 +88,13 @@ func implied(effect Effect, by string) Decision {
 	return Decision{Effect: effect, By: by, Statement: -1}
 }
 
-// scan finds the first statement of a policy that denies, and the one that allows best.
+// findMatches stores the policy's first matching Deny statement in deny. It updates allow with the
+// Allow statement that matches the principal most specifically.
 func (p *Policy) scan(e *env, deny, allow *hit) {
 	for i := range p.statements {
 		s := &p.statements[i]
 		if s.allow && allow.grade >= gradeEntity && (s.principals == nil || allow.grade == gradeSession) {
-			continue // allowed already
+			continue // cannot improve on the existing Allow
 		}
 		g := s.applies(e)
 		switch {
@@ -106,7 +108,7 @@ func (p *Policy) scan(e *env, deny, allow *hit) {
 	}
 }
 
-// verdicts are what each kind of policy says.
+// matchSet holds the matching statements for each kind of policy.
 type verdicts struct {
 	bucketDeny, deny, bucket, identity, session hit
 }
@@ -128,7 +130,7 @@ func gather(e *env, p *Policies) (v verdicts) {
 	return v
 }
 
-// Evaluate decides a request.
+// Evaluate reports whether the policies allow or deny a request.
 func Evaluate(r *Request, p *Policies) Decision {
 	e := newEnv(r)
 	v := gather(&e, p)
@@ -150,7 +152,9 @@ func Evaluate(r *Request, p *Policies) Decision {
 	return v.across(r, p)
 }
 
-// keepsPolicy: the root of the bucket's owner can always repair the bucket's policy, whatever it says.
+// isOwnerManagingPolicy reports whether the root of the bucket's owner is getting, putting or
+// deleting the bucket policy. The policy cannot deny this unless RootAccessRemoved is set, so the
+// owner can always repair it.
 func keepsPolicy(e *env, p *Policies) bool {
 	if e.Principal.Type != Root || e.Principal.Account == "" || e.Principal.Account != e.Resource.BucketOwner || p.RootGaveUp {
 		return false
@@ -163,7 +167,7 @@ func keepsPolicy(e *env, p *Policies) bool {
 	return false
 }
 
-// bucketCounts reports whether what the bucket's policy allows is to be heard.
+// canBucketPolicyAllow reports whether the bucket policy's Allow statements apply to the request.
 func bucketCounts(r *Request, p *Policies) bool {
 	if p.Bucket == nil || r.Resource.BucketOwner == "" || r.Resource.owner() != r.Resource.BucketOwner {
 		return false
@@ -172,7 +176,8 @@ func bucketCounts(r *Request, p *Policies) bool {
 	return ownAccount || r.Principal.Type == Service || !p.RestrictPublicBuckets || !p.Bucket.public
 }
 
-// withoutAccount decides for principals without policies of their own.
+// decideWithoutAccount decides a request by an anonymous or service principal, which has no
+// identity policies.
 func (v *verdicts) withoutAccount(p *Policies) Decision {
 	switch {
 	case v.bucket.policy != nil:
@@ -183,7 +188,7 @@ func (v *verdicts) withoutAccount(p *Policies) Decision {
 	return implied(ImplicitDeny, Bucket.String())
 }
 
-// within decides in the account that owns the resource.
+// decideSameAccount decides a request by a principal in the account that owns the resource.
 func (v *verdicts) within(r *Request, p *Policies) Decision {
 	switch {
 	case v.bucket.grade == gradeSession:
@@ -200,7 +205,8 @@ func (v *verdicts) within(r *Request, p *Policies) Decision {
 	return implied(ImplicitDeny, Identity.String())
 }
 
-// across decides for a principal of another account, which both accounts must allow.
+// decideCrossAccount decides a request by a principal in another account. Both accounts must allow
+// it.
 func (v *verdicts) across(r *Request, p *Policies) Decision {
 	switch {
 	case v.identity.policy == nil && r.Principal.Type != Root:
@@ -215,15 +221,15 @@ func (v *verdicts) across(r *Request, p *Policies) Decision {
 	return implied(ImplicitDeny, Bucket.String())
 }
 
-// MayAssume decides whether a principal may assume a role of the account, by the role's trust policy
-// and the principal's own policies: as Evaluate, with the trust policy in the place of a bucket's.
-// r.Resource is the role's ARN, with its account as BucketOwner.
+// EvaluateAssumeRole decides whether a principal can assume a role. It works like Evaluate, with
+// the trust policy in place of the bucket policy. r.Resource must hold the role's ARN, and the
+// role's account as BucketOwner.
 func MayAssume(r *Request, trust *Policy, own []*Policy, session []*Policy) Decision {
 	if r.Principal.Type == Anonymous {
 		return implied(ImplicitDeny, Trust.String())
 	}
 	d := Evaluate(r, &Policies{Identity: own, Session: session, Bucket: trust})
-	// What identity policies allow is not enough for a role, in its own account neither.
+	// An identity policy alone cannot allow assuming a role, even in the same account.
 	if d.Effect == Allow && d.By != Trust.String() {
 		e := newEnv(r)
 		var deny, allow hit

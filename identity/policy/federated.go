@@ -5,18 +5,19 @@ import (
 	"strings"
 )
 
-// The actions of a request with an identity provider's token.
+// Actions of a request that is authenticated with an identity provider's token.
 const (
 	AssumeRoleWithWebIdentity = "sts:AssumeRoleWithWebIdentity"
 	TagSession                = "sts:TagSession"
 )
 
-// providerPart separates the account from the provider in a provider's ARN.
+// providerARNMarker separates the account from the provider name in a provider's ARN.
 const providerPart = ":oidc-provider/"
 
-// MayAssumeByToken decides whether the bearer of an identity provider's token may assume a role, or tag its session. The role's trust policy alone
-// decides, and has to name the provider: "*" stands for principals with credentials. r.Principal has the provider's ARN, and
-// r.Keys the claims.
+// EvaluateWebIdentity decides whether a caller with an identity provider's token can assume a role
+// or tag its session. Only the role's trust policy applies. It must name the provider, because "*"
+// matches only principals with credentials. r.Principal must hold the provider's ARN, and r.Keys
+// the claims.
 func MayAssumeByToken(r *Request, trust *Policy) Decision {
 	e := newEnv(r)
 	allowed := -1
@@ -36,24 +37,24 @@ func MayAssumeByToken(r *Request, trust *Policy) Decision {
 	return hit{trust, allowed, gradeEntity}.decision(Allow)
 }
 
-// admits reports whether a statement names the provider of a token, and not all of its users. Policies of versions without OpenID Connect may have
-// statements that name all.
+// trustsProviderUser reports whether the statement names the token's provider and is restricted to
+// some of its users. Policies stored by releases without OpenID Connect may lack that restriction.
 func (s *statement) admits(e *env) bool {
 	return s.principals.hasEntity(&e.Principal) && (e.Action != AssumeRoleWithWebIdentity || s.narrows(e.Principal.ARN))
 }
 
-// Miss is a condition that keeps the bearer of a token from a role.
+// FailedCondition is a trust policy condition that a token does not satisfy.
 type Miss struct {
-	Statement int      `json:"statement"` // from 1
+	Statement int      `json:"statement"` // 1-based
 	Sid       string   `json:"sid,omitempty"`
 	Operator  string   `json:"operator"`
 	Key       string   `json:"key"`
 	Want      []string `json:"want"`
-	Have      []string `json:"have"` // none: the token has no such claim
+	Have      []string `json:"have"` // empty if the token lacks the claim
 }
 
-// Misses are the conditions that do not hold in the allowing statements which are about the action and name the provider. named is false if there is no
-// such statement.
+// FailedConditions returns the unmet conditions of the Allow statements that match the request's
+// action and name its provider. named reports whether there is any such statement.
 func (p *Policy) Misses(r *Request) (all []Miss, named bool) {
 	e := newEnv(r)
 	for i := range p.statements {
@@ -77,7 +78,7 @@ func (p *Policy) Misses(r *Request) (all []Miss, named bool) {
 	return all, named
 }
 
-// checkFederated refuses a statement that lets in every user of an identity provider.
+// validateFederated rejects a statement that allows every user of an identity provider.
 func (r Rules) checkFederated(s *statement) error {
 	if !s.allow || s.hasAction(strings.ToLower(AssumeRoleWithWebIdentity)) == s.notAction {
 		return nil
@@ -91,10 +92,11 @@ func (r Rules) checkFederated(s *statement) error {
 	return nil
 }
 
-// sharedClaims are the same for all users of an application, or say nothing of who they are.
+// sharedClaims lists the claims that do not identify a user of an application.
 var sharedClaims = []string{"aud", "iss", "exp", "iat", "nbf", "auth_time", "jti", "typ"}
 
-// narrows reports whether a condition on a claim leaves out some users of the provider.
+// restrictsUsers reports whether the statement has a condition on a claim that excludes some of the
+// provider's users.
 func (s *statement) narrows(arn string) bool {
 	_, provider, _ := strings.Cut(arn, providerPart)
 	provider = strings.ToLower(strings.TrimSuffix(provider, "/"))
@@ -102,12 +104,13 @@ func (s *statement) narrows(arn string) bool {
 		claim, ok := strings.CutPrefix(c.key, provider)
 		claim, colon := strings.CutPrefix(strings.TrimPrefix(claim, "/"), ":")
 		ok = ok && colon && !slices.Contains(sharedClaims, claim)
-		// The tags of such a session come from the token alone.
+		// The tags of a web identity session come only from the token, so they count as claims.
 		return (ok || c.key == "aws:tagkeys" || strings.HasPrefix(c.key, "aws:requesttag/")) && c.selects()
 	})
 }
 
-// selects reports whether a condition needs the key, with a value of which some text is given.
+// isSelective reports whether the condition requires the key to be present and to match a specific
+// number or some literal text.
 func (c *condition) selects() bool {
 	if c.negate || c.ifExists || c.set == setAll || len(c.values) == 0 {
 		return false

@@ -21,7 +21,7 @@ func trustOf(t testing.TB, statements string, strict bool) (*Policy, error) {
 	return Compile([]byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`), Rules{Kind: Trust, Account: "111111111111", Strict: strict})
 }
 
-// bearer is the request of a token's bearer: pairs of claims and values.
+// bearerRequest returns a web identity request. claims holds alternating names and values.
 func bearer(action string, claims ...string) *Request {
 	r := &Request{Action: action, Resource: Resource{ARN: "arn:aws:iam::111111111111:role/r", BucketOwner: "111111111111"},
 		Principal: Principal{Type: Federated, ARN: idpARN}, Keys: map[string][]string{}}
@@ -66,7 +66,7 @@ func TestMayAssumeByToken(t *testing.T) {
 	}
 }
 
-// Principals with credentials gain nothing by a statement for an identity provider.
+// A statement for an identity provider grants nothing to principals with credentials.
 func TestFederatedStatementIsForTokensAlone(t *testing.T) {
 	p, err := trustOf(t, strings.Replace(federated, "AssumeRoleWithWebIdentity", "*", 1)+`{"StringLike":{"aws:RequestTag/Team":"a*"}}}`, true)
 	if err != nil {
@@ -79,7 +79,7 @@ func TestFederatedStatementIsForTokensAlone(t *testing.T) {
 	}
 }
 
-// allowEverything is the policy of an administrator.
+// allowEverything returns an administrator's policy.
 func allowEverything(t *testing.T) *Policy {
 	t.Helper()
 	p, err := Compile([]byte(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`), Rules{})
@@ -123,7 +123,7 @@ func TestTrustInAllUsersIsRefused(t *testing.T) {
 	}
 }
 
-// Whatever conditions a new trust policy has, a user whom nobody thought of stays out.
+// No trust policy that passes the strict checks may allow a user that it does not list.
 func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(t *rapid.T) {

@@ -10,7 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth is how deep a policy goes: document, statements, statement, condition, operator, values.
+// maxDepth is the maximum nesting depth of a policy: document, statement list, statement,
+// condition, operator and value list.
 const maxDepth = 6
 
 var (
@@ -21,13 +22,13 @@ var (
 	errNull      = errors.New("null is not allowed in a policy")
 )
 
-// node is a JSON value. Numbers and Booleans are scalars with their text, as AWS takes them for
-// strings in conditions.
+// node is a JSON value. Numbers and Booleans are kept as text, because AWS treats them as strings
+// in conditions.
 type node struct {
 	form    form
-	text    string   // of a string or scalar
-	items   []node   // of an array
-	members []member // of an object, in the document's order
+	text    string   // for a string or scalar
+	items   []node   // for an array
+	members []member // for an object, in document order
 }
 
 type form uint8
@@ -44,9 +45,9 @@ type member struct {
 	value node
 }
 
-// readJSON reads one object and nothing else. Object keys are compared exactly, and one that
-// occurs twice is refused: two readers could take a different one of the two. With an error comes the number of bytes
-// before the fault.
+// parseJSON parses a document that consists of exactly one JSON value. It rejects duplicate object
+// keys, compared exactly, because parsers disagree on which one applies. On error it also returns
+// the byte offset of the problem.
 func readJSON(doc []byte) (node, int, error) {
 	if !utf8.Valid(doc) {
 		return node{}, len(doc) - len(afterUTF8(doc)), errEncoding
@@ -61,12 +62,13 @@ func readJSON(doc []byte) (node, int, error) {
 	}
 	var syntax *json.SyntaxError
 	if errors.As(err, &syntax) && errors.As(json.Unmarshal(doc, new(json.RawMessage)), &syntax) {
-		return node{}, int(syntax.Offset) - 1, syntax // a Decoder counts some of them otherwise
+		// use Unmarshal's offset, because Decoder reports some offsets differently
+		return node{}, int(syntax.Offset) - 1, syntax
 	}
 	return n, int(d.InputOffset()), err
 }
 
-// afterUTF8 is the rest of a text from its first byte that is not UTF-8.
+// skipValidUTF8 returns the rest of text, starting at its first invalid UTF-8 byte.
 func afterUTF8(text []byte) []byte {
 	for len(text) > 0 {
 		r, size := utf8.DecodeRune(text)
@@ -141,7 +143,7 @@ func readObject(d *json.Decoder, depth int) (node, error) {
 	return n, err
 }
 
-// strings are the texts of a string or of an array of strings.
+// stringValues returns the values of a string or an array of strings.
 func (n node) strings() ([]string, bool) {
 	switch n.form {
 	case formString:
@@ -159,7 +161,8 @@ func (n node) strings() ([]string, bool) {
 	return nil, false
 }
 
-// scalars are the texts of a string, number, Boolean, or of an array of them.
+// scalarValues returns the text of a string, number or Boolean, or of each element in an array of
+// these.
 func (n node) scalars() ([]string, bool) {
 	switch n.form {
 	case formString, formScalar:
@@ -177,7 +180,7 @@ func (n node) scalars() ([]string, bool) {
 	return nil, false
 }
 
-// shown is a value for an error.
+// describe formats the value for an error message.
 func (n node) shown() string {
 	switch n.form {
 	case formString:
@@ -190,7 +193,8 @@ func (n node) shown() string {
 	return "an object"
 }
 
-// beginning says how a text begins that is no JSON object.
+// describeStart returns an error detail that quotes the start of a document that is not a JSON
+// object.
 func beginning(text []byte) string {
 	if len(text) == 0 {
 		return "the document is empty"
@@ -201,7 +205,7 @@ func beginning(text []byte) string {
 	return "the document begins with " + strconv.Quote(string(text))
 }
 
-// position says where a document stops being JSON, and why.
+// describeSyntaxError returns an error detail with the line and column of a JSON error.
 func position(doc []byte, offset int, err error) string {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return "the document ends before its last brace"

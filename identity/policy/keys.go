@@ -2,34 +2,35 @@ package policy
 
 import "strings"
 
-// keySet is a set of groups of S3's condition keys. Keys of aws: apply to every action.
+// keySet is a bit set of groups of S3 condition keys. Global (aws:) keys apply to every action.
 type keySet uint32
 
 const (
-	keysAll         keySet = 1 << iota // every action has these
-	keysList                           // of a listing
-	keysACL                            // x-amz-acl and x-amz-grant-…
-	keysVersion                        // the version that is asked for
+	keysAll         keySet = 1 << iota // supported by every action
+	keysList                           // listing parameters
+	keysACL                            // x-amz-acl and x-amz-grant-*
+	keysVersion                        // the requested version
 	keysExistingTag                    // the object's tags
 	keysRequestTag                     // tags in the request
-	keysPut                            // headers of a write
-	keysEncryption                     // of a write
-	keysCopy                           // of a copy
+	keysPut                            // headers of write requests
+	keysEncryption                     // encryption headers
+	keysCopy                           // copy headers
 	keysLock                           // retention and legal hold
-	keysRetention                      // what is left of a retention
+	keysRetention                      // remaining retention days
 	keysWrite                          // If-Match, If-None-Match
-	keysCreate                         // of a new bucket
+	keysCreate                         // bucket creation
 	keysOwnership
 	keysInventory
 	keysBucketTag
-	keysOther // of what Holdfast has not: access points, jobs
+	keysOther // features that Holdfast lacks, such as access points and jobs
 )
 
-// s3Keys are S3's own condition keys in lower case; those that end in / are followed by a tag's key.
+// s3Keys maps S3 condition keys, in lower case, to their groups. Keys that end in a slash are
+// followed by a tag key.
 var s3Keys = map[string]keySet{
 	"s3:authtype":             keysAll, // REST-HEADER, REST-QUERY-STRING or POST
 	"s3:resourceaccount":      keysAll,
-	"s3:signatureage":         keysAll, // milliseconds, of a presigned URL
+	"s3:signatureage":         keysAll, // age of a presigned URL in milliseconds
 	"s3:signatureversion":     keysAll, // AWS4-HMAC-SHA256
 	"s3:tlsversion":           keysAll, // 1.2, 1.3
 	"s3:x-amz-content-sha256": keysAll,
@@ -82,7 +83,8 @@ var s3Keys = map[string]keySet{
 	"s3:requestjobpriority":                              keysOther,
 }
 
-// HasKey reports whether requests for an action have a condition key of S3, both in any case.
+// SupportsConditionKey reports whether an action supports an S3 condition key. Both are
+// case-insensitive.
 func HasKey(action, key string) bool {
 	key = strings.ToLower(key)
 	groups, ok := s3Keys[key]

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Compile reads a document. What it refuses is an *Error with AWS's code and words.
+// Compile parses and validates a policy document. If the document is invalid, it returns an *Error
+// with AWS's code and message.
 func Compile(doc []byte, r Rules) (*Policy, error) {
 	if len(doc) > MaxRaw {
 		return nil, r.tooLong(int64(len(doc)))
@@ -43,8 +44,8 @@ func Compile(doc []byte, r Rules) (*Policy, error) {
 	return p, nil
 }
 
-// readDocument reads all but the statements, which it returns: their meaning depends on the version,
-// which may stand after them.
+// parseDocument parses the top-level elements and returns the unparsed statements. Their meaning
+// depends on Version, which may come after them.
 func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
 	var statements *node
 	for i := range n.members {
@@ -80,7 +81,8 @@ func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
 	return statements.items, nil
 }
 
-// noStatement is the cause where AWS's sentence does not say it.
+// missingStatementHint returns the cause for a missing Statement. It is empty for bucket policies,
+// whose AWS message already names the element.
 func (r Rules) noStatement() string {
 	if r.Kind == Bucket {
 		return ""
@@ -95,7 +97,7 @@ func (r Rules) readStatements(p *Policy, nodes []node) error {
 		if err != nil {
 			return at(err, i, s.sid)
 		}
-		// S3 takes a Sid twice, and spaces in it; IAM does not.
+		// S3 accepts duplicate Sids and Sids with spaces, but IAM does not.
 		if r.Kind != Bucket && s.sid != "" {
 			if !isAlphanumeric(s.sid) {
 				return at(r.refuse(faultSid, s.sid, ""), i, s.sid)
@@ -110,7 +112,7 @@ func (r Rules) readStatements(p *Policy, nodes []node) error {
 	return nil
 }
 
-// elements are a statement's, by name; nil where it has none.
+// elements holds the elements of a statement. Missing elements are nil.
 type elements struct {
 	sid, effect, principal, notPrincipal, action, notAction, resource, notResource, condition *node
 }
@@ -204,8 +206,9 @@ func (r Rules) readEffect(s *statement, n *node) error {
 	return nil
 }
 
-// readWho reads Principal or NotPrincipal, which policies of buckets and roles must have, and others
-// must not. NotPrincipal only denies: allowing it would let in whoever is not thought of.
+// parsePrincipalElement parses Principal or NotPrincipal. Bucket and trust policies require one of
+// them, and other policies must have neither. NotPrincipal is only valid with Deny, because with
+// Allow it would grant access to everyone who is not listed.
 func (r Rules) readWho(s *statement, principal, notPrincipal *node) (err error) {
 	named := r.Kind == Bucket || r.Kind == Trust
 	switch {
@@ -242,7 +245,7 @@ func (r Rules) readActions(s *statement, n, not *node) error {
 	}
 	for _, text := range texts {
 		a := action{text: text}
-		a.pattern, _ = parsePattern(strings.ToLower(text), true, false) // without variables it cannot fail
+		a.pattern, _ = parsePattern(strings.ToLower(text), true, false) // cannot fail without variables
 		if err := r.checkAction(a); err != nil {
 			return err
 		}

@@ -8,12 +8,12 @@ import (
 
 var errVariable = errors.New("a policy variable is not well formed")
 
-// token is a piece of a pattern.
+// token is a literal, wildcard or variable in a pattern.
 type token struct {
 	kind tokenKind
-	text string // of a literal; a variable's default
+	text string // the literal text, or a variable's default
 	key  string // a variable's condition key, in lower case
-	// hasDefault tells a default of "" from none.
+	// hasDefault distinguishes an empty default from no default.
 	hasDefault bool
 }
 
@@ -21,19 +21,19 @@ type tokenKind uint8
 
 const (
 	literal  tokenKind = iota
-	anyRun             // *: any number of characters, / and : too
-	anyOne             // ?: one character
+	anyRun             // * matches any number of characters, including / and :
+	anyOne             // ? matches one character
 	variable           // ${…}
 )
 
-// pattern is compiled text with wildcards and variables.
+// pattern is a compiled string that may contain wildcards and variables.
 type pattern struct {
 	tokens  []token
-	dynamic bool // has variables
+	dynamic bool // whether the pattern has variables
 }
 
-// parsePattern compiles text. Without wildcards * and ? are themselves; without variables (policies of
-// version 2008-10-17) so is ${.
+// parsePattern compiles text. If wildcards is false, * and ? are literals. If variables is false,
+// as in policy version 2008-10-17, ${ is a literal.
 func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 	var p pattern
 	for text != "" {
@@ -65,7 +65,7 @@ func parsePattern(text string, wildcards, variables bool) (pattern, error) {
 	return p, nil
 }
 
-// add joins literals, and stars that follow each other.
+// appendToken appends t to the pattern, merging adjacent literals and adjacent stars.
 func (p *pattern) add(t token) {
 	n := len(p.tokens)
 	switch {
@@ -80,7 +80,8 @@ func (p *pattern) add(t token) {
 	p.tokens = append(p.tokens, t)
 }
 
-// parseVariable reads ${key}, ${key, 'default'}, ${*}, ${?} or ${$} at the beginning of text.
+// parseVariable parses ${key}, ${key, 'default'}, ${*}, ${?} or ${$} at the start of text, and
+// returns the remaining text.
 func parseVariable(text string) (token, string, error) {
 	end := strings.IndexByte(text, '}')
 	if end < 0 {
@@ -119,7 +120,7 @@ func variableKeys(patterns ...pattern) (keys []string) {
 	return keys
 }
 
-// fixed reports whether the pattern matches one text only.
+// isLiteral reports whether the pattern has no wildcards or variables.
 func (p pattern) fixed() bool {
 	for _, t := range p.tokens {
 		if t.kind != literal {
@@ -129,8 +130,8 @@ func (p pattern) fixed() bool {
 	return true
 }
 
-// matches reports whether the pattern matches all of text. Variables are taken from e; one that has
-// no value makes resolved false, and matches nothing.
+// matches reports whether the pattern matches all of text, with variables taken from e. If a
+// variable has no value, both results are false.
 func (p pattern) matches(e *env, text string) (match, resolved bool) {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text), true
@@ -140,8 +141,8 @@ func (p pattern) matches(e *env, text string) (match, resolved bool) {
 	return ok && matchTokens(tokens, text), ok
 }
 
-// resolve appends tokens to buf with the values of variables in their place. What a value holds
-// is literal, wildcards too.
+// expandVariables appends tokens to buf, replacing variables with their values. Wildcard characters
+// in a value are treated as literals.
 func (e *env) resolve(tokens, buf []token) ([]token, bool) {
 	for _, t := range tokens {
 		if t.kind == variable {
@@ -159,9 +160,9 @@ func (e *env) resolve(tokens, buf []token) ([]token, bool) {
 	return buf, true
 }
 
-// matchTokens matches the run before the first star at the beginning of text, the run after the
-// last star at its end, and those between leftmost one after the other: what is leftmost leaves most
-// to the others, so nothing is ever tried again.
+// matchTokens reports whether tokens match all of text. The tokens before the first star must match
+// a prefix, and the tokens after the last star a suffix. Each run between stars is matched at its
+// leftmost position. That leaves the most text for later runs, so no backtracking is needed.
 func matchTokens(tokens []token, text string) bool {
 	first := star(tokens)
 	if first < 0 {
@@ -194,7 +195,8 @@ func star(tokens []token) int {
 	return -1
 }
 
-// matchFront matches a run (no stars) at the beginning of text; n is how many bytes it takes.
+// matchPrefix matches a run of tokens without stars at the start of text, and returns the number of
+// bytes matched.
 func matchFront(run []token, text string) (n int, ok bool) {
 	for i := range run {
 		if run[i].kind == literal {
@@ -213,7 +215,7 @@ func matchFront(run []token, text string) (n int, ok bool) {
 	return n, true
 }
 
-// matchBack matches a run at the end of text.
+// matchSuffix reports whether a run of tokens without stars matches the end of text.
 func matchBack(run []token, text string) bool {
 	for i := len(run) - 1; i >= 0; i-- {
 		if run[i].kind == literal {
@@ -232,7 +234,7 @@ func matchBack(run []token, text string) bool {
 	return true
 }
 
-// find matches a run at the first place of text where it does; n is where it ends.
+// findRun finds the first match of a run in text, and returns the offset of its end.
 func find(run []token, text string) (n int, ok bool) {
 	if len(run) == 0 {
 		return 0, true
@@ -254,7 +256,8 @@ func find(run []token, text string) (n int, ok bool) {
 	return 0, false
 }
 
-// reaches reports whether a text that begins with prefix can match, whatever variables hold.
+// canMatchPrefix reports whether the pattern can match a string that starts with prefix, for some
+// values of its variables.
 func (p pattern) reaches(prefix string) bool {
 	for _, t := range p.tokens {
 		switch t.kind {
@@ -279,7 +282,7 @@ func (p pattern) reaches(prefix string) bool {
 	return prefix == ""
 }
 
-// can reports whether the pattern can match text, whatever variables hold.
+// canMatch reports whether the pattern can match text for some values of its variables.
 func (p pattern) can(text string) bool {
 	if !p.dynamic {
 		return matchTokens(p.tokens, text)

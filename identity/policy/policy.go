@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// Kind says what a document is attached to.
+// Kind is the type of a policy, which depends on what it is attached to.
 type Kind uint8
 
 const (
-	Identity Kind = iota // to a user, a group or a role: no principal
-	Bucket               // to a bucket: principals, and resources of that bucket only
-	Session              // to a session: as Identity
-	Trust                // to a role: who may assume it; no resource
+	Identity Kind = iota // attached to a user, group or role; has no principals
+	Bucket               // has principals, and only resources in its bucket
+	Session              // same syntax as Identity
+	Trust                // specifies who can assume a role; has no resources
 )
 
-// String names the kind in decisions and logs.
+// String returns the name of the kind that is used in decisions and logs.
 func (k Kind) String() string {
 	switch k {
 	case Bucket:
@@ -29,41 +29,46 @@ func (k Kind) String() string {
 	return "identity policy"
 }
 
-// The limits of documents, in bytes without white space between elements.
+// Size limits for documents, in bytes, excluding white space between elements.
 const (
 	MaxBucket  = 20 << 10 // "Bucket policies are limited to 20 KB in size"
 	MaxManaged = 6144
-	MaxUser    = 2048 // all inline policies of a user together
+	MaxUser    = 2048 // total of a user's inline policies
 	MaxGroup   = 5120
 	MaxRole    = 10240
 	MaxSession = 2048
 	MaxTrust   = 2048
 
-	// MaxRaw is the longest document with its white space, which has no other limit: what IAM takes at all.
+	// MaxRaw is the maximum size of a document including white space, as in IAM.
 	MaxRaw = 128 << 10
 
-	maxStatements = 512 // some 20 KiB of the shortest there are
-	maxSingles    = 128 // question marks, each of which costs at every place of a key
+	maxStatements = 512 // about 20 KiB of minimal statements
+	maxSingles    = 128 // each ? wildcard may be tried at every position of a key
 )
 
-// Rules say how a document is to be read.
+// Rules holds the options for compiling a document.
 type Rules struct {
 	Kind Kind
-	// Name stands in decisions: a managed policy's name, "inline/NAME". It is not read from the document.
+	// Name identifies the policy in decisions. It is the name of a managed policy, or
+	// "inline/NAME".
 	Name string
-	// Bucket is the name of the bucket of a bucket policy; all its resources must be in it.
+	// Bucket is the bucket that a bucket policy belongs to. All of the policy's resources must be
+	// in it.
 	Bucket string
-	// Account, when set, is what ARNs of principals without an account mean (arn:aws:iam:::user/NAME, as
-	// Ceph writes them); AWS, and this package without it, refuses them.
+	// Account is the default for principal ARNs that have no account, such as Ceph's
+	// arn:aws:iam:::user/NAME. If it is empty, such ARNs are rejected, as on AWS.
 	Account string
-	// IDs are the unique IDs of users, roles and roles' sessions, by their ARNs, as they were when the document was put. A
-	// principal that is here is known by its ID: it keeps its rights under a new name, and who gets its old name has none of them.
+	// IDs maps the ARNs of users, roles and role sessions to the unique IDs that they had when the
+	// document was stored. These principals are matched by ID, so they keep their permissions when
+	// renamed, and a new principal with the old name gets none.
 	IDs map[string]string
-	// Strict refuses statements of a bucket policy with an action that none of its resources can
-	// have, or a condition key that none of its actions has, as S3 does; and those of a trust policy that let in every user of
-	// an identity provider. Only for new documents: a later version may know more.
+	// Strict enables extra checks. As in S3, a bucket policy's actions must apply to its resources,
+	// and its condition keys to its actions. A trust policy must not allow every user of an
+	// identity provider. Set Strict only for new documents, because stored ones may have been
+	// accepted by a different release.
 	Strict bool
-	// MaxSize is the limit in bytes; 0 is the kind's (MaxManaged for Identity).
+	// MaxSize is the size limit in bytes. Zero selects the default for the Kind, which is
+	// MaxManaged for Identity.
 	MaxSize int
 }
 
@@ -81,11 +86,11 @@ func (r Rules) limit() int {
 	return MaxManaged
 }
 
-// Policy is a compiled document. It is immutable and may be used by many goroutines.
+// Policy is a compiled policy document. It is immutable and safe for concurrent use.
 type Policy struct {
 	kind       Kind
 	name       string
-	version    string // "" where the document has none
+	version    string // empty if the document has no Version
 	id         string
 	statements []statement
 	size       int
@@ -93,7 +98,7 @@ type Policy struct {
 	keys       []string
 }
 
-// statement is one rule.
+// statement is a compiled policy statement.
 type statement struct {
 	sid          string
 	allow        bool
@@ -102,21 +107,21 @@ type statement struct {
 	actions      []action
 	notResource  bool
 	resources    []resource
-	anyResource  bool // trust policies: the role itself
+	anyResource  bool // set in trust policies, which apply to their own role
 	conditions   []condition
-	hasCondition bool // there is a Condition element, although it may be empty
+	hasCondition bool // whether there is a Condition element, even an empty one
 }
 
 // action is one entry of Action or NotAction.
 type action struct {
 	text    string
-	pattern pattern // of the lower-case text
+	pattern pattern // compiled from text in lower case
 }
 
-// Size is the document's length in bytes without white space between its elements.
+// Size returns the document's length in bytes, excluding white space between elements.
 func (p *Policy) Size() int { return p.size }
 
-// Named is a principal as a document names it.
+// PrincipalRef is a reference to a principal in a policy document.
 type Named struct {
 	Provider string // AWS or CanonicalUser
 	Name     string
@@ -124,8 +129,8 @@ type Named struct {
 	sid      string
 }
 
-// Principals are the AWS and CanonicalUser principals which the document names, but for "*": who puts it
-// can ask whether they exist, as AWS does.
+// Principals returns the AWS and CanonicalUser principals in the document, except for "*". Callers
+// use it to check that they exist before storing the policy, as AWS does.
 func (p *Policy) Principals() []Named {
 	var all []Named
 	for i := range p.statements {
@@ -140,16 +145,16 @@ func (p *Policy) Principals() []Named {
 	return all
 }
 
-// RefusePrincipal is the Error for a principal that does not exist.
+// UnknownPrincipalError returns the Error for a principal that does not exist.
 func RefusePrincipal(k Kind, who Named) error {
 	err := Rules{Kind: k}.refuse(faultPrincipal, quoted(who.Provider)+":"+quoted(who.Name),
 		"Principal, "+who.Provider+": "+quoted(who.Name)+" does not exist; names are case-sensitive, and ARNs have the path")
 	return at(err, who.at, who.sid)
 }
 
-// Shown is the text of a stored document for who asks for it. r has the IDs of its principals, and name finds what one of
-// them is called now. Where that is not what the text says, or where somebody is gone, the document is printed with the new
-// name, or the ID.
+// WithCurrentNames returns a stored document with up-to-date principal names. r.IDs holds the
+// principals' unique IDs, and name returns the current ARN for an ID. A deleted principal is shown
+// as its ID. If nothing has changed, text is returned as is.
 func Shown(text string, r Rules, name func(id string) (string, bool)) string {
 	now := map[string]string{}
 	for old, id := range r.IDs {
@@ -163,13 +168,13 @@ func Shown(text string, r Rules, name func(id string) (string, bool)) string {
 		return text
 	}
 	p, err := Compile([]byte(text), r)
-	if err != nil { // it cannot be read, and its owner should see why
+	if err != nil { // return an invalid document unchanged, so that its owner can inspect it
 		return text
 	}
 	return p.renamed(func(old string) string { return cmp.Or(now[old], old) })
 }
 
-// renamed prints the document with other names for its principals.
+// formatWithNames formats the document with each principal replaced by the result of name.
 func (p *Policy) renamed(name func(string) string) string {
 	c := *p
 	c.statements = slices.Clone(p.statements)
@@ -186,7 +191,8 @@ func (p *Policy) renamed(name func(string) string) string {
 	return c.String()
 }
 
-// DenyAll denies everything to everyone: it takes the place of a stored policy that cannot be read.
+// DenyAll returns a policy that denies all requests. It substitutes for a stored policy that cannot
+// be read.
 func DenyAll(k Kind, name string) *Policy {
 	every := []action{{text: "*", pattern: pattern{tokens: []token{{kind: anyRun}}}}}
 	s := statement{sid: "unreadable", actions: every, resources: []resource{{text: "*", all: true}}}
@@ -201,7 +207,8 @@ const (
 	version2012 = "2012-10-17"
 )
 
-// applies reports whether the statement is about the request, and how well the principal fits.
+// match returns how specifically the statement matches the request's principal, or gradeNone if the
+// statement does not apply to the request.
 func (s *statement) applies(e *env) grade {
 	g := gradeEntity
 	if s.principals != nil {
@@ -220,7 +227,7 @@ func (s *statement) applies(e *env) grade {
 	return g
 }
 
-// meets reports whether the request meets one condition of the statement.
+// isConditionMet reports whether the request meets one of the statement's conditions.
 func (s *statement) meets(c *condition, e *env) bool {
 	if e.readsUnknownAddress(c.reads) {
 		return !s.allow
@@ -237,8 +244,8 @@ func (s *statement) hasAction(lower string) bool {
 	return false
 }
 
-// hasResource decides Resource and NotResource. A variable without a value names nothing; in an
-// allowing NotResource that would allow more, so such a statement allows nothing.
+// matchesResource evaluates Resource or NotResource. A resource with an unresolved variable matches
+// nothing. That would widen an Allow with NotResource, so such a statement does not match.
 func (s *statement) hasResource(e *env) bool {
 	if s.anyResource {
 		return true
@@ -257,7 +264,7 @@ func (s *statement) hasResource(e *env) bool {
 	return s.notResource && !(unresolved && s.allow)
 }
 
-// isAction reports whether text has the form vendor:name, or is "*".
+// isValidAction reports whether text is "*" or has the form service:name.
 func isAction(text string) bool {
 	vendor, name, ok := strings.Cut(text, ":")
 	return text == "*" || ok && vendor != "" && name != "" && !strings.Contains(name, ":")

@@ -18,7 +18,7 @@ func compile(t testing.TB, doc string, r Rules) *Policy {
 	return p
 }
 
-// The sizes are those of the document without white space, and the limit itself fits.
+// Size limits exclude white space and are inclusive.
 func TestDocumentsAreBounded(t *testing.T) {
 	frame := `{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/%s"}}`
 	fill := func(n int) string { return fmt.Sprintf(frame, strings.Repeat("a", n-len(frame)+2)) }
@@ -47,8 +47,8 @@ func TestDocumentsAreBounded(t *testing.T) {
 	}
 }
 
-// A pattern made to be slow takes no longer than its length times the text's. A matcher that tries again from
-// every star would not come back.
+// Matching must take O(len(pattern) * len(text)) time. A backtracking matcher would never finish on
+// these patterns.
 func TestHostilePatternsAreMatchedInTime(t *testing.T) {
 	text := strings.Repeat("a", 1024)
 	for _, glob := range []string{
@@ -103,7 +103,8 @@ func TestCannedPoliciesCompile(t *testing.T) {
 	}
 }
 
-// A role is assumed by whom its trust policy names; an account that is named has to allow it too.
+// The trust policy determines who can assume a role. If it names an account, an identity policy
+// must also allow the request.
 func TestMayAssume(t *testing.T) {
 	trust := func(principal string) *Policy {
 		return compile(t, `{"Statement":{"Sid":"T","Effect":"Allow","Principal":`+principal+`,"Action":"sts:AssumeRole"}}`, Rules{Kind: Trust})
@@ -136,7 +137,7 @@ func TestMayAssume(t *testing.T) {
 	}
 }
 
-// What cannot be read denies: to everyone, also where others allow.
+// DenyAll applies to every principal and overrides other policies.
 func TestDenyAllDenies(t *testing.T) {
 	all := compile(t, `{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`, Rules{})
 	r := Request{Action: GetObject, Resource: Resource{Bucket: "own", Key: "k", BucketOwner: mainAccount}, Principal: cast()["main"]}
@@ -166,7 +167,7 @@ func TestDecisionsTellWhatDecided(t *testing.T) {
 	}
 }
 
-// AWS's policies against use from elsewhere spare its own services so.
+// AWS's example policies for restricting source addresses exempt AWS services with these keys.
 func TestADenialThatSparesServicesHoldsForOthers(t *testing.T) {
 	deny := compile(t, `{"Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"*","Resource":"*","Condition":{
 		"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"},"Bool":{"aws:ViaAWSService":"false","aws:PrincipalIsAWSService":"false"}}}]}`, Rules{})
@@ -179,7 +180,7 @@ func TestADenialThatSparesServicesHoldsForOthers(t *testing.T) {
 	}
 }
 
-// The service that writes access logs is let in by the bucket's policy alone, as it is written for AWS.
+// A bucket policy written for AWS is sufficient to allow the log delivery service.
 func TestServicesAreAllowedByName(t *testing.T) {
 	const own = `"Resource":"arn:aws:s3:::own/logs*"`
 	allow := `{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject",` + own +
@@ -207,7 +208,7 @@ func TestServicesAreAllowedByName(t *testing.T) {
 	}
 }
 
-// The keys that are derived are those that lookup computes, and no others.
+// lookupKey computes the derived keys itself, and takes all other keys from Request.Keys.
 func TestDerivedKeysAreComputed(t *testing.T) {
 	r := Request{Principal: cast()["alice"], Resource: Resource{Bucket: "own", BucketOwner: mainAccount}, Time: tableTime(), Keys: map[string][]string{"aws:sourceip": {"forged"}}}
 	derived := []string{
@@ -265,8 +266,8 @@ func TestPrincipalsAreListed(t *testing.T) {
 	}
 }
 
-// Whatever is read does not panic; what is accepted prints as what reads as the same, and prints
-// the same again. Nothing that is accepted makes Evaluate panic.
+// Compile and Evaluate must not panic on any input. An accepted policy must survive a round trip
+// through String.
 func FuzzCompile(f *testing.F) {
 	for _, c := range CannedPolicies() {
 		f.Add([]byte(c.Document), uint8(Identity))

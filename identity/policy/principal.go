@@ -8,29 +8,29 @@ import (
 // principals is a statement's Principal or NotPrincipal.
 type principals struct {
 	not       bool
-	everyone  bool // "*", nobody too
+	everyone  bool // "*", which includes anonymous callers
 	accounts  []string
 	canonical []string
-	arns      []string // users, roles, sessions, identity providers
-	ids       []string // likewise, where Rules.IDs has them
+	arns      []string // users, roles, sessions and identity providers
+	ids       []string // unique IDs of the principals that are in Rules.IDs
 	services  []string
 	written   []principal
 }
 
-// principal is an entry as it is written.
+// principal is one principal as written in the document.
 type principal struct {
-	provider string // AWS, CanonicalUser, Federated, Service; "" for the bare "*"
+	provider string // AWS, CanonicalUser, Federated or Service; empty for a bare "*"
 	name     string
 }
 
-// grade says how well a request's principal fits a statement's.
+// matchGrade ranks how specifically a statement matches the request's principal.
 type grade uint8
 
 const (
 	gradeNone    grade = iota
-	gradeAccount       // the principal's account is named
-	gradeEntity        // the user or role is named, or everyone
-	gradeSession       // the session of the role is named
+	gradeAccount       // the statement names the principal's account
+	gradeEntity        // the statement names the user, the role or everyone
+	gradeSession       // the statement names the role session
 )
 
 func (s *principals) grade(p *Principal) grade {
@@ -58,8 +58,8 @@ func (s *principals) grade(p *Principal) grade {
 	return gradeNone
 }
 
-// excepts reports whether NotPrincipal names p itself. An account names its root only: users and
-// roles have to be named beside it, as on AWS.
+// isExcluded reports whether NotPrincipal lists p itself. As on AWS, listing an account excludes
+// only its root, so users and roles must be listed separately.
 func (s *principals) excepts(p *Principal) bool {
 	switch {
 	case s.everyone:
@@ -90,7 +90,7 @@ func (s *principals) hasAccount(p *Principal) bool {
 	return p.Account != "" && slices.Contains(s.accounts, p.Account) || p.CanonicalID != "" && slices.Contains(s.canonical, p.CanonicalID)
 }
 
-// readPrincipals compiles a Principal or NotPrincipal element.
+// parsePrincipals compiles a Principal or NotPrincipal element.
 func (r Rules) readPrincipals(n node, not bool) (*principals, error) {
 	s := &principals{not: not}
 	if n.form == formString && n.text == "*" {
@@ -118,7 +118,7 @@ func (r Rules) readPrincipals(n node, not bool) (*principals, error) {
 	return s, nil
 }
 
-// principalCause says what may stand in the place of a principal.
+// principalHint returns a message that explains why a principal is invalid.
 func principalCause(provider, name string) string {
 	allowed := ""
 	switch provider {
@@ -142,7 +142,7 @@ func principalCause(provider, name string) string {
 	return "Principal, " + provider + ": " + quoted(name) + " must be " + allowed
 }
 
-// owned puts the account of the rules into an ARN that has none.
+// withDefaultAccount inserts r.Account into an ARN that has no account.
 func (r Rules) owned(name string) string {
 	if r.Account == "" {
 		return name
@@ -155,7 +155,7 @@ func (r Rules) owned(name string) string {
 	return name
 }
 
-// add reads one principal and reports whether it is well formed.
+// add adds a principal and reports whether it is well formed.
 func (s *principals) add(provider, name string, ids map[string]string) bool {
 	if name == "" || len(name) > maxPrincipal {
 		return false
@@ -177,7 +177,7 @@ func (s *principals) add(provider, name string, ids map[string]string) bool {
 	return false
 }
 
-// maxPrincipal bounds a principal's length in bytes; the longest ARN of a role has some 600.
+// maxPrincipalLen is the maximum length of a principal in bytes. The longest role ARN has about 600.
 const maxPrincipal = 2048
 
 func (s *principals) addAWS(name, id string) bool {
@@ -215,7 +215,7 @@ func (s *principals) addAWS(name, id string) bool {
 	return true
 }
 
-// cutPrincipal takes an ARN of a principal apart. No wildcard may be in it.
+// splitPrincipalARN splits a principal's ARN. It rejects wildcards.
 func cutPrincipal(arn string) (service, account, entity string, ok bool) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || part[1] != "aws" || part[3] != "" || strings.ContainsAny(arn, "*? ${}") {
@@ -224,13 +224,14 @@ func cutPrincipal(arn string) (service, account, entity string, ok bool) {
 	return part[2], part[4], part[5], isAccountName(part[4])
 }
 
-// isAccountID: AWS's form, the only one that may stand alone.
+// isAccountID reports whether s is a 12-digit AWS account ID, the only form that is valid outside
+// an ARN.
 func isAccountID(s string) bool {
 	return len(s) == 12 && strings.Trim(s, "0123456789") == ""
 }
 
-// isAccountName is looser: other S3 servers have tenants with names, and such a principal, which
-// matches nobody here, may stay in a policy that came from there.
+// isAccountName reports whether s is valid as the account in an ARN. It accepts the tenant names of
+// other S3 servers, so that their policies can be imported. Such principals match no caller.
 func isAccountName(s string) bool {
 	return s != "" && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-") == ""
 }

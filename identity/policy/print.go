@@ -2,8 +2,8 @@ package policy
 
 import "strconv"
 
-// String is the document in one line of JSON, the elements in the order of AWS's grammar. Compiled by the same
-// rules it is the same policy, and prints the same.
+// String formats the policy as one line of JSON, with elements in the order of AWS's grammar.
+// Compiling the result with the same rules yields an equivalent policy with the same String.
 func (p *Policy) String() string {
 	b := []byte{'{'}
 	if p.version != "" {
@@ -52,7 +52,7 @@ func (s *statement) append(b []byte) []byte {
 	return append(b, '}')
 }
 
-// append writes the principals of one provider together.
+// appendJSON appends the Principal or NotPrincipal element, grouping entries by principal type.
 func (s *principals) append(b []byte) []byte {
 	b = appendName(b, "Principal", s.not)
 	if s.written[0].provider == "" {
@@ -73,7 +73,7 @@ func (s *principals) append(b []byte) []byte {
 	return append(b, '}')
 }
 
-// appendConditions writes the keys of one operator together, as they were read.
+// appendConditions appends the conditions in their original order, grouped by operator.
 func (s *statement) appendConditions(b []byte) []byte {
 	b = append(b, '{')
 	for i := 0; i < len(s.conditions); {
@@ -106,7 +106,7 @@ func appendName(b []byte, name string, not bool) []byte {
 	return append(append(b, name...), `":`...)
 }
 
-// appendList writes one text alone, others as an array.
+// appendList appends a single value as a string, and any other number of values as an array.
 func appendList(b []byte, texts []string) []byte {
 	if len(texts) == 1 {
 		return appendString(b, texts[0])
@@ -121,7 +121,7 @@ func appendList(b []byte, texts []string) []byte {
 	return append(b, ']')
 }
 
-// appendString writes a JSON string of UTF-8, escaped no more than it must be.
+// appendString appends s as a JSON string, with minimal escaping.
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for i := range len(s) {

@@ -9,7 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What a policy of the property test is made of: few words, so that statements often meet requests.
+// sampleActions returns the actions for generated policies. The sample sets are small, so that
+// statements often match requests.
 func someActions() []string {
 	return []string{"*", "s3:*", "s3:GetObject", "s3:Get*", "s3:?utObject", "S3:putobject", "s3:*BucketPolicy", "s3:ListBucket", "s3:DeleteObject"}
 }
@@ -25,7 +26,7 @@ func somePrincipals() []string {
 		`{"AWS":["arn:aws:iam::111111111111:role/builder","arn:aws:sts::111111111111:assumed-role/builder/job1"]}`, `{"Service":"x.amazonaws.com"}`}
 }
 
-// someConditions are operators by the values that they can compare.
+// sampleConditions returns groups of operators with keys and values of the matching type.
 func someConditions() []struct{ operators, keys, values string } {
 	return []struct{ operators, keys, values string }{
 		{"StringEquals StringNotEquals StringEqualsIgnoreCase StringNotEqualsIgnoreCase StringLike StringNotLike",
@@ -109,7 +110,7 @@ func drawRequest(t *rapid.T) *Request {
 	return r
 }
 
-// The evaluator and the reference come to the same effect, whatever the policies and the request.
+// Evaluate must agree with the reference evaluator for all policies and requests.
 func TestEvaluateAgreesWithReference(t *testing.T) {
 	seen := map[Effect]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -154,7 +155,7 @@ func TestEvaluateAgreesWithReference(t *testing.T) {
 	}
 }
 
-// Wildcards match what a table over all prefixes says.
+// Wildcard matching must agree with the dynamic programming reference implementation.
 func TestPatternAgreesWithReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringOfN(rapid.RuneFrom([]rune("abé*")), 0, 24, -1).Draw(t, "text")

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// IsPublic reports whether a bucket policy is public by AWS's rules ("The meaning of public"): some
-// statement allows everyone, and no condition of it holds the request to fixed values of one of the
-// keys that AWS lists. A value with a wildcard or a variable is not fixed; a condition that a
-// request without the key fulfils holds nothing.
+// IsPublic reports whether a bucket policy is public by AWS's rules ("The meaning of public"). It
+// is public if a statement allows everyone and has no condition that requires fixed values for one
+// of the keys that AWS lists. Values with wildcards or variables are not fixed, and conditions that
+// hold when the key is missing do not count.
 func (p *Policy) IsPublic() bool { return p.public }
 
 func (p *Policy) isPublic() bool {
@@ -32,7 +32,8 @@ func (s *statement) confined() bool {
 	return false
 }
 
-// confiningKeys are the keys whose fixed values make a policy non-public; aws:sourceip has rules of its own.
+// restrictingKeys lists the keys whose fixed values make a policy non-public. aws:sourceip is
+// handled separately.
 var confiningKeys = map[string]bool{
 	"aws:principalaccount":      true,
 	"aws:principalarn":          true,
@@ -66,7 +67,8 @@ func (c *condition) confines() bool {
 	return true
 }
 
-// narrow: no network is broader than /8 (IPv4) or /32 (IPv6).
+// hasOnlyNarrowNetworks reports whether no network in the condition is broader than /8 (IPv4) or
+// /32 (IPv6).
 func (c *condition) narrow() bool {
 	for i := range c.values {
 		if n := c.values[i].network; n.Bits() < broadest(n.Addr()) {
@@ -83,8 +85,8 @@ func broadest(a netip.Addr) int {
 	return 32
 }
 
-// fixedValue reports whether a value is one text only. An access point's ARN may leave its name open
-// if its account is fixed.
+// isFixedValue reports whether v matches exactly one string. As an exception, an access point ARN
+// only needs a fixed account.
 func (c *condition) fixedValue(v *value) bool {
 	switch c.class {
 	case classString, classFold, classLike:

@@ -6,10 +6,13 @@ import (
 	"strings"
 )
 
-// Reaches reports whether the principal's own policies allow to list or locate a bucket, or name it and allow a request about an object in
-// it. Who may read or write objects everywhere does not learn the names of buckets by that. r says who asks, and when and from where. It
-// tries requests that the policies name, so a yes is always one that would be allowed; with unusual patterns and conditions it can say no
-// although there is one.
+// IsBucketVisible reports whether the principal's own policies allow listing the bucket or getting
+// its location, or name the bucket and allow access to an object in it. Object access to all
+// buckets does not qualify, so it does not reveal bucket names. r supplies the principal, time and
+// condition keys.
+//
+// It evaluates example requests derived from the policies. It has no false positives, but unusual
+// patterns or conditions can cause false negatives.
 func Reaches(r *Request, p *Policies, bucket string) bool {
 	own := Policies{Identity: p.Identity, Session: p.Session}
 	q := *r
@@ -38,7 +41,7 @@ func Reaches(r *Request, p *Policies, bucket string) bool {
 	return false
 }
 
-// allowedPatterns are those of buckets and objects in the statements that allow something.
+// allowedPatterns yields the S3 resource patterns of all Allow statements.
 func allowedPatterns(policies []*Policy) iter.Seq[pattern] {
 	return func(yield func(pattern) bool) {
 		for _, policy := range policies {
@@ -57,12 +60,14 @@ func allowedPatterns(policies []*Policy) iter.Seq[pattern] {
 	}
 }
 
-// begins reports whether the text begins with something else than a wildcard.
+// hasFixedStart reports whether the pattern starts with a literal or a variable, rather than a
+// wildcard.
 func (p pattern) begins() bool {
 	return len(p.tokens) > 0 && (p.tokens[0].kind == literal || p.tokens[0].kind == variable)
 }
 
-// Somewhere reports whether the principal's own policies allow r.Action for a bucket of some name. It tries one for each pattern in them.
+// IsAllowedOnAnyBucket reports whether the principal's own policies allow r.Action on some bucket.
+// It tries one example bucket name per resource pattern.
 func Somewhere(r *Request, p *Policies) bool {
 	q, e := *r, newEnv(r)
 	for named := range allowedPatterns(p.Identity) {
@@ -74,7 +79,8 @@ func Somewhere(r *Request, p *Policies) bool {
 	return false
 }
 
-// exampleKey is a key that a pattern of objects matches, if it matches any in the bucket at hand.
+// exampleKey returns an object key that the pattern matches, provided that it matches any object in
+// the bucket.
 func (p pattern) exampleKey(e *env) string {
 	if _, key, _ := strings.Cut(p.example(e), "/"); key != "" {
 		return key
@@ -82,7 +88,7 @@ func (p pattern) exampleKey(e *env) string {
 	return "x"
 }
 
-// example is a text that the pattern matches.
+// example returns a string that the pattern matches.
 func (p pattern) example(e *env) string {
 	tokens, _ := e.resolve(p.tokens, nil)
 	var text strings.Builder
@@ -97,8 +103,9 @@ func (p pattern) example(e *env) string {
 	return text.String()
 }
 
-// Denied are examples of keys that begin with prefix and that a denial of the policies may be about, one or two for each resource that a denial
-// names. Whether a request about them is denied, Evaluate says.
+// DeniedKeyCandidates returns example keys under prefix that a Deny statement might match, one or
+// two for each resource in such a statement. Use Evaluate to check whether they are actually
+// denied.
 func Denied(r *Request, p *Policies, bucket, prefix string) (keys []string) {
 	e := newEnv(r)
 	all := slices.Concat(p.Identity, p.Session)

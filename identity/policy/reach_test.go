@@ -2,12 +2,13 @@ package policy
 
 import "testing"
 
-// TestReachIsWhatIsAllowed: a bucket is in reach if a request about it or an object in it would be allowed.
+// A bucket is visible if the policies allow listing it, or name it and allow access to one of its
+// objects.
 func TestReachIsWhatIsAllowed(t *testing.T) {
 	const all = `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`
 	for _, row := range []struct {
 		name, statements, session string
-		in, out                   string // buckets
+		in, out                   string // a visible and an invisible bucket
 	}{
 		{name: "the bucket", statements: `{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::photos"}`, in: "photos", out: "photos2"},
 		{name: "its objects", statements: `{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*"}`, in: "photos", out: "photo"},

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// The reference evaluator: the rules of the IAM User Guide written down a second time, slowly and
-// without a look at the first. It interprets the JSON anew at every request, keeps no compiled
-// form, matches wildcards by a table over all prefixes, and computes with big rationals.
+// This file is an independent, slow implementation of the rules in the IAM User Guide. It parses
+// the JSON on every request, matches wildcards with dynamic programming, and compares numbers as
+// big rationals.
 
-// written are the documents of a Policies.
+// rawPolicies holds the source documents of a Policies value.
 type written struct {
 	identity, session     []string
 	bucket                string
@@ -33,7 +33,7 @@ func reference(r *Request, w *written) Effect {
 	bucket := refRead(w.bucket)
 	c := refContext(r)
 
-	// 1. explicit denies
+	// Step 1: check for explicit denies.
 	for _, s := range append(append([]refStatement{}, identity...), session...) {
 		if s.Effect == "Deny" && s.about(r, c) {
 			return ExplicitDeny
@@ -47,12 +47,12 @@ func reference(r *Request, w *written) Effect {
 		}
 	}
 
-	// 2. what allows
+	// Step 2: check for allows.
 	owner := r.Resource.BucketOwner
 	if r.Resource.ObjectOwner != "" {
 		owner = r.Resource.ObjectOwner
 	}
-	says := map[string]bool{} // how the bucket's policy names the principal where it allows
+	says := map[string]bool{} // how the bucket policy's Allow statements match the principal
 	for _, s := range bucket {
 		if s.Effect == "Allow" && s.about(r, c) {
 			says[s.names(r)] = true
@@ -136,7 +136,7 @@ func refList(v any) []string {
 	return []string{fmt.Sprint(v)}
 }
 
-// refContext has every key of the request.
+// refContext returns all condition keys of the request, including derived ones.
 func refContext(r *Request) map[string][]string {
 	c := map[string][]string{}
 	for k, v := range r.Keys {
@@ -165,7 +165,8 @@ func refContext(r *Request) map[string][]string {
 	return c
 }
 
-// names says how a statement of a bucket policy names the principal: session, entity, account or not at all.
+// matchPrincipal returns how a bucket policy statement matches the principal: "session", "entity",
+// "account" or "".
 func (s refStatement) names(r *Request) string {
 	p := r.Principal
 	if s.NotPrincipal != nil {
@@ -202,7 +203,7 @@ func refPrincipals(v any) []string {
 		for _, c := range refList(m["CanonicalUser"]) {
 			all = append(all, "canonical:"+c)
 		}
-		for _, n := range all { // everyone goes before whoever is named beside
+		for _, n := range all { // "*" takes precedence over other principals
 			if n == "*" {
 				return []string{"*"}
 			}
@@ -212,7 +213,7 @@ func refPrincipals(v any) []string {
 	return []string{"*"}
 }
 
-// about: action, resource and all conditions.
+// applies reports whether the action, the resource and all conditions match.
 func (s refStatement) about(r *Request, c map[string][]string) bool {
 	listed := func(list any) bool {
 		for _, a := range refList(list) {
@@ -301,7 +302,7 @@ func refCondition(operator string, have, values []string, variables bool, c map[
 	if missing && optional && set != "ForAnyValue" {
 		return true
 	}
-	fulfilled := 0 // how many of the request's values do what the operator with its Not says
+	fulfilled := 0 // number of request values that satisfy the operator, including its negation
 	for _, h := range have {
 		match := false
 		for _, v := range values {
@@ -391,7 +392,7 @@ func refNumber(s string, date bool) (*big.Rat, bool) {
 	return new(big.Rat).SetString(s)
 }
 
-// refRune is a character of a pattern: wild ones are * and ?.
+// refRune is a character of a pattern. wild is set for the wildcards * and ?.
 type refRune struct {
 	char rune
 	wild bool
@@ -405,7 +406,7 @@ func refExact(text string, wildcards bool) []refRune {
 	return all
 }
 
-// refExpand puts the values of variables in.
+// refExpand replaces variables with their values.
 func refExpand(text string, wildcards, variables bool, c map[string][]string) ([]refRune, bool) {
 	front, rest, found := strings.Cut(text, "${")
 	if !variables || !found {
@@ -428,7 +429,8 @@ func refExpand(text string, wildcards, variables bool, c map[string][]string) ([
 	return append(append(refExact(front, wildcards), refExact(value, false)...), after...), ok
 }
 
-// refGlob fills a table: fits[i] is whether the pattern so far can take the first i characters.
+// refGlob matches by dynamic programming. fits[i] reports whether the pattern so far matches the
+// first i characters.
 func refGlob(pattern []refRune, text string) bool {
 	t := []rune(text)
 	fits := make([]bool, len(t)+1)

@@ -6,30 +6,31 @@ import (
 	"time"
 )
 
-// Request is what is to be decided.
+// Request describes an action to authorize.
 type Request struct {
-	Action    string // one of the constants, such as GetObject
+	Action    string // an action constant, such as GetObject
 	Resource  Resource
 	Principal Principal
-	// Keys are the condition keys of the request: names in lower case ("aws:sourceip",
-	// "s3:existingobjecttag/team"), to their values. A key without values is one that the request
-	// does not have. Keys that follow from the other fields are computed (see lookup), and ignored here.
+	// Keys maps the request's condition keys, in lower case, to their values. Examples are
+	// "aws:sourceip" and "s3:existingobjecttag/team". A key with no values counts as missing. Keys
+	// that derive from the other fields are computed by lookupKey and ignored here.
 	Keys map[string][]string
-	Time time.Time // aws:CurrentTime and aws:EpochTime; zero: the request has neither
+	Time time.Time // source of aws:CurrentTime and aws:EpochTime, which are missing if it is zero
 	// Cache, if not nil, is shared by the decisions of one HTTP request.
 	Cache *Cache
 }
 
-// Resource is what the request is about: a bucket, an object, or whatever an ARN names.
+// Resource is the target of a request: a bucket, an object or any other ARN.
 type Resource struct {
-	Bucket string // "" with ARN, and for actions on no bucket (ListAllMyBuckets)
-	Key    string // "" for the bucket itself
-	ARN    string // for other services: a user, a role, a key of the KMS
-	// BucketOwner is the account that owns the bucket. "": what is asked for is in the principal's
-	// own account, and a bucket's policy allows nothing.
+	Bucket string // empty if ARN is set, or for account-level actions such as ListAllMyBuckets
+	Key    string // empty for the bucket itself
+	ARN    string // for other services, such as a user, a role or a KMS key
+	// BucketOwner is the account that owns the bucket. If it is empty, the resource belongs to the
+	// principal's account, and a bucket policy cannot allow access.
 	BucketOwner string
-	// ObjectOwner is the account that owns the object, if it is another than BucketOwner. Leave it
-	// empty where the bucket decides: Put and Delete, and everything in BucketOwnerEnforced.
+	// ObjectOwner is the account that owns the object, if that differs from BucketOwner. Leave it
+	// empty when bucket permissions apply: for Put and Delete, and for all requests under
+	// BucketOwnerEnforced.
 	ObjectOwner string
 }
 
@@ -40,10 +41,10 @@ func (r *Resource) owner() string {
 	return r.BucketOwner
 }
 
-// s3Prefix begins the ARN of every bucket and object.
+// s3Prefix is the prefix of all bucket and object ARNs.
 const s3Prefix = "arn:aws:s3:::"
 
-// String is the resource's ARN; "*" for none.
+// String returns the resource's ARN, or "*" if there is no resource.
 func (r *Resource) String() string {
 	switch {
 	case r.ARN != "":
@@ -56,19 +57,19 @@ func (r *Resource) String() string {
 	return s3Prefix + r.Bucket + "/" + r.Key
 }
 
-// PrincipalType says what kind of identity makes a request.
+// PrincipalType is the type of identity that makes a request.
 type PrincipalType uint8
 
 const (
 	Anonymous PrincipalType = iota
 	Root                    // the owner of an account
-	User                    // also a session of a user
+	User                    // a user or a user's session
 	AssumedRole
-	Federated // somebody whom an identity provider knows, without a user or role here
-	Service   // a part of the server that acts for the owner of a bucket, by its Name; only the bucket's policy and list allow it anything
+	Federated // a user of an identity provider who has no local user or role
+	Service   // a server component that acts for a bucket owner; only the bucket policy or ACL can grant it access
 )
 
-// String is the value of aws:PrincipalType.
+// String returns the value of aws:PrincipalType.
 func (t PrincipalType) String() string {
 	switch t {
 	case Root:
@@ -85,28 +86,28 @@ func (t PrincipalType) String() string {
 	return "Anonymous"
 }
 
-// LogDelivery is the service that writes access logs.
+// LogDelivery is the name of the service principal that writes access logs.
 const LogDelivery = "logging.s3.amazonaws.com"
 
-// Principal is who makes a request. The zero Principal is nobody.
+// Principal identifies the caller of a request. The zero value is the anonymous caller.
 type Principal struct {
 	Type        PrincipalType
-	Account     string // twelve digits
-	CanonicalID string // of the account; "" if it has none
-	// ARN is the user's, the role's, or arn:aws:iam::ACCOUNT:root.
+	Account     string // 12 digits
+	CanonicalID string // the account's canonical ID, if any
+	// ARN is the ARN of the user or role, or arn:aws:iam::ACCOUNT:root.
 	ARN        string
-	SessionARN string // of an assumed role: arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION
-	Name       string // the user's, for aws:username; a service's, such as LogDelivery
-	ID         string // aws:userid: the user's unique ID, the account of a root, ROLEID:SESSION
+	SessionARN string // for an assumed role: arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION
+	Name       string // the user name (aws:username), or a service name such as LogDelivery
+	ID         string // aws:userid, which is a user's unique ID, a root's account ID or ROLEID:SESSION
 }
 
-// env is a request while it is evaluated.
+// env holds a request and the values derived from it during evaluation.
 type env struct {
 	*Request
 	action   string // in lower case
-	resource string // the part of the S3 resource after the prefix; see resource.matches
+	resource string // the S3 resource ARN without s3Prefix; see resource.matches
 	arn      string
-	one      [1]string // what lookup answers for derived keys
+	one      [1]string // backs the slice that lookupKey returns for derived keys
 }
 
 func newEnv(r *Request) env {
@@ -116,7 +117,7 @@ func newEnv(r *Request) env {
 		e.action = strings.ToLower(r.Action)
 	}
 	if e.arn == "*" && strings.HasPrefix(e.action, "s3:") {
-		e.arn = s3Prefix + "*" // to list all buckets, arn:aws:s3:::* is enough
+		e.arn = s3Prefix + "*" // arn:aws:s3:::* is sufficient for listing all buckets
 	}
 	if after, ok := strings.CutPrefix(e.arn, s3Prefix); ok {
 		e.resource = after
@@ -124,7 +125,7 @@ func newEnv(r *Request) env {
 	return e
 }
 
-// lookup finds a key's values; none means that the request does not have the key.
+// lookupKey returns the values of a condition key, or nil if the request does not have it.
 func (e *env) lookup(key string) []string {
 	v := ""
 	switch key {
@@ -142,7 +143,7 @@ func (e *env) lookup(key string) []string {
 		v = e.Principal.ARN
 	case "aws:principaltype":
 		v = e.Principal.Type.String()
-	case "aws:viaawsservice": // no service asks for somebody else, and denials say so: without the key they would not hold
+	case "aws:viaawsservice": // always false, but must be present for Deny statements that test it
 		v = "false"
 	case "aws:principalisawsservice":
 		if e.Principal.Type != Anonymous {

@@ -6,15 +6,16 @@ import "strings"
 type resource struct {
 	text string
 	all  bool // "*"
-	s3   bool // arn:aws:s3:::…; rest is what follows
+	s3   bool // whether the ARN starts with arn:aws:s3:::, in which case rest is the remainder
 	head [5]pattern
 	rest pattern
 
 	reads []string // the keys of the variables in rest
 }
 
-// matches reports whether the resource is what the request is about. A wildcard in the last part of an
-// ARN goes over any character, colons and slashes too; one in another part stays in it.
+// matches reports whether the entry matches the request's resource. A wildcard in the last part of
+// an ARN matches any characters, including colons and slashes. A wildcard in another part matches
+// only within that part.
 func (s *resource) matches(e *env) (match, resolved bool) {
 	switch {
 	case s.all:
@@ -36,7 +37,8 @@ func (s *resource) matches(e *env) (match, resolved bool) {
 	return s.rest.matches(e, text)
 }
 
-// readResource compiles one resource; variables says whether the policy's version has them.
+// parseResource compiles one resource. variables indicates whether the policy's version supports
+// variables.
 func (r Rules) readResource(text string, variables bool) (resource, error) {
 	s := resource{text: text}
 	if text == "*" && r.Kind != Bucket {
@@ -69,7 +71,7 @@ func (r Rules) readResource(text string, variables bool) (resource, error) {
 		return s, r.refuse(faultResource, text, r.resourceCause(text))
 	}
 	for i := range s.head {
-		// Variables are for the last part alone.
+		// Variables are only allowed in the last part.
 		if s.head[i], err = parsePattern(part[i], true, variables); err != nil || s.head[i].dynamic {
 			return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": variables are for the last part of an ARN")
 		}
@@ -77,7 +79,7 @@ func (r Rules) readResource(text string, variables bool) (resource, error) {
 	return s, nil
 }
 
-// resourceCause says what may stand in the place of a resource.
+// resourceHint returns a message that describes the valid resources.
 func (r Rules) resourceCause(text string) string {
 	if r.Kind != Bucket {
 		return `Resource must be "*" or an ARN such as ` + quoted(s3Prefix+"BUCKET/*")
@@ -86,7 +88,8 @@ func (r Rules) resourceCause(text string) string {
 		quoted(s3Prefix+r.Bucket+"/") + " for objects"
 }
 
-// refuseResource has words of its own for identity policies.
+// resourceError returns an error for an invalid resource. Bucket policies get S3's generic message,
+// and other policies get the given one.
 func (r Rules) refuseResource(words, text string) error {
 	if r.Kind == Bucket {
 		return r.refuse(faultResource, text, r.resourceCause(text))
@@ -94,7 +97,7 @@ func (r Rules) refuseResource(words, text string) error {
 	return &Error{Code: CodeMalformedPolicyDocument, Message: short(words), Cause: r.resourceCause(text)}
 }
 
-// in reports whether an S3 resource can be the bucket or an object in it.
+// canMatchBucket reports whether an S3 resource can match the bucket or an object in it.
 func (s *resource) in(bucket string) bool {
 	return s.rest.can(bucket) || s.rest.reaches(bucket+"/")
 }

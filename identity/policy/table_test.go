@@ -9,22 +9,28 @@ import (
 	"time"
 )
 
-// The files of testdata are read by this grammar, one command a line; # begins a comment line.
+// The files in testdata have one command per line. Lines that start with # are comments.
 //
-//	policy bucket|identity|session|trust [WORD…]     the document follows, until an empty line
-//	                 WORDs: bucket=NAME (default own), account=ID, strict
-//	clear            forget all policies; so does a heading (a line that begins with ==)
+//	policy bucket|identity|session|trust [OPTION…]
+//	    Add the document that follows, up to an empty line.
+//	    OPTIONs: bucket=NAME (default own), account=ID, strict
+//	clear
+//	    Remove all policies. A heading (a line that starts with ==) does the same.
 //	set acl|restrict|gaveup
 //	PRINCIPAL ACTION RESOURCE [KEY=VALUE…] -> allow|deny|none [SID]
-//	                 deny is explicit, none implicit. ACTION without a vendor is one of s3. A key
-//	                 that is given several times has several values; blanks in values are written %.
-//	refuse KIND [WORD…] CODE MESSAGE                 the document follows, until an empty line
-//	accept KIND [WORD…]                              likewise
-//	public yes|no                                    likewise, a bucket policy
-//	match yes|no PATTERN TEXT                        a wildcard pattern
+//	    Evaluate a request. deny is an explicit deny, and none an implicit one.
+//	    ACTION defaults to the s3: prefix. Repeat a KEY for several values.
+//	    Write spaces in values as %.
+//	refuse KIND [OPTION…] CODE MESSAGE
+//	accept KIND [OPTION…]
+//	    Compile the document that follows, up to an empty line.
+//	public yes|no
+//	    Check whether the bucket policy that follows is public.
+//	match yes|no PATTERN TEXT
+//	    Match a wildcard pattern.
 //
-// Accounts: 111111111111 (main), which owns the buckets own and own2, and 222222222222 (alt), which
-// owns far. Resource foreign/KEY is an object in own that alt owns.
+// Account 111111111111 (main) owns the buckets own and own2, and account 222222222222 (alt) owns
+// the bucket far. The resource foreign/KEY is an object in own that belongs to alt.
 const (
 	mainAccount = "111111111111"
 	altAccount  = "222222222222"
@@ -48,7 +54,7 @@ func cast() map[string]Principal {
 		"alice": user(mainAccount, "alice"), "bob": user(mainAccount, "bob"), "carol": user(altAccount, "carol"),
 		"role": role(mainAccount), "altrole": role(altAccount),
 		"anon": {},
-		// Nobody, with fields that nobody should have.
+		// An anonymous principal with fields that must be ignored.
 		"ghost": {Account: mainAccount, CanonicalID: "c" + mainAccount, ARN: "arn:aws:iam::" + mainAccount + ":user/alice", Name: "alice", ID: "AIDAALICE"},
 	}
 }
@@ -71,13 +77,13 @@ func tableResource(s string) Resource {
 	return Resource{Bucket: bucket, Key: key, BucketOwner: mainAccount}
 }
 
-// table is one file while it is read.
+// tableRunner runs the commands in one testdata file.
 type table struct {
 	*testing.T
 	lines    []string
-	at       int // of the next line
+	at       int // index into lines
 	policies Policies
-	written  written // the same, for the reference
+	written  written // the same policies, for the reference evaluator
 	cases    int
 }
 
@@ -148,7 +154,7 @@ func (t *table) run(line string) {
 	}
 }
 
-// document takes the lines up to an empty one.
+// readDocument consumes the lines up to the next empty line.
 func (t *table) document() []byte {
 	from := t.at
 	for t.at < len(t.lines) && strings.TrimSpace(t.lines[t.at]) != "" {
@@ -157,7 +163,7 @@ func (t *table) document() []byte {
 	return []byte(strings.Join(t.lines[from:t.at], "\n"))
 }
 
-// rules reads the kind and the WORDs, and returns what is left.
+// parseRules parses a policy kind and its options, and returns the remaining words.
 func rules(word []string) (Rules, []string) {
 	kinds := map[string]Kind{"bucket": Bucket, "identity": Identity, "session": Session, "trust": Trust}
 	r := Rules{Kind: kinds[word[0]], Bucket: "own"}
@@ -247,7 +253,7 @@ func (t *table) request(line string) {
 	}
 }
 
-// fuzzSeeds are the documents of all tables.
+// fuzzSeeds returns the documents in all testdata files.
 func fuzzSeeds(t testing.TB) [][]byte {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// Text reads a document as editors and PowerShell save it, with a byte-order mark or in UTF-16, and returns it as Compile
-// takes it.
+// DecodeText converts a document to plain UTF-8 for Compile. It accepts a byte order mark and
+// UTF-16, as written by some editors and PowerShell.
 func Text(saved []byte, k Kind) ([]byte, error) {
 	text, err := plaintext.UTF8(saved)
 	if err != nil {
@@ -18,14 +18,15 @@ func Text(saved []byte, k Kind) ([]byte, error) {
 	return text, nil
 }
 
-// TooLong refuses a document of so many bytes that it need not be read.
+// TooLongError returns the error for a document whose size exceeds MaxRaw, so that callers need not
+// read it.
 func TooLong(k Kind, size int64) error { return Rules{Kind: k}.tooLong(size) }
 
 func (r Rules) tooLong(size int64) error {
 	return r.tooLarge(r.limit(), fmt.Sprintf("with its white space the document has %d bytes, and %d are the most", size, MaxRaw))
 }
 
-// Compact returns a document without the white space between its elements. What is no JSON stays as it is.
+// Compact removes the white space between a document's elements. It returns invalid JSON unchanged.
 func Compact(text []byte) []byte {
 	var b bytes.Buffer
 	if err := json.Compact(&b, text); err != nil {

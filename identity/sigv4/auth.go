@@ -22,7 +22,7 @@ const (
 	argSHA256     = "X-Amz-Content-Sha256"
 )
 
-// VersionFour is Identity.Version of requests with Signature Version 4.
+// VersionFour is the Identity.Version of requests signed with Signature Version 4.
 const VersionFour = "AWS4-HMAC-SHA256"
 
 type form uint8
@@ -33,23 +33,23 @@ const (
 	formQuery
 )
 
-// auth is the authentication of a request, parsed but not yet verified.
+// auth holds a request's parsed but unverified authentication data.
 type auth struct {
 	form      form
 	accessKey string
-	day       string // yyyymmdd of the scope
+	day       string // yyyymmdd from the credential scope
 	region    string
 	service   string
 	scope     string // day/region/service/aws4_request
 	signed    []string
 	signature [64]byte // hex
 	date      time.Time
-	dateText  string // date as it enters the string to sign
+	dateText  string // the date as it appears in the string to sign
 	expires   time.Duration
 	token     string
 }
 
-// once are the headers of which a second one would leave open which of the two was meant.
+// singletonHeaders lists the headers that would be ambiguous if repeated.
 var once = [...]string{
 	"Authorization", "X-Amz-Date", "Date", "X-Amz-Content-Sha256", "X-Amz-Security-Token",
 	"X-Amz-Decoded-Content-Length", "Content-Length", "Content-Md5",
@@ -66,8 +66,8 @@ func checkOnce(h http.Header) *Error {
 	return nil
 }
 
-// findAuth parses whichever authentication the request has. Parts of one are an error and never
-// "none": a request must not become anonymous by a slip.
+// parseAuth parses the authentication data in the request's header or query. Incomplete data is an
+// error, so that a malformed request is never treated as anonymous.
 func findAuth(r *http.Request, query []param) (auth, *Error) {
 	if err := checkOnce(r.Header); err != nil {
 		return auth{}, err
@@ -88,10 +88,11 @@ func findAuth(r *http.Request, query []param) (auth, *Error) {
 	return auth{}, nil
 }
 
-// arguments are those of query authentication.
+// queryAuthParams holds the authentication parameters of a presigned URL.
 type arguments struct{ algorithm, credential, date, expires, headers, signature, token *string }
 
-// authArgs collects them, each at most once and in its exact spelling.
+// findAuthParams extracts the authentication parameters from a query. It rejects duplicates and
+// names in the wrong case.
 func authArgs(query []param) (a arguments, found bool, _ *Error) {
 	for i := range query {
 		p := &query[i]
@@ -135,7 +136,8 @@ func exactArg(name string) bool {
 	return false
 }
 
-// headerAuth parses "AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…" and the date.
+// parseHeaderAuth parses "AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…" and the
+// request date.
 func headerAuth(r *http.Request, value string) (auth, *Error) {
 	a := auth{form: formHeader}
 	kind, rest, _ := strings.Cut(value, " ")
@@ -187,7 +189,7 @@ func headerAuth(r *http.Request, value string) (auth, *Error) {
 	return a, a.headerDate(r)
 }
 
-// headerDate takes x-amz-date, or Date where there is none.
+// parseHeaderDate parses the x-amz-date header, or the Date header if there is no x-amz-date.
 func (a *auth) headerDate(r *http.Request) *Error {
 	if v, ok := r.Header["X-Amz-Date"]; ok {
 		if !a.parseDate(v[0]) {
@@ -201,7 +203,7 @@ func (a *auth) headerDate(r *http.Request) *Error {
 	}
 	t, err := http.ParseTime(v)
 	if err != nil {
-		if t, err = time.Parse(time.RFC1123Z, v); err != nil { // as botocore writes it
+		if t, err = time.Parse(time.RFC1123Z, v); err != nil { // botocore's format
 			return accessDenied(msgNoDate)
 		}
 	}
@@ -210,7 +212,7 @@ func (a *auth) headerDate(r *http.Request) *Error {
 	return nil
 }
 
-// queryAuth parses the arguments of a presigned request.
+// parseQueryAuth parses the authentication parameters of a presigned request.
 func queryAuth(q *arguments) (auth, *Error) {
 	a := auth{form: formQuery}
 	if q.algorithm == nil || q.credential == nil || q.signature == nil || q.date == nil || q.headers == nil || q.expires == nil {
@@ -237,7 +239,7 @@ func queryAuth(q *arguments) (auth, *Error) {
 		return a, queryMalformed(msgExpiresSign, argExpires)
 	case seconds > maxExpires:
 		return a, queryMalformed(msgExpiresWeek, argExpires)
-	case seconds == 0: // a URL that never was good is refused as one that is not any more
+	case seconds == 0: // a URL that was never valid is reported as expired
 		return a, accessDenied(msgExpired)
 	}
 	a.expires = time.Duration(seconds) * time.Second

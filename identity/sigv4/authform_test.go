@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A4: the clock.
+// A4: the request date is checked against the server's clock.
 func TestAttack_A4_DateIsHeldAgainstTheClock(t *testing.T) {
 	for _, c := range []struct {
 		presigned bool
-		clock     time.Duration // of the server, after signing
+		clock     time.Duration // server time relative to the signing time
 		code      string
 	}{
 		{false, 15 * time.Minute, ""}, {false, -15 * time.Minute, ""},
@@ -42,7 +42,7 @@ func TestAttack_A4_ExpiresIsBounded(t *testing.T) {
 		r.URL.RawQuery = q.Encode()
 		a := newAuth(formQuery, docCreds, "", "", testTime.Format(isoBasic))
 		a.signed = []string{"host"}
-		chain := signWith(r, &a, docCreds.SecretKey, UnsignedPayload) // rightly signed
+		chain := signWith(r, &a, docCreds.SecretKey, UnsignedPayload) // the signature itself is valid
 		r.URL.RawQuery += "&X-Amz-Signature=" + string(chain.prev[:])
 		_, _, err := verifierAt(testTime).Verify(onWire(t, r))
 		if code != "" {
@@ -92,7 +92,7 @@ func TestRegionIsCheckedAndNamed(t *testing.T) {
 	}
 }
 
-// A4: what is there twice is refused, and so are two ways at once, parts of one, and older ones.
+// A4: duplicate, mixed, incomplete and obsolete authentication data is rejected.
 func TestAttack_A4_AmbiguousAuthenticationIsRefused(t *testing.T) {
 	add := func(name, value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header[name] = append(r.Header[name], value) }
@@ -143,7 +143,7 @@ func TestAttack_A4_AmbiguousAuthenticationIsRefused(t *testing.T) {
 	}
 }
 
-// Headers of a signed upload that are added to a presigned URL are refused as unsigned.
+// Streaming upload headers that are added to a presigned request are rejected as unsigned.
 func TestPresignedURLRefusesUnsignedStreaming(t *testing.T) {
 	r := signedRequest(t, true)
 	r.Header.Set("X-Amz-Content-Sha256", StreamingPayload)

@@ -37,7 +37,8 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// BenchmarkBody reads 10 MiB in pieces of 64 KiB; the framing alone is "unsigned chunks" less "plain".
+// BenchmarkBody reads 10 MiB in pieces of 64 KiB. The cost of framing is the difference between
+// "unsigned chunks" and "plain".
 func BenchmarkBody(b *testing.B) {
 	data := noise(10 << 20)
 	buf := make([]byte, 64<<10)

@@ -14,15 +14,15 @@ import (
 	"holdfast/internal/touch"
 )
 
-// Body returns a reader of the plain body of a request that Verify accepted; id and p are what
-// Verify returned. The reader yields exactly p.DecodedLength bytes or an *Error. The Read that
-// would yield the last byte first checks all that is left to check, and yields the error instead.
-// A body of no bytes is checked before Body returns.
+// Body returns a reader for the decoded body of a request. id and p must be the results of a
+// successful Verify. The reader yields exactly p.DecodedLength bytes or fails with an *Error. It
+// completes all checks before it returns the last byte. An empty body is checked before Body
+// returns.
 //
-// trailers gives the trailers, by lower-case name; it is complete once the last byte was read,
-// and nil for a payload without trailers. Every declared trailer is in it.
+// trailers returns the trailers by lower-case name, or nil if the payload has none. After the last
+// byte has been read, the map contains every declared trailer.
 //
-// Reads of 64 KiB or more go into the caller's buffer without a copy on the way.
+// Reads of 64 KiB or more go directly into the caller's buffer.
 func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader, trailers func() map[string]string, err error) {
 	src := io.Reader(r.Body)
 	if r.Body == nil {
@@ -53,11 +53,11 @@ func (v *Verifier) Body(r *http.Request, id Identity, p Payload) (body io.Reader
 	return f, func() map[string]string { return nil }, nil
 }
 
-// plainReader reads an unframed body, and hashes it when its hash was signed.
+// plainReader reads a body that is not chunked, and verifies its hash if that was signed.
 type plainReader struct {
 	src  io.Reader
 	left int64
-	hash hash.Hash // nil: unsigned
+	hash hash.Hash // nil if the body is unsigned
 	want [sha256.Size]byte
 	err  error
 }
@@ -91,7 +91,7 @@ func (f *plainReader) Read(p []byte) (int, error) {
 	return n, f.err
 }
 
-// check compares the hash of all that was read.
+// verifyHash compares the hash of the data read with the signed hash.
 func (f *plainReader) check() error {
 	if f.hash == nil {
 		return nil
@@ -104,7 +104,8 @@ func (f *plainReader) check() error {
 	return nil
 }
 
-// readError says in S3's terms why the body stopped before its end, unless the reader below did.
+// translateReadError converts an error from reading the body to an S3 error. An error that already
+// has a kind is returned unchanged.
 func readError(err error) error {
 	var timeout net.Error
 	switch {

@@ -22,7 +22,7 @@ import (
 
 const crc = "x-amz-checksum-crc32"
 
-// upload is a PUT as a server sees it, with an aws-chunked body that a test may edit.
+// upload is a server-side PUT request with an aws-chunked body that a test can modify.
 type upload struct {
 	form string
 	data []byte
@@ -47,7 +47,7 @@ func newUpload(t testing.TB, form string, data []byte, chunk int) *upload {
 	return u
 }
 
-// open verifies the request and gives the body's reader; src is what the network delivers.
+// open verifies the request and returns its body reader, which reads from src.
 func (u *upload) open(t testing.TB, src io.Reader) (io.Reader, func() map[string]string, error) {
 	u.req.Body, u.req.ContentLength = io.NopCloser(src), -1
 	v := verifierAt(testTime)
@@ -66,7 +66,8 @@ func noise(n int) []byte {
 	return b
 }
 
-// Every size around the edges, whatever the chunks, the caller's buffer and the network's pieces.
+// Bodies of boundary sizes must decode correctly for all chunk sizes, buffer sizes and read
+// patterns.
 func TestChunkedBodyComesOutWhole(t *testing.T) {
 	for _, form := range forms3 {
 		for _, size := range []int{0, 1, 1023, 1024, 1025, 65535, 65536, 65537, 200_000} {
@@ -94,7 +95,7 @@ func TestChunkedBodyComesOutWhole(t *testing.T) {
 	}
 }
 
-// smallReads reads at most n bytes at a time.
+// shortReader reads at most n bytes per call.
 type smallReads struct {
 	r io.Reader
 	n int
@@ -102,8 +103,7 @@ type smallReads struct {
 
 func (s *smallReads) Read(p []byte) (int, error) { return s.r.Read(p[:min(len(p), s.n)]) }
 
-// What a signed chunk of an SDK's size brings is handed on only after its signature was verified,
-// and the last byte of a body only after everything was.
+// A signed chunk of typical size is returned only after its signature has been verified.
 func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 	data := noise(5*8192 + 100)
 	for _, form := range []string{StreamingPayload, StreamingTrailer} {
@@ -111,7 +111,7 @@ func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 			for chunk := range 6 {
 				u := newUpload(t, form, data, 8192)
 				at := 0
-				for range chunk + 1 { // the header of chunk
+				for range chunk + 1 { // skip to the header of the chunk under test
 					at += bytes.Index(u.wire[at:], []byte(";chunk-signature=")) + 1
 				}
 				at += bytes.IndexByte(u.wire[at:], '\n') + 1
@@ -130,7 +130,7 @@ func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 	}
 }
 
-// A chunk that is too large to be held back is refused before its end.
+// A corrupt chunk that is too large to buffer must fail before its last byte.
 func TestAttack_A3_HugeChunkEndsInTheErrorNotInItsLastByte(t *testing.T) {
 	data := noise(3 * maxStaged)
 	u := newUpload(t, StreamingPayload, data, len(data))
@@ -151,7 +151,7 @@ func TestAttack_A3_HugeChunkEndsInTheErrorNotInItsLastByte(t *testing.T) {
 	}
 }
 
-// A3: edits of the framing. Each is refused, before DecodedLength bytes were handed on.
+// A3: every corruption of the framing must be rejected before DecodedLength bytes are returned.
 func TestAttack_A3_BrokenFramingIsRefused(t *testing.T) {
 	const incompleteBody, malformed, mismatch, trailer = "IncompleteBody", "InvalidRequest", "SignatureDoesNotMatch", "MalformedTrailerError"
 	any3, signed, unsigned, trailing := forms3, forms3[:2], forms3[2:], forms3[1:]
@@ -242,7 +242,7 @@ func TestAttack_A3_BrokenFramingIsRefused(t *testing.T) {
 	}
 }
 
-// chunkLen is the length of the first chunk on the wire, with 1024 bytes of data.
+// chunkLen returns the encoded length of the first chunk, which must have 1024 bytes of data.
 func chunkLen(b []byte) int { return bytes.IndexByte(b, '\n') + 1 + 1024 + 2 }
 
 func swapChunks(b []byte) []byte {
@@ -250,7 +250,7 @@ func swapChunks(b []byte) []byte {
 	return append(append(append([]byte{}, b[n:2*n]...), b[:n]...), b[2*n:]...)
 }
 
-// An empty body has its last chunk, too, and it is checked although nobody reads.
+// An empty body also has a final chunk, which must be verified even if the caller never reads.
 func TestEmptyChunkedBodyIsCheckedBeforeItIsRead(t *testing.T) {
 	for _, form := range forms3 {
 		u := newUpload(t, form, nil, 1024)
@@ -373,7 +373,7 @@ func readAll2(v *Verifier, r *http.Request) (io.Reader, func() map[string]string
 	return v.Body(r, id, p)
 }
 
-// Memory for a body does not grow with it, nor with what a chunk's header claims.
+// Memory use must not grow with the size of the body or the declared size of a chunk.
 func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
 	slowtest.Integration(t)
 	for _, c := range []struct {
@@ -398,7 +398,7 @@ func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
 	}
 }
 
-// A large read of the caller goes to the network as it is: no copy in between.
+// Large reads must go directly into the caller's buffer.
 func TestLargeReadsAreNotCopied(t *testing.T) {
 	for _, form := range []string{UnsignedPayload, StreamingPayload, StreamingUnsigned} {
 		data := noise(4 << 20)
@@ -431,7 +431,7 @@ func TestLargeReadsAreNotCopied(t *testing.T) {
 	}
 }
 
-// watched counts the bytes that are read straight into buf.
+// directReadCounter counts the bytes that are read directly into buf.
 type watched struct {
 	io.Reader
 	buf    []byte

@@ -13,28 +13,30 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// param is one query argument, decoded.
+// param is a decoded query parameter.
 type param struct{ name, value string }
 
-// encoded is one query argument in canonical encoding; both lie in scratch.enc.
+// encodedParam is a query parameter in canonical encoding. Both slices point into scratch.enc.
 type encoded struct{ name, value []byte }
 
-// scratch is what one Verify needs besides its results.
+// scratch holds the temporary buffers for one call to Verify.
 type scratch struct {
-	room  *[]byte // in which buf and enc begin
+	room  *[]byte // initial backing array of buf and enc
 	buf   []byte  // canonical request, then string to sign
 	enc   []byte  // encoded query
 	query []param
 	sort  []encoded
 }
 
-// scratchPool has them without room: their bytes come from package buffer.
+// scratchPool holds scratch values without their byte buffers, which come from package buffer.
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
 const (
-	// roomLen is the room in bytes of most requests, and encLen how much of it is for the query.
+	// scratchSize is a buffer size that suffices for most requests, and encodedQuerySize is the
+	// part reserved for the query.
 	roomLen, encLen = 4 << 10, 1 << 10
-	// maxParams is up to how many arguments the memory for them is kept for the next request.
+	// maxPooledParams is the largest parameter capacity with which a scratch is returned to the
+	// pool.
 	maxParams = 1 << 10
 )
 
@@ -46,9 +48,9 @@ func newScratch() *scratch {
 }
 
 func (s *scratch) release() {
-	clear(*s.room) // canonical requests hold signed headers, an SSE-C key among them
+	clear(*s.room) // canonical requests contain signed headers, which may include an SSE-C key
 	if cap(s.buf) > roomLen-encLen {
-		clear(s.buf[:cap(s.buf)]) // it has outgrown the room
+		clear(s.buf[:cap(s.buf)]) // buf has outgrown the pooled buffer
 	}
 	buffer.Put(s.room)
 	s.room, s.buf, s.enc = nil, nil, nil
@@ -59,8 +61,8 @@ func (s *scratch) release() {
 	}
 }
 
-// parseQuery decodes a raw query exactly as net/url does, and refuses what net/url would drop in
-// silence: then what is signed and what the caller reads from r.URL.Query() are the same.
+// parseQuery decodes a raw query exactly like net/url, but rejects input that net/url would
+// silently drop. This ensures that the signed query equals r.URL.Query().
 func parseQuery(dst []param, raw string) ([]param, *Error) {
 	for raw != "" {
 		var part string
@@ -92,16 +94,18 @@ func unescape(s string) (string, bool) {
 	return s, err == nil
 }
 
-// unreserved are the bytes that the canonical encoding leaves alone (RFC 3986, 2.3).
+// isUnreserved reports whether c needs no escaping in the canonical encoding (RFC 3986, section
+// 2.3).
 func unreserved(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' ||
 		c == '-' || c == '_' || c == '.' || c == '~'
 }
 
-// EscapePath encodes the path of a request as its signature has it.
+// EscapePath returns the canonical encoding of a request path.
 func EscapePath(path string) string { return string(appendEscaped(nil, path, true)) }
 
-// appendEscaped appends s with every byte percent-encoded but the unreserved ones and, in a path, '/'.
+// appendEscaped appends s, percent-encoding all bytes except unreserved characters and, in a path,
+// '/'.
 func appendEscaped(b []byte, s string, path bool) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := 0; i < len(s); i++ {
@@ -114,9 +118,9 @@ func appendEscaped(b []byte, s string, path bool) []byte {
 	return b
 }
 
-// appendCanonical appends the canonical request: method, path, query, headers, their names and the
-// payload's hash, a line each. The path is encoded once and not normalised, as S3 alone among the
-// services has it.
+// appendCanonical appends the canonical request, which consists of the method, path, query,
+// headers, header names and payload hash, separated by newlines. Unlike other services, S3 encodes
+// the path only once and does not normalize it.
 func appendCanonical(b []byte, r *http.Request, a *auth, s *scratch, payloadHash string) []byte {
 	b = append(b, r.Method...)
 	b = append(b, '\n')
@@ -145,14 +149,14 @@ func appendCanonical(b []byte, r *http.Request, a *auth, s *scratch, payloadHash
 	return append(b, payloadHash...)
 }
 
-// appendQuery appends the arguments sorted by encoded name, then by encoded value; a presigned
-// query without its signature.
+// appendQuery appends the query parameters, sorted by encoded name and then by encoded value. It
+// omits the signature of a presigned query.
 func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 	need := 0
 	for _, p := range s.query {
 		need += 3 * (len(p.name) + len(p.value))
 	}
-	s.enc = slices.Grow(s.enc[:0], need) // so that the slices into it stay valid
+	s.enc = slices.Grow(s.enc[:0], need) // grow first, so that slices into s.enc stay valid
 	s.sort = s.sort[:0]
 	for _, p := range s.query {
 		if presigned && p.name == argSignature {
@@ -181,8 +185,8 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 	return b
 }
 
-// movedHeader is the value of a signed header that a presigned URL has as an argument: SDKs that move headers there may
-// go on naming them among the signed ones.
+// hoistedHeader returns the value of a signed header that a presigned URL carries as a query
+// parameter. SDKs that move headers into the query may still list them as signed.
 func movedHeader(r *http.Request, a *auth, s *scratch, name string) (value string, ok bool) {
 	if a.form != formQuery || !strings.HasPrefix(name, "x-amz-") || len(r.Header[textproto.CanonicalMIMEHeaderKey(name)]) > 0 {
 		return "", false
@@ -194,8 +198,8 @@ func movedHeader(r *http.Request, a *auth, s *scratch, name string) (value strin
 	return s.query[i].value, true
 }
 
-// appendHeader appends "name:value\n", the values of a repeated header joined by commas. What
-// net/http takes out of the header map is put back: Host, Content-Length and Expect.
+// appendHeader appends "name:value\n", joining the values of a repeated header with commas. It
+// restores the headers that net/http removes from the map, such as Host, Content-Length and Expect.
 func appendHeader(b []byte, r *http.Request, name string) []byte {
 	b = append(b, name...)
 	b = append(b, ':')
@@ -220,14 +224,14 @@ func appendHeader(b []byte, r *http.Request, name string) []byte {
 	return append(b, '\n')
 }
 
-// appendFolded appends v without white space around it, and with each run of spaces as one.
+// appendFolded appends v with surrounding white space trimmed and runs of spaces collapsed.
 func appendFolded(b []byte, v string) []byte {
 	v = strings.Trim(v, " \t\r\n")
 	if !strings.Contains(v, "  ") {
 		return append(b, v...)
 	}
 	for i := 0; i < len(v); i++ {
-		if v[i] == ' ' && v[i-1] == ' ' { // v does not begin with a space
+		if v[i] == ' ' && v[i-1] == ' ' { // i > 0, because v was trimmed
 			continue
 		}
 		b = append(b, v[i])
@@ -235,7 +239,8 @@ func appendFolded(b []byte, v string) []byte {
 	return b
 }
 
-// unsignedHeader names an x-amz-* header of the request that the signature does not cover.
+// findUnsignedHeader returns the name of an x-amz-* header that the signature does not cover, or ""
+// if there is none.
 func unsignedHeader(h http.Header, signed []string) string {
 	const prefix = "x-amz-"
 	for name := range h {
@@ -246,8 +251,9 @@ func unsignedHeader(h http.Header, signed []string) string {
 	return ""
 }
 
-// dropUnsignedHash removes an x-amz-content-sha256 header that a presigned URL does not cover, if it says no more than is so
-// without it: AWS ignores it, too.
+// dropUnsignedHash handles an x-amz-content-sha256 header that a presigned URL does not cover. If
+// the value is the default, UNSIGNED-PAYLOAD, it removes the header, which AWS also ignores. Any
+// other value is an error.
 func dropUnsignedHash(h http.Header, a *auth) *Error {
 	hash := h.Get(argSHA256)
 	if a.form != formQuery || hash == "" || isSigned(a.signed, argSHA256) {
@@ -260,12 +266,13 @@ func dropUnsignedHash(h http.Header, a *auth) *Error {
 	return nil
 }
 
-// lists are x-amz- headers of which clients send one for each member.
+// listHeaders lists the x-amz-* headers that clients repeat for each list element.
 var lists = [...]string{"X-Amz-Trailer", "X-Amz-Object-Attributes", "X-Amz-Optional-Object-Attributes"}
 
-// checkSingle refuses x-amz-* headers that came more than once: "a,b" and two headers, a and b, are signed alike, so that
-// who carries the request could cut a value short. Metadata is put together again, and checksums are refused by who
-// reads them.
+// checkRepeatedAmzHeaders rejects repeated x-amz-* headers. The value "a,b" has the same signature
+// as two headers "a" and "b", so an intermediary could truncate a value by splitting it. Metadata
+// headers are exempt because they are joined again, and repeated checksum headers are rejected
+// where they are parsed.
 func checkSingle(h http.Header) *Error {
 	for name, values := range h {
 		if len(values) < 2 || !strings.HasPrefix(name, "X-Amz-") || slices.Contains(lists[:], name) ||
@@ -277,7 +284,7 @@ func checkSingle(h http.Header) *Error {
 	return nil
 }
 
-// isSigned looks for a header name of any case in a sorted list of lower-case names.
+// isSigned reports whether name, in any case, is in a sorted list of lower-case names.
 func isSigned(signed []string, name string) bool {
 	_, found := slices.BinarySearchFunc(signed, name, func(e, t string) int {
 		for i := 0; i < len(e) && i < len(t); i++ {

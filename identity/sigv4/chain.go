@@ -7,32 +7,32 @@ import (
 	"hash"
 )
 
-// Chain is the state of a chain of signatures: the key and scope that sign each link, and the
-// last signature, which the next one covers.
+// Chain holds the state of a signature chain: the signing key, the scope, and the previous
+// signature, which the next one covers.
 type Chain struct {
 	key         *signingKey
 	date, scope string
 	prev        [64]byte // hex
 }
 
-// String names the scope alone.
+// String returns only the scope, to avoid revealing the key.
 func (c *Chain) String() string { return "signatures for " + c.scope }
 
-// chainer computes the links of one chain.
+// chainSigner computes the successive signatures of a Chain.
 type chainer struct {
 	Chain
-	mac  hash.Hash // keyed with the signing key, reset for each link
-	text []byte    // string to sign
+	mac  hash.Hash // keyed with the signing key, and reset for each signature
+	text []byte    // reused buffer
 }
 
 func newChainer(c *Chain) *chainer {
 	return &chainer{Chain: *c, mac: hmac.New(sha256.New, c.key[:]), text: make([]byte, 0, 512)}
 }
 
-// chunk makes the signature of a chunk whose data has the given hash the newest link.
+// signChunk advances the chain with the signature of a chunk that has the given hash.
 func (c *chainer) chunk(sum *[sha256.Size]byte) { c.link("AWS4-HMAC-SHA256-PAYLOAD", EmptySHA256, sum) }
 
-// trailer does so for the trailers.
+// signTrailer advances the chain with the signature of trailers that have the given hash.
 func (c *chainer) trailer(sum *[sha256.Size]byte) { c.link("AWS4-HMAC-SHA256-TRAILER", "", sum) }
 
 func (c *chainer) link(name, empty string, sum *[sha256.Size]byte) {

@@ -11,22 +11,22 @@ import (
 	"holdfast/internal/touch"
 )
 
-// chunkReader undoes the aws-chunked framing.
+// chunkReader decodes an aws-chunked body.
 type chunkReader struct {
 	src  *bufio.Reader
-	left int64 // bytes of the plain body that were not handed on
+	left int64 // decoded bytes not yet read from src
 
-	chain *chainer // nil: chunks are not signed
+	chain *chainer // nil if chunks are unsigned
 	hash  hash.Hash
-	claim [64]byte // signature of the current chunk
+	claim [64]byte // from the current chunk's header
 
-	chunk  int64 // bytes of the current chunk that were not read
-	inside bool  // a chunk was begun, so CRLF comes before the next
+	chunk  int64 // unread bytes in the current chunk
+	inside bool  // whether the next chunk header is preceded by CRLF
 	staged []byte
-	pooled *[]byte // what staged lies in
+	pooled *[]byte // backing array of staged
 
-	declared []string // trailers
-	signed   bool     // trailers are signed
+	declared []string
+	signed   bool
 	trailers map[string]string
 
 	err error
@@ -52,7 +52,7 @@ func newChunkReader(src io.Reader, chain *Chain, p Payload) (*chunkReader, error
 	return c, nil
 }
 
-// Read fills p from at most one chunk.
+// Read implements io.Reader. Each call returns data from at most one chunk.
 func (c *chunkReader) Read(p []byte) (int, error) {
 	switch {
 	case c.err != nil:
@@ -91,7 +91,7 @@ func (c *chunkReader) read(p []byte) (int, error) {
 			return n, c.whole(p[:n])
 		}
 	}
-	// Unsigned, or too large to be held back.
+	// The chunk is unsigned or too large to buffer, so stream it.
 	if int64(len(p)) > c.chunk {
 		p = p[:c.chunk]
 	}
@@ -102,7 +102,8 @@ func (c *chunkReader) read(p []byte) (int, error) {
 	return n, c.took(p[:n])
 }
 
-// whole reads all of the current chunk into b, hashing while the bytes are hot, and verifies it.
+// readFullChunk reads the entire current chunk into b and verifies it. It hashes each piece while
+// it is still in the CPU cache.
 func (c *chunkReader) whole(b []byte) error {
 	for idle := 0; len(b) > 0; {
 		n, err := c.src.Read(b)
@@ -124,8 +125,8 @@ func (c *chunkReader) whole(b []byte) error {
 	return nil
 }
 
-// took accounts for data that was read; at the end of a chunk it verifies the signature, and at
-// the end of the body everything after it.
+// consume hashes and accounts for data that was just read. It verifies the signature at the end of
+// a chunk, and calls finish at the end of the data.
 func (c *chunkReader) took(b []byte) error {
 	c.chunk -= int64(len(b))
 	c.left -= int64(len(b))
@@ -144,7 +145,7 @@ func (c *chunkReader) took(b []byte) error {
 	return nil
 }
 
-// unstage hands on verified bytes.
+// readStaged copies verified bytes from the staging buffer to p.
 func (c *chunkReader) unstage(p []byte) int {
 	n := copy(p, c.staged)
 	if c.staged = c.staged[n:]; len(c.staged) == 0 {
@@ -153,7 +154,7 @@ func (c *chunkReader) unstage(p []byte) int {
 	return n
 }
 
-// release gives the staging buffer back.
+// release returns the staging buffer to the pool.
 func (c *chunkReader) release() {
 	if c.pooled != nil {
 		buffer.Put(c.pooled)
@@ -161,7 +162,7 @@ func (c *chunkReader) release() {
 	}
 }
 
-// verify compares the current chunk's signature with the one that its header claimed.
+// verifyChunk compares the computed signature of the current chunk with the one in its header.
 func (c *chunkReader) verify() error {
 	var sum [sha256.Size]byte
 	c.hash.Sum(sum[:0])

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// next reads the header of a chunk that must have data.
+// nextChunk reads the header of the next chunk, which must not be empty.
 func (c *chunkReader) next() error {
 	size, err := c.header()
 	if err != nil {
@@ -19,7 +19,8 @@ func (c *chunkReader) next() error {
 	return nil
 }
 
-// header reads "hex-size[;chunk-signature=…]CRLF", and the CRLF of the chunk before.
+// readChunkHeader reads the CRLF that ends the previous chunk, followed by
+// "hex-size[;chunk-signature=…]CRLF". It returns the size.
 func (c *chunkReader) header() (int64, error) {
 	if c.inside {
 		line, err := c.line()
@@ -51,7 +52,7 @@ func (c *chunkReader) header() (int64, error) {
 	return parseHex(line)
 }
 
-// line reads up to and with the next LF, at most maxLine bytes.
+// readLine reads a line of at most maxLineLen bytes, including the LF.
 func (c *chunkReader) line() (string, error) {
 	b, err := c.src.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
@@ -63,7 +64,7 @@ func (c *chunkReader) line() (string, error) {
 	return string(b), nil
 }
 
-// parseHex reads a chunk size.
+// parseChunkSize parses a hexadecimal chunk size.
 func parseHex(s string) (int64, error) {
 	if len(s) == 0 || len(s) > maxHexSize {
 		return 0, malformedChunk()

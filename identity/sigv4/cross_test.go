@@ -21,10 +21,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// anyRequest draws a request with an arbitrary path, query and headers. Names of arguments are
-// unreserved characters, because the two foreign signers sort names before they encode them, and
-// AWS after. The path is on the wire as AWS encodes it, which is what the AWS signer signs. Arguments repeat only
-// when asked to: the MinIO signer leaves the values of a name in their order, where AWS sorts them.
+// drawRequest generates a request with an arbitrary path, query and headers. It avoids known
+// differences between signers:
+//
+//   - Parameter names use only unreserved characters, because both third-party signers sort names
+//     before encoding them, whereas AWS sorts afterward.
+//   - The path is sent in AWS's encoding, because the AWS signer signs it as sent.
+//   - Parameters are repeated only if repeat is set, because the MinIO signer does not sort the
+//     values of a name.
 func anyRequest(t *rapid.T, repeat bool) *http.Request {
 	path := "/" + rapid.StringOf(rapid.OneOf(rapid.RuneFrom([]rune("ab/.. +%~$&?#*()'\"\\;=,:@é世")), rapid.Rune())).Draw(t, "path")
 	u := &url.URL{Scheme: "https", Host: rapid.SampledFrom([]string{"127.0.0.1:9000", "bucket.s3.example.org", "[::1]:9000"}).Draw(t, "host"), Path: path}
@@ -60,7 +64,7 @@ func awsCreds(c Credentials) aws.Credentials {
 	return aws.Credentials{AccessKeyID: c.AccessKey, SecretAccessKey: c.SecretKey, SessionToken: c.SessionToken}
 }
 
-// What three independent signers sign verifies, in headers and in the query.
+// Header and query signatures from this package and from the AWS SDK must verify.
 func TestWhatAnySignerSignsVerifies(t *testing.T) {
 	now := time.Date(2026, 2, 28, 23, 59, 59, 0, time.UTC)
 	v := verifierAt(now.Add(time.Minute), "eu-north-1")
@@ -108,7 +112,7 @@ func TestWhatAnySignerSignsVerifies(t *testing.T) {
 	}
 }
 
-// The MinIO signer reads the clock itself, so its requests are verified at the time of day.
+// The MinIO signer reads the system clock, so the Verifier must use it too.
 func TestWhatMinioGoSignsVerifies(t *testing.T) {
 	v := New(Config{Lookup: lookup, Now: time.Now})
 	rapid.Check(t, func(rt *rapid.T) {
@@ -130,7 +134,8 @@ type plainSHA struct{ hash.Hash }
 
 func (plainSHA) Close() {}
 
-// The streaming bodies of minio-go: signed, with and without trailer, and unsigned with trailer.
+// This covers minio-go's streaming bodies: signed with and without a trailer, and unsigned with a
+// trailer.
 func TestWhatMinioGoStreamsVerifies(t *testing.T) {
 	now := time.Date(2026, 2, 28, 12, 0, 0, 0, time.UTC)
 	v := verifierAt(now)
@@ -162,7 +167,7 @@ func TestWhatMinioGoStreamsVerifies(t *testing.T) {
 	}
 }
 
-// And the other way: the AWS signer agrees with every byte that ours signs.
+// Sign must produce exactly the same Authorization header as the AWS signer.
 func TestOurSignatureIsTheOneOfTheAWSSigner(t *testing.T) {
 	now := time.Date(2026, 2, 28, 12, 0, 0, 0, time.UTC)
 	sum := sha256.Sum256([]byte("body"))

@@ -1,35 +1,38 @@
-// Package sigv4 authenticates S3 requests by AWS Signature Version 4, and signs them.
+// Package sigv4 authenticates and signs S3 requests with AWS Signature Version 4.
 //
-// Nouns:
+// Terms:
 //
-//   - Verifier: checks the signature of a request, in headers or in the query (presigned).
-//   - Identity: who signed the request, and when; or nobody (Anonymous).
-//   - Payload: how the body is framed and what authenticates it.
-//   - Body: a reader of the plain object bytes, which undoes the aws-chunked framing.
-//   - Chain: the signatures of the chunks of a body, each signed over the one before.
+//   - Verifier: checks a request's signature, which is in the headers or, if presigned, in the
+//     query.
+//   - Identity: the signer and time of a request, or Anonymous.
+//   - Payload: the framing and authentication method of the body.
+//   - Body: a reader that removes the aws-chunked framing and yields the object's bytes.
+//   - Chain: the chunk signatures of a body, each of which covers the previous one.
 //
 // Invariants:
 //
-//   - The package is pure: it reads no clock, no environment and no network but the request's body.
-//   - What is signed is what is used. The path is signed as it was decoded (r.URL.Path), never
-//     normalised: `..`, `//` and `%2F` mean the same bytes to the signature and to the caller.
-//     The query is parsed once by the rules of net/url, and a query that net/url would read in
-//     part only is refused.
-//   - Every x-amz-* header of a signed request is among its signed headers; a second Authorization,
-//     x-amz-date, x-amz-content-sha256 … header or authentication argument is refused, and so are
-//     two ways of authentication in one request.
-//   - An unknown access key costs the same work as a bad signature, and both are a 403. The codes
-//     differ as on AWS (InvalidAccessKeyId, SignatureDoesNotMatch): access key IDs are no secret,
-//     and clients tell their users by the code which of the two to correct.
-//   - The Read that would deliver the last byte of a body delivers it only after everything was
-//     checked: the SHA-256, the last chunk's signature, the trailers and that nothing follows. So
-//     a caller who reads exactly DecodedLength bytes and never looks for io.EOF is safe too. An
-//     empty body is checked by Verifier.Body itself.
-//   - A body never yields more than DecodedLength bytes, and memory does not grow with it.
+//   - The package reads no clock, no environment and no network connection other than the request
+//     body.
+//   - The signature covers exactly what the caller uses. The path is signed as decoded (r.URL.Path)
+//     and never normalized, so `..`, `//` and `%2F` mean the same to both. The query is parsed once
+//     by the rules of net/url, and is rejected if net/url would drop part of it.
+//   - Every x-amz-* header of a signed request must be signed. A request is rejected if it repeats
+//     an authentication header (such as Authorization, x-amz-date or x-amz-content-sha256) or query
+//     parameter, or if it uses two authentication methods.
+//   - An unknown access key costs the same work as a bad signature, and both result in status 403.
+//     As on AWS, the codes differ (InvalidAccessKeyId and SignatureDoesNotMatch). Access key IDs
+//     are not secret, and clients use the code to tell users what to correct.
+//   - Read returns the last byte of a body only after checking the SHA-256, the final chunk
+//     signature, the trailers and the end of the stream. A caller that reads exactly DecodedLength
+//     bytes without waiting for io.EOF is therefore safe. Verifier.Body itself checks an empty
+//     body.
+//   - A body never yields more than DecodedLength bytes, and memory use does not grow with its
+//     size.
 //
-// # The chunked body
+// # Chunked bodies
 //
-// A body of one of the STREAMING- kinds is framed so (signed kinds have the extension):
+// A body with one of the STREAMING- payload types is framed as follows. Only signed types have the
+// chunk-signature extension.
 //
 //	chunk    = hex-size [";chunk-signature=" 64 hex] CRLF data CRLF
 //	last     = "0"      [";chunk-signature=" 64 hex] CRLF
@@ -38,16 +41,16 @@
 //	body     = *chunk last *trailer CRLF [CRLF]                        unsigned trailers
 //	body     = *chunk last *trailer [CRLF] "x-amz-trailer-signature:" 64 hex CRLF CRLF
 //
-// The lone LF and the second CRLF are how the example of the S3 documentation and the MinIO
-// clients write a trailer; the AWS SDKs write CRLF once.
+// The example in the S3 documentation and the MinIO clients end a trailer with a lone LF and a
+// second CRLF. The AWS SDKs write a single CRLF.
 //
-// Data of a signed chunk of up to maxStaged bytes is verified before any of it is handed on:
-// in place when the caller's buffer takes the whole chunk, else in a pooled buffer. A larger
-// chunk is handed on while it is hashed, but for its last piece, which waits for the signature;
-// so the caller sees the error before the end of the chunk and hence before the end of the body.
+// A signed chunk of up to maxStaged bytes is verified before any of it is returned. It is read
+// directly into the caller's buffer if it fits, and into a pooled buffer otherwise. A larger chunk
+// is streamed while it is hashed, but its last piece is withheld until the signature is verified.
+// The caller therefore gets an error before the end of the chunk and of the body.
 //
-// AWS refuses chunks below 8 KiB (but the last); this package takes them.
+// AWS rejects chunks smaller than 8 KiB, except for the last one. This package accepts them.
 //
-// Sources: "Authenticating Requests (AWS Signature Version 4)" in the Amazon S3 API Reference,
-// with its pages on header, query and chunked uploads with and without trailers.
+// See "Authenticating Requests (AWS Signature Version 4)" in the Amazon S3 API Reference, and its
+// pages on headers, queries and chunked uploads with and without trailers.
 package sigv4

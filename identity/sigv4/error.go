@@ -4,17 +4,16 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Error says why a request was not authenticated, or its body not accepted. It never holds a
-// secret, a signature that was computed here, or a value of a request header other than the
-// parts of the credential scope.
+// Error describes why a request failed authentication or its body was rejected. It never contains a
+// secret, a signature computed by the server, or any header value except the credential scope.
 type Error struct {
-	Code    string    // S3 error code, as in the XML answer
-	Kind    kind.Kind // the same, as a number
-	Message string    // for the client; AWS's words where AWS documents them
-	Region  string    // the region to sign for, when Code is about a wrong region
-	Header  string    // the header or query argument it is about, where there is one
+	Code    string    // S3 error code for the XML response
+	Kind    kind.Kind // the kind that corresponds to Code
+	Message string    // for the client; matches AWS where AWS documents it
+	Region  string    // the expected region, if the request was signed for a wrong one
+	Header  string    // the offending header or query parameter, if any
 
-	err error // what the body's reader said
+	err error // underlying error from reading the body
 }
 
 func (e *Error) Error() string {
@@ -24,7 +23,7 @@ func (e *Error) Error() string {
 	return "sigv4: " + e.Message
 }
 
-// Unwrap makes kind.Of see the kind, and errors.Is the cause.
+// Unwrap exposes the kind to kind.Of and the cause to errors.Is.
 func (e *Error) Unwrap() []error {
 	k := &kind.Error{Kind: e.Kind, Message: e.Message}
 	if e.err == nil {
@@ -33,7 +32,7 @@ func (e *Error) Unwrap() []error {
 	return []error{k, e.err}
 }
 
-// The messages that AWS documents or that its servers send.
+// Error messages from AWS's documentation or observed from its servers.
 const (
 	msgSignature     = "The request signature we calculated does not match the signature you provided. Check your key and signing method."
 	msgAccessKey     = "The AWS Access Key Id you provided does not exist in our records."
@@ -81,8 +80,8 @@ func signatureMismatch() *Error {
 	return &Error{Code: "SignatureDoesNotMatch", Kind: kind.SignatureMismatch, Message: msgSignature}
 }
 
-// Told is the code and the message for a client: an unknown key is told like a wrong signature, or one could try which
-// keys there are.
+// CodeAndMessage returns the code and message to send to a client. It reports an unknown key as a
+// signature mismatch, so that clients cannot probe for valid keys.
 func (e *Error) Told() (code, message string) {
 	if e.Code == unknownKey().Code {
 		e = signatureMismatch()
@@ -141,7 +140,8 @@ func expiredToken() *Error {
 	return &Error{Code: "ExpiredToken", Kind: kind.ExpiredToken, Message: msgTokenExpired}
 }
 
-// InvalidToken is the Error for a Lookup whose session token is not one of ours, or not of this key.
+// InvalidToken returns the error that a Lookup should return for a session token that is not
+// authentic or belongs to another key.
 func InvalidToken() error { return invalidToken() }
 
 func notBuilt(msg string) *Error {

@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// VerifyForm authenticates a request of a service other than S3, whose body is at hand: there its
-// SHA-256 is signed whether or not a header says so. Like Verify it lets a request without any
-// authentication through as Anonymous. The path must be "/": other services would normalise it.
+// VerifyForm authenticates a request to a service other than S3, given its complete body. These
+// services always sign the body's SHA-256, even without an x-amz-content-sha256 header. Like
+// Verify, it returns Anonymous for an unsigned request. The path must be "/", because these
+// services normalize other paths.
 func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	s := newScratch()
 	defer s.release()
@@ -43,13 +44,13 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	return v.authenticate(r, &a, s, hash)
 }
 
-// ClaimedService is the service that the request's Authorization header says it is signed for; "" if there
-// is none, or it is malformed. It is a claim: a Verifier of that service has to hold it against the
-// signature, and one of another service refuses the request.
+// ClaimedService returns the service in the request's Authorization header, or "" if the header is
+// missing or malformed. The result is unverified: the request must still be checked by that
+// service's Verifier.
 func ClaimedService(r *http.Request) string { return claimed(r).service }
 
-// ClaimedKey returns the access key that a request names in its Authorization header or presigned
-// URL, or "". Nothing is verified, and it may be the secret key of a client that swapped its keys.
+// ClaimedKey returns the unverified access key in a request's Authorization header or presigned
+// URL, or "". The result may be a secret key if the client swapped its two keys.
 func ClaimedKey(r *http.Request) string {
 	a := claimed(r)
 	if a.accessKey != "" || r.URL.RawQuery == "" {

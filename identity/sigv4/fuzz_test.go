@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// The query is read as net/url reads it, or refused; and its canonical form reads back as the same.
+// A query must be parsed as by net/url or rejected, and its canonical form must round-trip.
 func FuzzQuery(f *testing.F) {
 	for _, s := range []string{"", "acl", "a=b&a=a", "a=%2F+%20", "&&=&=v", "a;b", "%zz=1", "prefix=%C3%A9&delimiter=/", "X-Amz-Signature=0"} {
 		f.Add(s)
@@ -50,7 +50,7 @@ func FuzzQuery(f *testing.F) {
 	})
 }
 
-// Whatever a server may hand on, Verify does not panic, and nothing but what is signed is accepted.
+// Verify must not panic on any request, and must authenticate only the signed ones.
 func FuzzVerify(f *testing.F) {
 	for _, presigned := range []bool{false, true} {
 		r := signedRequest(f, presigned)
@@ -78,7 +78,7 @@ func FuzzVerify(f *testing.F) {
 		}
 		if !id.Anonymous {
 			seen[r.Method+r.URL.Path] = true
-			if len(seen) > 1 { // both seeds have one method and path
+			if len(seen) > 1 { // both seeds have the same method and path
 				t.Fatalf("forged: %v", seen)
 			}
 		}
@@ -93,8 +93,8 @@ func FuzzVerify(f *testing.F) {
 	})
 }
 
-// The reader never panics, never yields more than was declared, keeps to what a simple decoder
-// finds in an unsigned body, and hands on nothing unauthentic of a signed one.
+// The reader must not panic or exceed the declared length. It must agree with a simple decoder on
+// unsigned bodies, and return only verified bytes of signed ones.
 func FuzzChunkReader(f *testing.F) {
 	for i, form := range forms3 {
 		u := newUpload(f, form, noise(700), 300)
@@ -140,7 +140,7 @@ func FuzzChunkReader(f *testing.F) {
 	})
 }
 
-// decodeUnsigned decodes a whole body with the trailer crc, without regard to memory.
+// decodeUnsigned is a simple in-memory decoder for an unsigned body with a crc trailer.
 func decodeUnsigned(s string, decoded int64) (string, bool) {
 	var out strings.Builder
 	for {

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// The credentials and the date of the examples in the S3 documentation.
+// The credentials and date from the examples in the S3 documentation.
 var (
 	docTime  = time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC)
 	docCreds = Credentials{AccessKey: "AKIAIOSFODNN7EXAMPLE", SecretKey: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}
@@ -34,7 +34,7 @@ func verifierAt(now time.Time, regions ...string) *Verifier {
 	return New(Config{Lookup: lookup, Regions: regions, Now: func() time.Time { return now }})
 }
 
-// request makes a client's request; headers are "Name: value".
+// newRequest returns a client request. Each header has the form "Name: value".
 func request(t testing.TB, method, url string, headers ...string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequest(method, url, nil)
@@ -48,8 +48,8 @@ func request(t testing.TB, method, url string, headers ...string) *http.Request 
 	return r
 }
 
-// onWire sends r through net/http's writer and its server's parser, so that the Verifier sees what
-// a server would: without Host in the headers, with the path decoded, with the length as it came.
+// toServerRequest serializes r and parses it again with net/http. The result is what a server sees:
+// Host is not in the header map, the path is decoded, and the length is as sent.
 func onWire(t testing.TB, r *http.Request) *http.Request {
 	t.Helper()
 	var b bytes.Buffer
@@ -63,7 +63,8 @@ func onWire(t testing.TB, r *http.Request) *http.Request {
 	return got
 }
 
-// readAll verifies r and reads its body as an engine does that never looks for io.EOF.
+// readAll verifies r and reads exactly DecodedLength bytes, like a caller that never waits for
+// io.EOF.
 func readAll(v *Verifier, r *http.Request) ([]byte, map[string]string, error) {
 	id, p, err := v.Verify(r)
 	if err != nil {
@@ -80,7 +81,7 @@ func readAll(v *Verifier, r *http.Request) ([]byte, map[string]string, error) {
 	return b, trailers(), nil
 }
 
-// wantCode fails unless err is an Error with the given code, whose kind is set.
+// wantCode fails the test unless err is an *Error with the given code and a matching kind.
 func wantCode(t testing.TB, err error, code string) *Error {
 	t.Helper()
 	var e *Error

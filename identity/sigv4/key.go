@@ -11,13 +11,13 @@ import (
 	"sync"
 )
 
-// signingKey is the secret of one access key for one day, region and service.
+// signingKey is the key derived from a secret key for one day, region and service.
 type signingKey [sha256.Size]byte
 
-// Format keeps the key out of every message, whatever the verb.
+// Format implements fmt.Formatter. It redacts the key for all verbs.
 func (signingKey) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")) }
 
-// deriveKey is the four HMACs of "Calculate Signature".
+// deriveKey computes the signing key with the four HMACs described in "Calculate Signature".
 func deriveKey(secret, day, region, service string) signingKey {
 	k := mac([]byte("AWS4"+secret), day)
 	k = mac(k[:], region)
@@ -32,13 +32,13 @@ func mac(key []byte, msg string) (out signingKey) {
 	return out
 }
 
-// keyName is what a signing key was derived from. The secret is part of it, so a changed secret
-// finds no key of the old one.
+// keyCacheKey identifies a signing key by its inputs. It includes the secret, so that changing the
+// secret invalidates cached keys.
 type keyName struct{ access, secret, day, region string }
 
-// keyCache remembers derived keys in two generations of keyCacheSize each: when the young one is
-// full the old one is dropped. Only keys of verified requests get in, so nobody without
-// credentials can push others out.
+// keyCache caches signing keys in two generations of keyCacheSize entries each. When the young
+// generation is full, the old one is discarded. Keys are added only after successful verification,
+// so unauthenticated clients cannot evict them.
 type keyCache struct {
 	mu         sync.RWMutex
 	young, old map[keyName]*signingKey
@@ -67,7 +67,7 @@ func (c *keyCache) put(n keyName, k *signingKey) {
 	c.young[n] = k
 }
 
-// authenticate compares the request's signature with the one of the looked-up secret.
+// authenticate verifies the signature of the canonical request.
 func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHash string) (Identity, error) {
 	return v.prove(r.Context(), a, func(c *Chain) {
 		s.buf = appendCanonical(s.buf[:0], r, a, s, payloadHash)
@@ -75,8 +75,9 @@ func (v *Verifier) authenticate(r *http.Request, a *auth, s *scratch, payloadHas
 	})
 }
 
-// prove compares a signature with what sign makes of the looked-up secret's key. Every
-// failure costs one lookup, one derivation and one HMAC, whether the key is unknown, known or cached.
+// verifySignature looks up the secret key, calls sign to compute the expected signature, and
+// compares it with the request's. To avoid timing leaks, every failure costs one lookup, one key
+// derivation and one HMAC, whether the key is unknown, known or cached.
 func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Identity, error) {
 	creds, known, err := v.cfg.Lookup(ctx, a.accessKey)
 	if err == nil && known && creds.Session != nil {
@@ -85,7 +86,7 @@ func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Ident
 	if err != nil {
 		return Identity{}, err
 	}
-	if known = known && creds.SecretKey != ""; !known { // anybody can sign with an empty secret
+	if known = known && creds.SecretKey != ""; !known { // anyone could sign with an empty secret
 		creds = Credentials{SecretKey: "an access key that does not exist, as long as a real one"}
 	}
 	name := keyName{a.accessKey, creds.SecretKey, a.day, a.region}
@@ -100,7 +101,7 @@ func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Ident
 	ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) == 1
 	if !ok || !known {
 		if cached {
-			_ = deriveKey(creds.SecretKey, a.day, a.region, v.cfg.Service) // as much work as without the cache
+			_ = deriveKey(creds.SecretKey, a.day, a.region, v.cfg.Service) // take as long as a cache miss
 		}
 		if !known {
 			return Identity{}, unknownKey()
@@ -126,7 +127,8 @@ func (v *Verifier) prove(ctx context.Context, a *auth, sign func(*Chain)) (Ident
 	}, nil
 }
 
-// sign makes the seed signature of a canonical request, and uses its buffer for the string to sign.
+// sign computes the seed signature of a canonical request. It reuses the request's buffer for the
+// string to sign, and returns it.
 func (c *Chain) sign(canonical []byte) []byte {
 	sum := sha256.Sum256(canonical)
 	b := append(canonical[:0], algorithm...)

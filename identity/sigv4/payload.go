@@ -9,24 +9,24 @@ import (
 	"strings"
 )
 
-// PayloadKind says how a body is framed and authenticated.
+// PayloadKind specifies how a body is framed and authenticated.
 type PayloadKind uint8
 
-// The kinds of x-amz-content-sha256.
+// Payload kinds, selected by x-amz-content-sha256.
 const (
-	// Unsigned: plain bytes; TLS alone vouches for them.
+	// Unsigned is a plain body that is protected only by TLS.
 	Unsigned PayloadKind = iota
-	// SignedSHA256: plain bytes, whose SHA-256 was signed.
+	// SignedSHA256 is a plain body whose SHA-256 is signed.
 	SignedSHA256
-	// StreamingSigned: aws-chunked, each chunk signed.
+	// StreamingSigned is an aws-chunked body with signed chunks.
 	StreamingSigned
-	// StreamingSignedTrailer: the same with signed trailers.
+	// StreamingSignedTrailer is an aws-chunked body with signed chunks and signed trailers.
 	StreamingSignedTrailer
-	// StreamingUnsignedTrailer: aws-chunked with trailers, without signatures.
+	// StreamingUnsignedTrailer is an aws-chunked body with trailers and no signatures.
 	StreamingUnsignedTrailer
 )
 
-// The values of x-amz-content-sha256 besides a hash.
+// Special values of x-amz-content-sha256, and related header names.
 const (
 	UnsignedPayload      = "UNSIGNED-PAYLOAD"
 	StreamingPayload     = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
@@ -44,18 +44,18 @@ func (k PayloadKind) Chunked() bool { return k >= StreamingSigned }
 // HasTrailers reports whether trailers may follow the body.
 func (k PayloadKind) HasTrailers() bool { return k >= StreamingSignedTrailer }
 
-// Payload is what a request says of its body.
+// Payload describes a request's body, as declared in its headers.
 type Payload struct {
 	Kind          PayloadKind
 	SHA256        string   // hex, for SignedSHA256
-	Trailers      []string // lower-case names of the trailers to come; all are x-amz-checksum-*
-	DecodedLength int64    // bytes of the plain body; -1 when the request does not say
+	Trailers      []string // declared trailers in lower case; all are x-amz-checksum-*
+	DecodedLength int64    // length of the decoded body, or -1 if unknown
 
-	hash string // what enters the canonical request
+	hash string // payload hash for the canonical request
 }
 
-// parsePayload reads x-amz-content-sha256 (for a presigned request from the query as well),
-// x-amz-decoded-content-length and x-amz-trailer. a is nil for an anonymous request.
+// parsePayload parses x-amz-content-sha256, x-amz-decoded-content-length and x-amz-trailer. For a
+// presigned request, the hash may also be in the query. a is nil for an anonymous request.
 func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	p := Payload{DecodedLength: r.ContentLength, hash: r.Header.Get(argSHA256)}
 	if a != nil && a.form == formQuery {
@@ -93,7 +93,8 @@ func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	return p, p.decodedLength(r)
 }
 
-// presigned takes the hash from the query when it is there; UNSIGNED-PAYLOAD is the default.
+// parsePresignedHash takes the payload hash from the query if it is present. The default is
+// UNSIGNED-PAYLOAD.
 func (p *Payload) presigned(query []param) *Error {
 	header, found := p.hash, false
 	for i := range query {
@@ -110,8 +111,9 @@ func (p *Payload) presigned(query []param) *Error {
 	return nil
 }
 
-// trailers reads the declared names. A declaration that nothing would check is refused. Without trailers, it may name what
-// stands in a header: that is what the AWS SDK for Java 2 sends over plain HTTP.
+// parseTrailerNames parses x-amz-trailer, and rejects trailers that would not be verified. If the
+// payload kind has no trailers, each name must be present as a regular header, which is what the
+// AWS SDK for Java 2 sends over plain HTTP.
 func (p *Payload) trailers(r *http.Request) *Error {
 	declared := r.Header["X-Amz-Trailer"]
 	if len(declared) == 0 {

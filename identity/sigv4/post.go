@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Form is what of a browser's upload (POST Object) signs it: its fields, as they came.
+// Form holds the unparsed authentication fields of a browser upload (POST Object).
 type Form struct {
 	Algorithm, Credential, Date, Signature, Token string
-	Policy                                        string // base64, as it was signed
+	Policy                                        string // base64, exactly as signed
 }
 
-// VerifyPost authenticates a browser's upload by the signature of its policy. Nothing else of the request
-// is signed: what the policy says has to hold for every field.
+// VerifyPost authenticates a browser upload by the signature of its policy. Nothing else is signed,
+// so the caller must check every form field against the policy.
 func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	a := auth{form: formQuery, token: f.Token, expires: maxExpires * time.Second}
 	switch {
@@ -43,7 +43,8 @@ func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	})
 }
 
-// VerifyPostV2 authenticates a browser's upload of the old form: base64(HMAC-SHA1(secret, policy)).
+// VerifyPostV2 authenticates a browser upload with a Version 2 signature, which is
+// base64(HMAC-SHA1(secret, policy)).
 func (v *Verifier) VerifyPostV2(ctx context.Context, accessKey, signature, token, policy string) (Identity, error) {
 	id, err := v.proveV2(ctx, accessKey, signature, token, []byte(policy))
 	if err == nil {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// parseCredential splits key/yyyymmdd/region/service/aws4_request; an access key may hold slashes.
+// parseCredential parses key/yyyymmdd/region/service/aws4_request. The access key may contain
+// slashes.
 func (a *auth) parseCredential(s string) bool {
 	scope := len(s)
 	for range 4 {
@@ -26,8 +27,8 @@ func (a *auth) parseCredential(s string) bool {
 		a.accessKey != "" && len(a.accessKey) <= maxAccessKeyLen && graphic(a.accessKey)
 }
 
-// parseSigned splits the list of signed headers and checks its form: lower-case tokens, strictly
-// ascending, with host.
+// parseSignedHeaders parses the list of signed headers. The names must be in lower case and
+// strictly ascending, and must include host.
 func (a *auth) parseSigned(s string) bool {
 	n := strings.Count(s, ";") + 1
 	if n > maxSigned {
@@ -58,7 +59,7 @@ func (a *auth) parseSignature(s string) bool {
 	return true
 }
 
-// parseDate takes yyyymmddThhmmssZ and nothing else.
+// parseDate parses a timestamp in the exact format yyyymmddThhmmssZ.
 func (a *auth) parseDate(s string) bool {
 	if len(s) != len(isoBasic) {
 		return false
@@ -68,7 +69,8 @@ func (a *auth) parseDate(s string) bool {
 	return err == nil
 }
 
-// checkScope compares the scope with the request's date and with what the Verifier serves.
+// checkScope checks the credential scope against the request date and the Verifier's service and
+// regions.
 func (v *Verifier) checkScope(a *auth) *Error {
 	fail := headerMalformed
 	if a.form == formQuery {
@@ -90,7 +92,7 @@ func (v *Verifier) checkScope(a *auth) *Error {
 	return nil
 }
 
-// checkTime refuses what was signed too long ago, or too far ahead.
+// checkTime rejects a signature that has expired or is dated too far in the future.
 func (v *Verifier) checkTime(a *auth) *Error {
 	age := v.cfg.Now().Sub(a.date)
 	if a.form == formHeader {
@@ -117,7 +119,7 @@ func digits(s string) bool {
 	return true
 }
 
-// graphic reports whether s is printable ASCII without spaces.
+// isGraphicASCII reports whether s consists of printable ASCII characters other than space.
 func graphic(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] <= ' ' || s[i] > '~' {
@@ -127,7 +129,8 @@ func graphic(s string) bool {
 	return true
 }
 
-// headerToken reports whether s is a header name (RFC 9110, 5.6.2) in lower case.
+// isLowerHeaderName reports whether s is a valid header name (RFC 9110, section 5.6.2) in lower
+// case.
 func headerToken(s string) bool {
 	for i := 0; i < len(s); i++ {
 		c := s[i]

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestSecretsLeaveNoTrace: a canonical request may hold the client's key, also one that is longer than most.
+// A canonical request may contain an SSE-C key, so its buffer must be cleared even if it has grown.
 func TestSecretsLeaveNoTrace(t *testing.T) {
 	for _, size := range []int{100, roomLen - encLen, roomLen - encLen + 1, 4 * roomLen} {
 		s := newScratch()

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// witness counts what it is told.
+// recordingObserver records calls to Authenticated.
 type witness struct{ seen []string }
 
 func (w *witness) Authenticated(service, region string, _ time.Time) {
 	w.seen = append(w.seen, service+" "+region)
 }
 
-// sessionVerifier knows one session, which its token alone holds.
+// sessionVerifier returns a Verifier that accepts one session, which it resolves from the token.
 func sessionVerifier(service string, now time.Time, who any) *Verifier {
 	session := func(_ context.Context, token string) (Credentials, error) {
 		switch token {
@@ -69,7 +69,8 @@ func TestASessionIsKnownByItsTokenAlone(t *testing.T) {
 	}
 }
 
-// formRequest is signed as clients of other services sign: without x-amz-content-sha256.
+// formRequest returns a request signed like those of non-S3 clients. It has an x-amz-content-sha256
+// header only if declare is set.
 func formRequest(t *testing.T, creds Credentials, service string, body []byte, declare bool) *http.Request {
 	t.Helper()
 	r := httptest.NewRequest("POST", "https://h/", bytes.NewReader(body))

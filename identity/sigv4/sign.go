@@ -10,17 +10,18 @@ import (
 	"time"
 )
 
-// neverSigned are headers that proxies and the HTTP library may change on the way.
+// neverSigned lists the headers that proxies or the HTTP library may modify in transit.
 var neverSigned = [...]string{
 	"authorization", "user-agent", "accept-encoding", "connection", "expect", "te", "trailer",
 	"transfer-encoding", "upgrade", "x-amzn-trace-id",
 }
 
-// Sign signs r in its headers: it sets X-Amz-Date, X-Amz-Content-Sha256, X-Amz-Security-Token and
-// Authorization. payloadHash is the hex SHA-256 of the body or one of the constants.
+// Sign signs r by setting its X-Amz-Date, X-Amz-Content-Sha256, X-Amz-Security-Token and
+// Authorization headers. payloadHash is the hex SHA-256 of the body, or a constant such as
+// UnsignedPayload.
 //
-// Keys with unusual characters need r.URL.Path to be the literal path; net/http encodes it in
-// some other way on the wire, which the server undoes.
+// r.URL.Path must be the unescaped path. net/http may escape it differently on the wire, but the
+// server decodes it before verifying.
 func Sign(r *http.Request, c Credentials, region, service string, now time.Time, payloadHash string) {
 	date := now.UTC().Format(isoBasic)
 	r.Header["X-Amz-Date"] = []string{date}
@@ -35,8 +36,8 @@ func Sign(r *http.Request, c Credentials, region, service string, now time.Time,
 		", SignedHeaders=" + strings.Join(a.signed, ";") + ", Signature=" + string(chain.prev[:])}
 }
 
-// Presign returns the URL of r with a signature in the query that holds for the given time, at
-// most seven days. Headers that r has must be sent with the URL as they are. r stays unchanged.
+// Presign returns a presigned URL for r that is valid for the given duration, at most seven days.
+// The headers of r must be sent unchanged with the URL. Presign does not modify r.
 func Presign(r *http.Request, c Credentials, region, service string, now time.Time, expires time.Duration) *url.URL {
 	date := now.UTC().Format(isoBasic)
 	a := newAuth(formQuery, c, region, service, date)
@@ -76,7 +77,7 @@ func signWith(r *http.Request, a *auth, secret, payloadHash string) *Chain {
 	chain := &Chain{key: &key, date: a.dateText, scope: a.scope}
 	s := newScratch()
 	defer s.release()
-	s.query, _ = parseQuery(s.query[:0], r.URL.RawQuery) // a faulty query is the server's to refuse
+	s.query, _ = parseQuery(s.query[:0], r.URL.RawQuery) // leave it to the server to reject a malformed query
 	if r.Host == "" {
 		withHost := *r
 		withHost.Host = r.URL.Host
@@ -87,7 +88,8 @@ func signWith(r *http.Request, a *auth, secret, payloadHash string) *Chain {
 	return chain
 }
 
-// signedHeaders are host and all of h but neverSigned, in lower case and order.
+// headersToSign returns the sorted lower-case names of host and all headers in h that are not in
+// neverSigned.
 func signedHeaders(h http.Header) []string {
 	names := append(make([]string, 0, len(h)+1), "host")
 	for name := range h {

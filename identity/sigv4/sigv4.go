@@ -9,85 +9,88 @@ import (
 	"time"
 )
 
-// Limits. They hold before anything is authenticated, so each is small.
+// Limits on requests. They apply before authentication, so they are kept small.
 const (
-	maxAccessKeyLen = 128              // bytes; AWS's longest is 128
+	maxAccessKeyLen = 128              // bytes, as on AWS
 	maxRegionLen    = 64               // bytes
-	maxTokenLen     = 8 << 10          // bytes of a session token
-	maxSigned       = 256              // signed headers of a request; AWS allows 8 KiB of headers
-	maxExpires      = 604800           // seconds of a presigned URL: seven days
-	maxTrailers     = 8                // trailers that a request may declare
-	maxLine         = 1 << 10          // bytes of a chunk header or trailer line
-	maxStaged       = 1 << 20          // bytes of a signed chunk that is verified before any of it is handed on
-	maxHexSize      = 16               // digits of a chunk size
-	maxIdleReads    = 100              // reads of nothing in a row, as in bufio
-	keyCacheSize    = 1024             // signing keys of either generation of the cache
-	maxSkew         = 15 * time.Minute // how far a client's clock may be off, as at AWS
+	maxTokenLen     = 8 << 10          // bytes per session token
+	maxSigned       = 256              // per request; AWS allows 8 KiB of headers
+	maxExpires      = 604800           // lifetime of a presigned URL in seconds (seven days)
+	maxTrailers     = 8                // declared trailers per request
+	maxLine         = 1 << 10          // bytes per chunk header or trailer line
+	maxStaged       = 1 << 20          // largest signed chunk that is verified before any of it is returned
+	maxHexSize      = 16               // digits in a chunk size
+	maxIdleReads    = 100              // consecutive empty reads, as in bufio
+	keyCacheSize    = 1024             // signing keys per cache generation
+	maxSkew         = 15 * time.Minute // allowed clock skew, as on AWS
 )
 
-// Credentials are what a client signs with.
+// Credentials holds the keys with which a client signs requests.
 type Credentials struct {
 	AccessKey, SecretKey string
-	SessionToken         string // "" for long-lived credentials
+	SessionToken         string // empty for long-term credentials
 
-	// The rest is for a Lookup to fill in.
+	// The remaining fields are set by a Lookup.
 
-	// Session finds the credentials of a key that is known by its session token alone. It is given the
-	// request's token, "" without; what it returns has the place of these. An *Error refuses.
+	// Session, if set, resolves temporary credentials from the request's session token, which may
+	// be empty. Its result replaces these credentials. It returns an *Error to reject the request.
 	Session func(ctx context.Context, token string) (Credentials, error)
-	// Expires is when they end; zero: never. Who signs rightly with expired ones is told ExpiredToken.
+	// Expires is the expiry time, or zero for none. A correctly signed request with expired
+	// credentials fails with ExpiredToken.
 	Expires time.Time
-	// Who is handed on as Identity.Who. If it is a Witness it is told first.
+	// Who is copied to Identity.Who. If it implements AuthObserver, it is notified first.
 	Who any
 }
 
-// Witness is told of each request that was authenticated with its credentials. It must be quick.
+// An AuthObserver is notified of each request that is authenticated with its credentials.
+// Authenticated must return quickly.
 type Witness interface {
 	Authenticated(service, region string, at time.Time)
 }
 
-// String keeps secrets out of every verb; see Format.
+// String returns the access key with the secrets redacted.
 func (c Credentials) String() string { return "credentials of " + c.AccessKey + " (REDACTED)" }
 
-// Format prints the access key alone, whatever the verb.
+// Format implements fmt.Formatter. It prints the result of String for all verbs.
 func (c Credentials) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(c.String())) }
 
-// MarshalJSON refuses to spell a secret.
+// MarshalJSON implements json.Marshaler. It redacts the credentials.
 func (c Credentials) MarshalJSON() ([]byte, error) { return []byte(`"REDACTED"`), nil }
 
-// LogValue keeps secrets out of logs.
+// LogValue implements slog.LogValuer. It redacts the secrets.
 func (c Credentials) LogValue() slog.Value { return slog.StringValue(c.String()) }
 
-// Lookup finds the credentials of an access key. An unknown key is (Credentials{}, false, nil); an
-// error means that it could not be told, and is passed on as it is. A key that exists but must
-// not be used is also reported as false; only the AccessKey of its Credentials may be set.
+// Lookup returns the credentials of an access key. For an unknown key it returns (Credentials{},
+// false, nil). It also returns false for a key that exists but must not be used, and may then set
+// only AccessKey. An error means that the lookup failed, and is returned to the caller unchanged.
 type Lookup func(ctx context.Context, accessKey string) (Credentials, bool, error)
 
-// Config of a Verifier.
+// Config configures a Verifier.
 type Config struct {
-	// Lookup finds secrets. Required.
+	// Lookup resolves access keys. Required.
 	Lookup Lookup
-	// Regions a request may be signed for; the first is named to clients that chose another.
-	// Empty accepts any region; "" in the list stands for us-east-1.
+	// Regions lists the regions that requests may be signed for. The first is reported to clients
+	// that use a different one. An empty list accepts any region, and "" stands for us-east-1.
 	Regions []string
-	// Service a request must be signed for; "" is "s3".
+	// Service is the service that requests must be signed for. The default is "s3".
 	Service string
-	// Now is the clock. Required: the package reads none itself.
+	// Now returns the current time. Required.
 	Now func() time.Time
-	// QueryV2 accepts URLs presigned with Signature Version 2; nil refuses them.
+	// QueryV2, if not nil, enables URLs that are presigned with Signature Version 2.
 	QueryV2 *QueryV2
 }
 
-// Verifier authenticates requests. It may be used by many goroutines.
+// Verifier authenticates requests. It is safe for concurrent use.
 type Verifier struct {
 	cfg  Config
 	keys keyCache
 }
 
-// Format prints no more than the type: the cache holds secrets.
+// Format implements fmt.Formatter. It prints only the type name, because the cache contains
+// secrets.
 func (v *Verifier) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("sigv4.Verifier")) }
 
-// New makes a Verifier. It panics without Lookup and Now: both are errors of the program.
+// New returns a Verifier. It panics if cfg.Lookup or cfg.Now is nil.
 func New(cfg Config) *Verifier {
 	if cfg.Lookup == nil || cfg.Now == nil {
 		panic("sigv4: Config.Lookup and Config.Now are required")
@@ -102,26 +105,26 @@ func New(cfg Config) *Verifier {
 	return &Verifier{cfg: cfg}
 }
 
-// Identity is who signed a request.
+// Identity describes the signer of a request.
 type Identity struct {
 	AccessKey     string
-	Anonymous     bool      // nobody signed it: nothing but the framing of the body was checked
-	Presigned     bool      // signed in the query
-	Version       string    // of the signature, as policies spell it: VersionFour or VersionTwo
-	Signed        time.Time // when it was signed; zero for a URL with version 2, which tells only when it expires
-	Region        string    // what the scope names
+	Anonymous     bool      // the request is unsigned, and only the body's framing is checked
+	Presigned     bool      // the signature is in the query
+	Version       string    // signature version as used in policies: VersionFour or VersionTwo
+	Signed        time.Time // signing time; zero for a Version 2 URL, which has only an expiry
+	Region        string    // from the credential scope
 	SignedHeaders []string  // lower case, sorted
-	Who           any       // what the Lookup said of them; nil when anonymous
+	Who           any       // Credentials.Who from the Lookup; nil if anonymous
 
-	chain *Chain // to verify signed chunks; nil when anonymous
+	chain *Chain // verifies signed chunks; nil if anonymous
 }
 
-// HasSigned reports whether the header (lower case) is covered by the signature.
+// IsHeaderSigned reports whether the signature covers the given header.
 func (id Identity) HasSigned(header string) bool { return isSigned(id.SignedHeaders, header) }
 
-// Verify authenticates r by its Authorization header or its query, and says what will
-// authenticate its body. It reads nothing of the body. A request without any authentication is
-// Anonymous, not an error; one with a faulty authentication is never anonymous.
+// Verify authenticates r by its Authorization header or its query, and returns how the body must be
+// verified. It does not read the body. A request with no authentication data is Anonymous, whereas
+// invalid authentication data is always an error.
 func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	s := newScratch()
 	defer s.release()

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// finish reads and checks all that follows the last byte of data: the empty chunk, the trailers,
-// and that the body ends there.
+// finish reads and verifies everything after the last data byte: the final empty chunk, the
+// trailers and the end of the stream.
 func (c *chunkReader) finish() error {
 	size, err := c.header()
 	if err != nil {
@@ -19,7 +19,7 @@ func (c *chunkReader) finish() error {
 		return incomplete(msgWrongLength, nil)
 	}
 	if c.chain != nil {
-		if err := c.verify(); err != nil { // of no data
+		if err := c.verify(); err != nil { // signature of the empty chunk
 			return err
 		}
 	}
@@ -32,7 +32,7 @@ func (c *chunkReader) finish() error {
 	return c.end()
 }
 
-// readTrailers reads the trailers in any of the forms that doc.go draws.
+// readTrailers reads the trailers in any of the forms described in doc.go.
 func (c *chunkReader) readTrailers() error {
 	claim := ""
 	for claim == "" {
@@ -56,7 +56,7 @@ func (c *chunkReader) readTrailers() error {
 				return err
 			}
 		}
-	case claim == "": // a blank line came before the signature
+	case claim == "": // a blank line preceded the signature
 		name, value, err := c.trailerLine()
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func (c *chunkReader) readTrailers() error {
 	return c.checkTrailers(claim)
 }
 
-// trailerLine reads "name:value"; no name is a blank line.
+// readTrailerLine reads a "name:value" line. It returns an empty name for a blank line.
 func (c *chunkReader) trailerLine() (name, value string, _ error) {
 	line, err := c.line()
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *chunkReader) trailerLine() (name, value string, _ error) {
 	return name, value, nil
 }
 
-// addTrailer takes a declared trailer, once.
+// addTrailer stores a trailer. It rejects duplicate and undeclared trailers.
 func (c *chunkReader) addTrailer(name, value string) error {
 	if _, twice := c.trailers[name]; twice || !slices.Contains(c.declared, name) {
 		return malformedTrailer()
@@ -104,7 +104,7 @@ func (c *chunkReader) addTrailer(name, value string) error {
 	return nil
 }
 
-// checkTrailers wants every declared trailer, and verifies their signature.
+// verifyTrailers checks that all declared trailers were received, and verifies their signature.
 func (c *chunkReader) checkTrailers(claim string) error {
 	if len(c.trailers) != len(c.declared) {
 		return malformedTrailer()
@@ -128,7 +128,7 @@ func (c *chunkReader) checkTrailers(claim string) error {
 	return nil
 }
 
-// blank wants a line of CRLF alone.
+// expectBlankLine reads a line and returns fail() unless it is just CRLF.
 func (c *chunkReader) blank(fail func() error) error {
 	line, err := c.line()
 	if err != nil {
@@ -140,7 +140,7 @@ func (c *chunkReader) blank(fail func() error) error {
 	return nil
 }
 
-// end wants the end of the body.
+// expectEOF returns an error unless the body has ended.
 func (c *chunkReader) end() error {
 	switch _, err := c.src.ReadByte(); {
 	case err == nil:

@@ -12,8 +12,8 @@ import (
 	"holdfast/identity/sigv4/sigv4test"
 )
 
-// The examples of the Amazon S3 API Reference: "Signature Calculations for the Authorization
-// Header: Transferring Payload in a Single Chunk".
+// The test vectors are from the Amazon S3 API Reference, "Signature Calculations for the
+// Authorization Header: Transferring Payload in a Single Chunk".
 func TestDocumentedHeaderSignatures(t *testing.T) {
 	const host = "https://examplebucket.s3.amazonaws.com"
 	empty := "x-amz-content-sha256: " + EmptySHA256
@@ -44,7 +44,7 @@ func TestDocumentedHeaderSignatures(t *testing.T) {
 	}
 }
 
-// "Authenticating Requests: Using Query Parameters".
+// The test vector is from "Authenticating Requests: Using Query Parameters".
 func TestDocumentedPresignedURL(t *testing.T) {
 	const want = "https://examplebucket.s3.amazonaws.com/test.txt?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524%2Fus-east-1%2Fs3%2Faws4_request" +
 		"&X-Amz-Date=20130524T000000Z&X-Amz-Expires=86400&X-Amz-SignedHeaders=host&X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404"
@@ -60,7 +60,8 @@ func TestDocumentedPresignedURL(t *testing.T) {
 	}
 }
 
-// docChunked is the body of the two chunked examples: 65 KiB of 'a' in a chunk of 64 KiB and one of 1 KiB.
+// docChunked returns the body of the two chunked examples: 65 KiB of 'a' in chunks of 64 KiB and 1
+// KiB.
 func docChunked(signatures [3]string, tail string) []byte {
 	var b bytes.Buffer
 	for i, n := range []int{65536, 1024} {
@@ -83,7 +84,7 @@ func checkDocChunked(t *testing.T, r *http.Request, seed string, body []byte) ma
 	if err != nil || !bytes.Equal(got, bytes.Repeat([]byte("a"), 66560)) {
 		t.Fatalf("%d bytes: %v", len(got), err)
 	}
-	ours := sigv4test.Chunks(string(got), chain, 65536, trailers) // what tests send is right, too
+	ours := sigv4test.Chunks(string(got), chain, 65536, trailers) // also validates the test encoder
 	if trailers == nil && ours != string(body) {
 		t.Fatal("sigv4test frames the example in another way")
 	}
@@ -93,7 +94,8 @@ func checkDocChunked(t *testing.T, r *http.Request, seed string, body []byte) ma
 	return trailers
 }
 
-// "Signature Calculations for the Authorization Header: Transferring Payload in Multiple Chunks".
+// The test vector is from "Signature Calculations for the Authorization Header: Transferring
+// Payload in Multiple Chunks".
 func TestDocumentedChunkedUpload(t *testing.T) {
 	r := request(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
 		"Content-Encoding: aws-chunked", "x-amz-decoded-content-length: 66560", "Content-Length: 66824", "x-amz-content-sha256: "+StreamingPayload)
@@ -108,8 +110,8 @@ func TestDocumentedChunkedUpload(t *testing.T) {
 	checkDocChunked(t, r, "4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9", body)
 }
 
-// "… Transferring Payload in Multiple Chunks, with Trailing Headers". The example ends the trailer
-// with a lone LF and an empty line.
+// The test vector is from "Transferring Payload in Multiple Chunks, with Trailing Headers". It ends
+// the trailer with a lone LF and an empty line.
 func TestDocumentedChunkedUploadWithTrailer(t *testing.T) {
 	r := request(t, "PUT", "https://s3.amazonaws.com/examplebucket/chunkObject.txt", "x-amz-storage-class: REDUCED_REDUNDANCY",
 		"Content-Encoding: aws-chunked", "x-amz-decoded-content-length: 66560", "x-amz-trailer: x-amz-checksum-crc32c", "x-amz-content-sha256: "+StreamingTrailer)

@@ -20,7 +20,7 @@ func itoa(n int) string { return strconv.Itoa(n) }
 
 var testTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// signedRequest is a PUT as a server sees it, signed in the header or in the query.
+// signedRequest returns a server-side PUT request that is signed in the header or the query.
 func signedRequest(t testing.TB, presigned bool) *http.Request {
 	r := request(t, "PUT", "https://s3.example.org:9000/bucket/some/key%20x?partNumber=7&uploadId=abc&tagging",
 		"Content-Type: text/plain", "X-Amz-Meta-Color: red", "X-Amz-Meta-Color: green", "X-Amz-Acl: private")
@@ -32,13 +32,13 @@ func signedRequest(t testing.TB, presigned bool) *http.Request {
 	return onWire(t, r)
 }
 
-// forms runs a test on both ways to sign.
+// forEachAuthMethod runs f once for header signatures and once for presigned URLs.
 func forms(t *testing.T, f func(t *testing.T, presigned bool)) {
 	t.Run("header", func(t *testing.T) { f(t, false) })
 	t.Run("presigned", func(t *testing.T) { f(t, true) })
 }
 
-// editAuth replaces a piece of the authentication, wherever it is.
+// editAuth replaces a substring in the request's Authorization header or presigned query.
 func editAuth(r *http.Request, presigned bool, old, new string) {
 	if presigned {
 		r.URL.RawQuery = strings.Replace(r.URL.RawQuery, url.QueryEscape(old), url.QueryEscape(new), 1)
@@ -50,7 +50,7 @@ func editAuth(r *http.Request, presigned bool, old, new string) {
 func TestUntouchedRequestVerifies(t *testing.T) {
 	forms(t, func(t *testing.T, presigned bool) {
 		r := signedRequest(t, presigned)
-		r.Header.Set("User-Agent", "changed on the way") // not signed, not x-amz-*
+		r.Header.Set("User-Agent", "changed on the way") // neither signed nor x-amz-*
 		r.Header.Set("X-Forwarded-For", "192.0.2.1")
 		id, p, err := verifierAt(testTime, "eu-west-1").Verify(r)
 		if err != nil || id.Anonymous || id.Region != "eu-west-1" || p.Kind != Unsigned {
@@ -62,13 +62,13 @@ func TestUntouchedRequestVerifies(t *testing.T) {
 	})
 }
 
-// A1: one digit of the signature, whatever the form of the payload.
+// A1: changing any digit of the signature must fail, for every payload kind.
 func TestAttack_A1_EveryDigitOfTheSignatureCounts(t *testing.T) {
 	v := verifierAt(testTime)
 	for _, payload := range []string{UnsignedPayload, EmptySHA256, StreamingPayload, StreamingTrailer, StreamingUnsigned} {
 		for _, presigned := range []bool{false, true} {
 			if presigned && (payload == StreamingPayload || payload == StreamingTrailer) {
-				continue // refused altogether, see below
+				continue // always rejected; see TestNoAuthenticationIsAnonymous
 			}
 			r := request(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+payload)
 			if presigned {
@@ -103,7 +103,7 @@ func TestAttack_A1_EveryDigitOfTheSignatureCounts(t *testing.T) {
 	}
 }
 
-// A2: a header that means something to S3 and that the signature does not cover.
+// A2: x-amz-* headers that the signature does not cover must be rejected.
 func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
 	forms(t, func(t *testing.T, presigned bool) {
 		v := verifierAt(testTime)
@@ -132,13 +132,14 @@ func TestAttack_A2_UnsignedAmzHeadersAreRefused(t *testing.T) {
 	_, _, err := verifierAt(testTime).Verify(r)
 	wantCode(t, err, "AccessDenied")
 	r = signedRequest(t, true)
-	r.Header.Set("X-Amz-Content-Sha256", UnsignedPayload) // what the query implies: AWS takes it
+	// the default for presigned URLs, which AWS accepts unsigned
+	r.Header.Set("X-Amz-Content-Sha256", UnsignedPayload)
 	if _, _, err := verifierAt(testTime).Verify(r); err != nil {
 		t.Error(err)
 	}
 }
 
-// Everything that a request says of itself is under the signature.
+// Modifying any signed part of a request must make verification fail.
 func TestChangedRequestIsRefused(t *testing.T) {
 	set := func(name string, values ...string) func(*http.Request, bool) {
 		return func(r *http.Request, _ bool) { r.Header[name] = values }
@@ -221,7 +222,8 @@ func TestUnknownKeyAndBadSignatureAreBothRefused(t *testing.T) {
 		editAuth(r, presigned, docCreds.AccessKey, "AKIANOBODY")
 		_, _, err := v.Verify(r)
 		wantCode(t, err, "InvalidAccessKeyId")
-		// Signed with the very secret that stands in for unknown ones: still unknown.
+		// The key stays unknown even if the request is signed with the placeholder secret for
+		// unknown keys.
 		stand := Credentials{AccessKey: "AKIANOBODY", SecretKey: "an access key that does not exist, as long as a real one"}
 		r = request(t, "GET", "https://h/")
 		Sign(r, stand, "", "", testTime, UnsignedPayload)
@@ -248,7 +250,7 @@ func TestLookupErrorIsPassedOn(t *testing.T) {
 	}
 }
 
-// A key that was derived from an older secret must not be found in the cache.
+// A signing key that was derived from an old secret must not be served from the cache.
 func TestChangedSecretEndsTheOldOne(t *testing.T) {
 	secret := docCreds.SecretKey
 	v := New(Config{Now: func() time.Time { return testTime }, Lookup: func(context.Context, string) (Credentials, bool, error) {
@@ -286,7 +288,7 @@ func TestKeyCacheIsBoundedAndTakesOnlyVerifiedKeys(t *testing.T) {
 	}
 }
 
-// r2 makes a client's request look like a server's without a parser.
+// withHost sets r.Host, so that a client request can be verified without being serialized.
 func r2(r *http.Request) *http.Request { r.Host = r.URL.Host; return r }
 
 func TestSessionTokenMustBeTheOneOfTheKey(t *testing.T) {
@@ -318,7 +320,8 @@ func TestNoAuthenticationIsAnonymous(t *testing.T) {
 	if err != nil || !id.Anonymous || id.AccessKey != "" || p.Kind != Unsigned {
 		t.Fatalf("%+v %v", id, err)
 	}
-	for _, form := range []string{StreamingPayload, StreamingTrailer} { // nobody signs these chunks
+	// signed chunks are invalid in an anonymous request
+	for _, form := range []string{StreamingPayload, StreamingTrailer} {
 		r := onWire(t, request(t, "PUT", "https://h/b/k", "X-Amz-Decoded-Content-Length: 0", "X-Amz-Content-Sha256: "+form))
 		_, _, err := verifierAt(testTime).Verify(r)
 		wantCode(t, err, "InvalidRequest")
@@ -329,7 +332,7 @@ func TestNoAuthenticationIsAnonymous(t *testing.T) {
 	wantCode(t, err, "InvalidRequest")
 }
 
-// A5: the signature and the caller see one path: decoded once, never cleaned.
+// A5: the signature and the caller use the same path, which is decoded once and never cleaned.
 func TestAttack_A5_PathIsSignedAsItIsUsed(t *testing.T) {
 	v := verifierAt(testTime)
 	for _, path := range []string{"/b/../c", "/b//c", "/b/./c", "/b/%2e%2e/c", "/b/a\x00b", `/b/a\b`, "/b/\xff\xfe", "/b/ä+ ~", "//b/c", "/"} {
@@ -352,7 +355,8 @@ func TestAttack_A5_PathIsSignedAsItIsUsed(t *testing.T) {
 	}
 }
 
-// net/http takes Expect, Host and Content-Length out of the headers, or may; they can be signed.
+// net/http may remove Expect, Host and Content-Length from the header map, but clients can sign
+// them.
 func TestHeadersThatTheServerTakesAwayCanBeSigned(t *testing.T) {
 	r := request(t, "PUT", "https://h/b/k", "X-Amz-Content-Sha256: "+UnsignedPayload, "X-Amz-Date: "+testTime.Format(isoBasic),
 		"Expect: 100-continue", "Content-Length: 5")
@@ -373,7 +377,7 @@ func TestHeadersThatTheServerTakesAwayCanBeSigned(t *testing.T) {
 	wantCode(t, err, "SignatureDoesNotMatch")
 }
 
-// A21: secrets and what is derived from them do not print.
+// A21: formatting must not reveal secrets or derived keys.
 func TestNothingPrintsASecret(t *testing.T) {
 	v := verifierAt(testTime)
 	r := signedRequest(t, false)

@@ -14,36 +14,38 @@ import (
 	"strings"
 )
 
-// The arguments of a URL that is presigned with Signature Version 2.
+// Query parameters of a URL that is presigned with Signature Version 2.
 const (
 	argV2AccessKey = "AWSAccessKeyId"
 	argV2Signature = "Signature"
 	argV2Expires   = "Expires"
 )
 
-// maxExpiresV2 is the latest time of expiry, in the year 5138: a client that counts milliseconds gets a message that names
-// seconds.
+// maxExpiresV2 is the latest accepted expiry, in the year 5138. A client that sends milliseconds
+// exceeds it and gets an error that asks for seconds.
 const maxExpiresV2 = 1e11
 
-// VersionTwo is Identity.Version of requests with Signature Version 2, as policies spell it.
+// VersionTwo is the Identity.Version of requests signed with Signature Version 2, as used in
+// policies.
 const VersionTwo = "AWS"
 
-// QueryV2 says what a URL presigned with Signature Version 2 covers. The signature leaves out most of the query, so the
-// Verifier has to know the arguments that matter.
+// QueryV2 configures the verification of URLs that are presigned with Signature Version 2. That
+// signature covers only some query parameters, so the Verifier must know which.
 type QueryV2 struct {
-	// Bucket returns the bucket that a host names, "" for none. Clients sign it as the first part of the path.
+	// Bucket returns the bucket in a virtual-hosted host name, or "". Clients sign it as the first
+	// path segment.
 	Bucket func(host string) string
-	// SubResource reports whether a query argument selects an operation or a part of the object. Those are signed;
-	// the holder of a URL may change all others.
+	// SubResource reports whether a query parameter selects an operation or a part of the object.
+	// Only such parameters are signed, and the holder of a URL can change the others.
 	SubResource func(argument string) bool
 }
 
-// signedV2 reports whether a query has a signature of version 2, or a part of one.
+// hasV2Signature reports whether a query contains a complete or partial Version 2 signature.
 func signedV2(query []param) bool {
 	return slices.ContainsFunc(query, func(p param) bool { return p.name == argV2AccessKey || p.name == argV2Signature })
 }
 
-// verifyV2 is Verify for a URL with Signature Version 2.
+// verifyV2 implements Verify for a URL that is presigned with Signature Version 2.
 func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, error) {
 	key, signature, expires, err := argumentsV2(r, s.query)
 	if err != nil {
@@ -71,7 +73,7 @@ func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, err
 		return Identity{}, Payload{}, err
 	}
 	for _, h := range text.headers {
-		if !strings.HasPrefix(h.name, "x-amz-") { // the caller moves those from the query to the headers
+		if !strings.HasPrefix(h.name, "x-amz-") { // the caller moves x-amz-* parameters into the headers
 			r.Header[textproto.CanonicalMIMEHeaderKey(h.name)] = []string{h.value}
 		}
 		id.SignedHeaders = append(id.SignedHeaders, h.name)
@@ -80,7 +82,7 @@ func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, err
 	return id, p, nil
 }
 
-// argumentsV2 finds the access key, the signature and the time of expiry.
+// parseAuthParamsV2 extracts the access key, signature and expiry from the query.
 func argumentsV2(r *http.Request, query []param) (key, signature, expires string, _ *Error) {
 	if err := checkOnce(r.Header); err != nil {
 		return "", "", "", err
@@ -94,7 +96,7 @@ func argumentsV2(r *http.Request, query []param) (key, signature, expires string
 		case argV2AccessKey:
 			key = p.value
 		case argV2Signature:
-			signature = strings.ReplaceAll(p.value, " ", "+") // base64 that the client did not escape
+			signature = strings.ReplaceAll(p.value, " ", "+") // restore any + that the client did not escape
 		case argV2Expires:
 			expires = p.value
 		case argAlgorithm, argCredential, argSignature:
@@ -121,8 +123,9 @@ func (v *Verifier) checkExpires(expires string) *Error {
 	return nil
 }
 
-// headersV2 are Content-MD5, Content-Type and the x-amz- headers, in lower case and order. Clients move them to the query
-// when they presign; a header of the request takes the place of such an argument.
+// signedHeadersV2 returns the Content-MD5, Content-Type and x-amz-* headers, sorted by lower-case
+// name. Clients move these into the query when they presign. A request header takes precedence over
+// such a parameter.
 func headersV2(h http.Header, query []param) ([]param, *Error) {
 	var all []param
 	for name, values := range h {
@@ -142,7 +145,7 @@ func headersV2(h http.Header, query []param) ([]param, *Error) {
 		}
 		same := func(h param) bool { return h.name == name }
 		switch {
-		// A line break would let the holder of a URL make one header of two.
+		// A newline would let the holder of a URL merge two signed headers into one.
 		case !headerToken(name) || strings.ContainsFunc(p.value, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }):
 			return nil, invalidArgument("The query has a header with characters that no header may have.", "")
 		case slices.ContainsFunc(all[sent:], same):
@@ -159,14 +162,15 @@ func headerV2(name string) bool {
 	return strings.HasPrefix(name, "x-amz-") || name == "content-md5" || name == "content-type"
 }
 
-// signed are the arguments that the signature covers, by name.
+// signedParams returns the query parameters that the signature covers, sorted by name.
 func (q *QueryV2) signed(query []param) ([]param, *Error) {
 	var all []param
 	for _, p := range query {
 		if !q.covers(p.name) {
 			continue
 		}
-		// Values are signed as they are: "a&versionId=1" looks like two arguments, of which the holder could drop one.
+		// Values are signed unescaped, so "a&versionId=1" has the same signature as two parameters.
+		// The holder of the URL could use that to drop one.
 		for i, part := range strings.Split(p.value, "&") {
 			if name, _, _ := strings.Cut(part, "="); i > 0 && q.covers(name) {
 				return nil, invalidArgument("The value of "+p.name+" looks like another argument. Sign this URL with version 4.", p.name)
@@ -187,8 +191,9 @@ func (q *QueryV2) covers(argument string) bool {
 	return q.SubResource(argument)
 }
 
-// resources are the spellings of the path that clients sign: as it was sent, in its usual encoding, which a proxy may have
-// made of it, and a bucket's with a slash at its end. All of them name the same bucket or object.
+// resourceCandidates returns the forms of the path that a client may have signed: the path as sent,
+// its canonical encoding in case a proxy re-encoded it, and for a bucket the path with a trailing
+// slash. All of them identify the same bucket or object.
 func (q *QueryV2) resources(r *http.Request) []string {
 	prefix := ""
 	if bucket := q.Bucket(r.Host); bucket != "" {
@@ -204,7 +209,7 @@ func (q *QueryV2) resources(r *http.Request) []string {
 	return all
 }
 
-// textV2 is what Signature Version 2 signs, but for the resource.
+// stringToSignV2 holds the parts of a Version 2 string to sign, except for the resource.
 type textV2 struct {
 	method, expires string
 	headers, args   []param
@@ -219,7 +224,8 @@ func (t *textV2) header(name string) string {
 	return ""
 }
 
-// spell returns the strings to sign for some spellings of the resource, in the buffer of s.
+// buildCandidates returns the string to sign for each of the resources. The results use the buffer
+// of s.
 func (t *textV2) spell(s *scratch, resources []string) [][]byte {
 	texts := make([][]byte, 0, len(resources))
 	s.buf = s.buf[:0]
@@ -231,8 +237,8 @@ func (t *textV2) spell(s *scratch, resources []string) [][]byte {
 	return texts
 }
 
-// append appends the string to sign: method, Content-MD5, Content-Type and expiry, a line each, then the x-amz- headers, and
-// the resource with its arguments.
+// appendTo appends the string to sign. It has one line each for the method, Content-MD5,
+// Content-Type, the expiry and every x-amz-* header, followed by the resource with its parameters.
 func (t *textV2) append(b []byte, resource string) []byte {
 	for _, line := range [...]string{t.method, t.header("content-md5"), t.header("content-type"), t.expires} {
 		b = append(append(b, line...), '\n')
@@ -252,7 +258,8 @@ func (t *textV2) append(b []byte, resource string) []byte {
 	return b
 }
 
-// proveV2 looks up an access key and compares its HMAC-SHA1 of each text with a signature.
+// verifySignatureV2 looks up an access key and checks that signature is the HMAC-SHA1 of one of the
+// texts.
 func (v *Verifier) proveV2(ctx context.Context, accessKey, signature, token string, texts ...[]byte) (Identity, error) {
 	if len(accessKey) > maxAccessKeyLen || len(token) > maxTokenLen {
 		return Identity{}, unknownKey()
@@ -264,7 +271,7 @@ func (v *Verifier) proveV2(ctx context.Context, accessKey, signature, token stri
 	if err != nil {
 		return Identity{}, err
 	}
-	known = known && creds.SecretKey != "" // anybody can sign with an empty secret
+	known = known && creds.SecretKey != "" // anyone could sign with an empty secret
 	right := false
 	for _, text := range texts {
 		h := hmac.New(sha1.New, []byte(creds.SecretKey))

@@ -13,12 +13,13 @@ import (
 	"time"
 )
 
-// The arguments that the tests take for sub-resources.
+// testSubResources lists the query parameters that the tests treat as sub-resources.
 var testSubResources = []string{"acl", "delete", "partNumber", "tagging", "uploadId", "uploads", "versionId"}
 
 const v2Domain = ".s3.example.com"
 
-// verifierV2 accepts version 2 for path style and for buckets below s3.example.com.
+// verifierV2 returns a Verifier that accepts Version 2 URLs, both path-style and virtual-hosted
+// under s3.example.com.
 func verifierV2(now time.Time) *Verifier {
 	return New(Config{Lookup: lookup, Now: func() time.Time { return now }, QueryV2: &QueryV2{
 		Bucket: func(host string) string {
@@ -32,7 +33,7 @@ func verifierV2(now time.Time) *Verifier {
 	}})
 }
 
-// URLs that botocore 1.45 presigned at midnight, for an hour.
+// botocoreV2 holds URLs that botocore 1.45 presigned at midnight, valid for an hour.
 var botocoreV2 = []struct{ method, url string }{
 	{"GET", "https://s3.example.com/docs/a%20b/%C3%A9%2B~%28x%29//y?AWSAccessKeyId=AKIAIOSFODNN7EXAMPLE&Signature=ONWLGOzHFTbl8GrFsG%2BhGqjEGM0%3D&Expires=1772326800"},
 	{"GET", "https://docs.s3.example.com/a%20b/%C3%A9%2B~%28x%29//y?AWSAccessKeyId=AKIAIOSFODNN7EXAMPLE&Signature=ONWLGOzHFTbl8GrFsG%2BhGqjEGM0%3D&Expires=1772326800"},
@@ -64,11 +65,11 @@ func TestVersionTwoAcceptsURLsOfBotocore(t *testing.T) {
 			t.Errorf("Content-Type %q, signed as %q", r.Header.Get("Content-Type"), want)
 		}
 		_, _, err = verifierAt(botocoreTime).Verify(onWire(t, request(t, c.method, c.url)))
-		wantCode(t, err, "InvalidRequest") // a verifier of another service
+		wantCode(t, err, "InvalidRequest") // this Verifier has no QueryV2
 	}
 }
 
-// Nothing that selects an operation, an object or a header may be changed.
+// Changing anything that selects an operation, an object or a header must invalidate the signature.
 func TestVersionTwoRefusesAlteredURLs(t *testing.T) {
 	put, get := botocoreV2[3], botocoreV2[6]
 	for name, alter := range map[string]func() *http.Request{
@@ -97,7 +98,7 @@ func TestVersionTwoRefusesAlteredURLs(t *testing.T) {
 		}
 		wantCode(t, err, "SignatureDoesNotMatch")
 	}
-	// What it does not cover, as on AWS.
+	// As on AWS, the signature does not cover these changes.
 	for _, r := range []*http.Request{
 		request(t, "GET", strings.Replace(botocoreV2[9].url, "prefix=x", "prefix=y", 1)),
 		request(t, "PUT", put.url, "Content-Encoding: gzip", "X-Amz-Acl: private", "Content-Type: text/plain; charset=utf-8"),
@@ -134,12 +135,12 @@ func TestVersionTwoErrorsAreThoseOfAWS(t *testing.T) {
 	r := request(t, "GET", url+"AWSAccessKeyId=a&Signature=b&Expires=1772323200", "Authorization: AWS a:b")
 	_, _, err := verifierV2(botocoreTime).Verify(onWire(t, r))
 	wantCode(t, err, "InvalidArgument")
-	// In a header version 2 stays refused.
+	// Version 2 is still rejected in the Authorization header.
 	_, _, err = verifierV2(botocoreTime).Verify(onWire(t, request(t, "GET", "https://s3.example.com/docs/k", "Authorization: AWS a:b")))
 	wantCode(t, err, "InvalidRequest")
 }
 
-// signV2 signs a request as the documentation says, in few words: the tests hold the verifier against it.
+// signV2 is a minimal reference implementation of the documented signing algorithm.
 func signV2(r *http.Request, bucket, expires string) string {
 	q, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -166,8 +167,8 @@ func signV2(r *http.Request, bucket, expires string) string {
 	return base64.StdEncoding.EncodeToString(h.Sum(nil))
 }
 
-// Every request that is signed as documented is accepted, and its string to sign reads back as the request: no other one
-// has the same.
+// Every request that is signed as documented must be accepted, and its string to sign must identify
+// it unambiguously.
 func FuzzVersionTwo(f *testing.F) {
 	f.Add("GET", "/docs/k", "versionId=1", "", "", false)
 	f.Add("PUT", "/a b/é+//y", "uploadId=a%26b&partNumber=1", "text/plain", "b  c", true)
@@ -211,7 +212,7 @@ func FuzzVersionTwo(f *testing.F) {
 	})
 }
 
-// readBackV2 takes a string to sign apart again.
+// checkStringToSignV2 parses a string to sign and compares its parts with want and resource.
 func readBackV2(t *testing.T, s string, want *textV2, resource string) {
 	t.Helper()
 	lines := strings.SplitN(s, "\n", 6)
@@ -235,7 +236,7 @@ func readBackV2(t *testing.T, s string, want *textV2, resource string) {
 	}
 }
 
-// The holder of a URL must not make one header of two, or one argument.
+// The holder of a URL must not be able to merge two headers or two parameters into one.
 func TestVersionTwoRefusesLinesInsideValues(t *testing.T) {
 	for query, code := range map[string]string{
 		"x-amz-meta-a=1%0Ax-amz-tagging:a":      "InvalidArgument",

@@ -1,4 +1,5 @@
-// Package oidctest is an identity provider for tests: it publishes a key, and signs whatever claims a test wants.
+// Package oidctest provides a fake identity provider for tests. It publishes one key and signs
+// arbitrary claims.
 package oidctest
 
 import (
@@ -18,23 +19,23 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Provider is a provider on a loopback port.
+// Provider is an identity provider that listens on a loopback port.
 type Provider struct {
 	*httptest.Server
-	// Issuer is its URL.
+	// Issuer is the provider's URL.
 	Issuer string
-	// Handler, if set, answers in its place.
+	// Handler, if set, replaces the default handler.
 	Handler atomic.Pointer[http.HandlerFunc]
-	// Asked counts the requests.
+	// Requests counts the requests received.
 	Asked atomic.Int64
 
 	key atomic.Pointer[jose.JSONWebKey]
 }
 
-// New starts a provider over plain HTTP, which is allowed on this machine.
+// New starts a provider that uses plain HTTP, which is allowed for loopback addresses.
 func New(t testing.TB) *Provider { return start(t, false) }
 
-// NewTLS starts one with a certificate that nobody trusts yet.
+// NewTLS starts a provider that uses HTTPS with an untrusted certificate.
 func NewTLS(t testing.TB) *Provider { return start(t, true) }
 
 func start(t testing.TB, secure bool) *Provider {
@@ -42,7 +43,7 @@ func start(t testing.TB, secure bool) *Provider {
 	p := &Provider{}
 	p.Rotate(t)
 	p.Server = httptest.NewUnstartedServer(http.HandlerFunc(p.serve))
-	p.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo) // refused handshakes
+	p.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo) // silence handshake errors
 	if secure {
 		p.StartTLS()
 	} else {
@@ -74,7 +75,7 @@ func (p *Provider) serve(w http.ResponseWriter, r *http.Request) {
 
 const keySetType = "application/jwk-set+json"
 
-// Answer is what the provider answers by itself.
+// ServeDefault serves the discovery document and the key set.
 func (p *Provider) Answer(w http.ResponseWriter, r *http.Request) {
 	var out any
 	switch strings.TrimPrefix(r.URL.Path, "/realms/Staff") {
@@ -94,10 +95,11 @@ func (p *Provider) Answer(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(out)
 }
 
-// Claims are a map for Sign.
+// Claims maps claim names to values.
 type Claims map[string]any
 
-// Sign makes a token of the client "app" for the user "ann" that holds for an hour from now on, changed by the claims given; nil takes one away.
+// Sign returns a token for the client "app" and the user "ann" that is valid for an hour from now.
+// overrides adds or replaces claims, and a nil value removes one.
 func (p *Provider) Sign(t testing.TB, now time.Time, change Claims) string {
 	t.Helper()
 	all := Claims{"iss": p.Issuer, "sub": "ann", "aud": "app", "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}

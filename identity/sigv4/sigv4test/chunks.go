@@ -1,4 +1,5 @@
-// Package sigv4test frames bodies as aws-chunked, as clients do. It shares no code with package sigv4, which reads them.
+// Package sigv4test encodes aws-chunked bodies for tests. It shares no code with the decoder in
+// package sigv4.
 package sigv4test
 
 import (
@@ -13,13 +14,13 @@ import (
 	"strings"
 )
 
-// Chain makes the signatures of chunks: each covers the one before.
+// Chain computes chunk signatures, each of which covers the previous one.
 type Chain struct {
 	key               []byte
 	date, scope, last string
 }
 
-// ChainOf begins with the signature of a request that is signed in its header.
+// NewChain returns a Chain that is seeded with the signature in the request's Authorization header.
 func ChainOf(r *http.Request, secretKey string) *Chain {
 	words := strings.FieldsFunc(r.Header.Get("Authorization"), func(r rune) bool { return r == '=' || r == ',' || r == ' ' })
 	_, scope, _ := strings.Cut(words[2], "/")
@@ -47,7 +48,8 @@ func (c *Chain) sign(what string, hashes ...string) string {
 	return c.last
 }
 
-// Chunks frames a body in chunks of size bytes. chain is nil for unsigned ones; trailers are nil where the form has none.
+// EncodeChunks encodes body in chunks of size bytes. chain is nil for unsigned chunks, and trailers
+// is nil if the payload kind has none.
 func Chunks(body string, chain *Chain, size int, trailers map[string]string) string {
 	var b strings.Builder
 	for more := true; more; {
