@@ -56,7 +56,7 @@ func (s *Store) isFirst(name string) bool {
 func checkEmail(email string) error {
 	name, host, ok := strings.Cut(email, "@")
 	if !ok || name == "" || host == "" || len(email) > maxEmail || strings.ContainsFunc(email, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>"\,;:`, r) }) {
-		return refuse(CodeValidation, "%q is no e-mail address.", email)
+		return refuse(CodeValidation, "%q is not a valid email address.", email)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (s *Store) CreateAccount(ctx context.Context, a NewAccount) (Account, sigv4
 	if a.ID == "" {
 		a.ID = accountNumber(random[:8])
 	} else if len(a.ID) != 12 || strings.Trim(a.ID, "0123456789") != "" {
-		return Account{}, none, refuse(CodeValidation, "An account's ID has twelve digits.")
+		return Account{}, none, refuse(CodeValidation, "An account ID must have 12 digits.")
 	}
 	g, key, err := s.newKey(a.Key, time.Time{})
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *edit) takeEmail(email, account string) error {
 	}
 	low := strings.ToLower(email)
 	if _, taken := c.n.tables[tableEmails].docs[low]; taken {
-		return refuse(CodeAlreadyExists, "Another account has that e-mail address.")
+		return refuse(CodeAlreadyExists, "The email address is already used by another account.")
 	}
 	c.put(tableEmails, low, &emailDoc{account})
 	return nil
@@ -175,7 +175,7 @@ func (s *Store) ownAccount(n *snapshot, name string) (string, *accountDoc, error
 		}
 	}
 	if s.isFirst(name) {
-		return "", nil, refuse(CodeUnmodifiable, "The first account is that of the server's root credentials and cannot be changed.")
+		return "", nil, refuse(CodeUnmodifiable, "The first account belongs to the server's root credentials and cannot be modified.")
 	}
 	return "", nil, missing("account", name)
 }

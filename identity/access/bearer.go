@@ -97,12 +97,12 @@ func (b *Bearer) kept(claims []string) (*web, error) {
 		}
 	}
 	if len(b.Tags) > maxTags {
-		return nil, refuse(CodePackedPolicyTooLarge, "The token has %d session tags, and %d are the most.", len(b.Tags), maxTags)
+		return nil, refuse(CodePackedPolicyTooLarge, "The token has %d session tags, but the maximum is %d.", len(b.Tags), maxTags)
 	}
 	for _, t := range b.Tags {
 		for _, v := range t.Values {
 			if e, wrong := AsError(checkTags([]Tag{{t.Key, v}})); wrong {
-				return nil, refuse(oidc.CodeInvalidToken, "The token has a session tag that cannot be used. %s", e.Message)
+				return nil, refuse(oidc.CodeInvalidToken, "The token has an invalid session tag. %s", e.Message)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func TestClaimListsPolicies(t *testing.T) {
 		}
 		s.cfg.SignIn.PolicyClaim = ""
 		if _, err := s.open(ctx, session.AccessKey, session.SessionToken); code(err) != "InvalidToken" {
-			t.Errorf("%s: the session outlives the setting: %v", name, err)
+			t.Errorf("%s: session is still valid after the policy claim was unset: %v", name, err)
 		}
 		s.cfg.SignIn.PolicyClaim = "groups"
 	}
@@ -89,6 +89,6 @@ func TestOlderVersionsRefuseSessionsByToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := boxes[0].open(sealed, session.AccessKey); err == nil {
-		t.Error("the token opens")
+		t.Error("token was decrypted without the web suffix")
 	}
 }

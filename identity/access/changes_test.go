@@ -39,7 +39,7 @@ func TestPolicyGoesBackToAnEarlierVersion(t *testing.T) {
 	if err := s.UseVersion(t.Context(), a, m.ARN(), "v1"); err != nil {
 		t.Fatal(err)
 	}
-	deletes("with the former one again", false)
+	deletes("after the rollback", false)
 	for range maxVersions + 2 { // scripts replace the policy on every run
 		if err := s.Replace(t.Context(), a, m.ARN(), allowAll); err != nil {
 			t.Fatal(err)
@@ -59,17 +59,17 @@ func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
 	const nothing = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 	noPolicy, limits, past := "no policy", nothing, b.clock().Add(-time.Hour)
 	for what, change := range map[string]KeyChange{
-		"a policy that is none":          {SecretKey: "another-secret", Policy: &noPolicy},
-		"a secret that is too short":     {SecretKey: "short", Policy: &limits},
-		"an end that is over":            {SecretKey: "another-secret", Expires: &past},
-		"nothing, for a key of nobody's": {},
+		"an invalid policy":          {SecretKey: "another-secret", Policy: &noPolicy},
+		"a secret that is too short": {SecretKey: "short", Policy: &limits},
+		"an expiry in the past":      {SecretKey: "another-secret", Expires: &past},
+		"an unknown key":             {},
 	} {
 		key := "service"
 		if change == (KeyChange{}) {
 			key = "unknown"
 		}
 		if err := s.ChangeKey(t.Context(), a, "", key, change); err == nil {
-			t.Errorf("%s was taken", what)
+			t.Errorf("%s was accepted", what)
 		}
 		c, ok, err := s.Lookup(t.Context(), "service")
 		if err != nil || !ok || c.SecretKey != "service-secret" || !who(t, s, "service").may(policy.DeleteBucket, "b") {
@@ -80,7 +80,7 @@ func TestRefusedChangeOfAKeyChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, ok, err := s.Lookup(t.Context(), "service"); err != nil || !ok || c.SecretKey != "another-secret" || who(t, s, "service").may(policy.DeleteBucket, "b") {
-		t.Errorf("the change does not hold: %t, %v", ok, err)
+		t.Errorf("the valid change was not applied: %t, %v", ok, err)
 	}
 }
 
@@ -101,9 +101,9 @@ func TestAnotherSecretIsSeen(t *testing.T) {
 	}
 	before := put("first-secret")
 	if same := put("first-secret"); !before.SameSecret(same) {
-		t.Error("the same secret counts as another")
+		t.Error("SameSecret = false for the same secret")
 	}
 	if other := put("other-secret"); before.SameSecret(other) {
-		t.Error("another secret counts as the same")
+		t.Error("SameSecret = true for a different secret")
 	}
 }

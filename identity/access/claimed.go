@@ -79,7 +79,7 @@ func (s *Store) claimedPolicies(ctx context.Context, raw string) (*Bearer, []*Ma
 	}
 	switch {
 	case len(names) == 0:
-		return nil, nil, refuse(CodeNoPolicies, "The token has no claim %s, which lists the policies of its user. Have the provider add it to ID tokens.", signIn.PolicyClaim)
+		return nil, nil, refuse(CodeNoPolicies, "The token has no claim %s, which must list the user's policies. Configure the provider to add it to ID tokens.", signIn.PolicyClaim)
 	case len(policies) == 0:
 		return nil, nil, refuse(CodeNoPolicies, "None of the policies in the claim %s exists: %.300q.", signIn.PolicyClaim, names)
 	}

@@ -52,7 +52,7 @@ type Config struct {
 
 func (c *Config) validate() (err error) {
 	if c.Metadata == nil || c.Secret.IsZero() || c.Root.IsZero() {
-		return errors.New("access: Config needs Metadata, Secret and Root")
+		return errors.New("access: Config.Metadata, Config.Secret and Config.Root are required")
 	}
 	if c.Sessions == nil {
 		only := []secret.Cluster{c.Secret}

@@ -43,7 +43,7 @@ func (b *bench) same(t *testing.T, s *Store) {
 		}
 	}
 	if got.changes != want.changes || !slices.Equal(slices.Sorted(maps.Keys(got.byID)), slices.Sorted(maps.Keys(want.byID))) {
-		t.Error("the change is not in what is looked up")
+		t.Error("the snapshot's revision or ID index is out of date")
 	}
 }
 
@@ -117,7 +117,7 @@ func TestAPageOfPoliciesCountsNothingAgain(t *testing.T) {
 	}
 	count := must[map[Attachment]int](t)(s.Attached(t.Context(), a))
 	if n := testing.AllocsPerRun(10, func() { count, _ = s.Attached(t.Context(), a) }); n > 5 || len(count) != 100 {
-		t.Errorf("%d policies are attached, and to know that again takes %.0f allocations", len(count), n)
+		t.Errorf("got %d attached policies and %.0f allocations per repeated call, want 100 and at most 5", len(count), n)
 	}
 	all := must[[]*Managed](t)(s.Policies(t.Context(), a, "", true, true))
 	if !slices.IsSortedFunc(all, byName) || len(all) <= 100 {

@@ -45,7 +45,7 @@ func AsError(err error) (*Error, bool) {
 	}
 	if t, ok := oidc.AsError(err); ok {
 		if t.Cause != nil {
-			return &Error{t.Code, t.Message + " The server's log says why."}, true
+			return &Error{t.Code, t.Message + " See the server log for details."}, true
 		}
 		return &Error{t.Code, t.Message}, true
 	}
@@ -65,5 +65,5 @@ func missing(what, name string) error {
 
 // SecretsNeedTLS is the error message for a request whose response would send a new secret key in
 // plaintext.
-const SecretsNeedTLS = "New secret keys are answered over HTTPS only. Use https://. If a proxy ends TLS in front of this server, name it by --trusted-proxy. " +
+const SecretsNeedTLS = "New secret keys are only returned over HTTPS. Use https://. If a proxy terminates TLS in front of this server, specify it with --trusted-proxy. " +
 	"To allow plain HTTP, start the server with --secrets-over-http."

@@ -62,7 +62,7 @@ type Importer struct{ key hpke.PrivateKey }
 func NewImporter() (*Importer, error) {
 	key, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
-		return nil, fmt.Errorf("access: draw a key: %w", err)
+		return nil, fmt.Errorf("access: generate import key: %w", err)
 	}
 	return &Importer{key}, nil
 }
@@ -87,7 +87,7 @@ func (s *Store) Export(ctx context.Context, to []byte) ([]byte, error) {
 	var text bytes.Buffer
 	z := gzip.NewWriter(&text)
 	if err := errors.Join(json.NewEncoder(z).Encode(n.export(&s.root.Account)), z.Close()); err != nil {
-		return nil, fmt.Errorf("access: encode an export: %w", err)
+		return nil, fmt.Errorf("access: encode export: %w", err)
 	}
 	defer clear(text.Bytes())
 	return hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), text.Bytes())
@@ -123,28 +123,28 @@ func (n *snapshot) unreadable() (all []string) {
 func (i *Importer) open(sealed []byte, first *Account) (*Export, error) {
 	packed, err := hpke.Open(i.key, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(exportInfo), sealed)
 	if err != nil {
-		return nil, errors.New("access: the export of the other cluster cannot be decrypted")
+		return nil, errors.New("access: cannot decrypt the source cluster's export")
 	}
 	defer clear(packed)
 	z, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return nil, fmt.Errorf("access: read an export: %w", err)
+		return nil, fmt.Errorf("access: read export: %w", err)
 	}
 	text, err := io.ReadAll(io.LimitReader(z, maxExport+1))
 	if err == nil && len(text) > maxExport {
-		err = fmt.Errorf("it is longer than %d MiB", maxExport>>20)
+		err = fmt.Errorf("size exceeds %d MiB", maxExport>>20)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("access: read an export: %w", err)
+		return nil, fmt.Errorf("access: read export: %w", err)
 	}
 	defer clear(text)
 	var e Export
 	if json.Unmarshal(text, &e) != nil { // discard the error, which could quote a secret
-		return nil, errors.New("access: the export of the other cluster has an unknown form")
+		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	from := Account{ID: e.First, Canonical: e.Canonical}
 	if json.Unmarshal([]byte(Renumbered(string(text), from, *first)), &e) != nil {
-		return nil, errors.New("access: the export of the other cluster has an unknown form")
+		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
 	return &e, nil
 }

@@ -71,7 +71,7 @@ func (s *Store) Import(ctx context.Context, key *Importer, sealed []byte, o Impo
 		return nil, err
 	}
 	if len(from.Unread) > 0 { // an unreadable record may contain a Deny statement
-		return nil, refuse(CodeUnmodifiable, "The source cannot read its records %s. Delete these users, groups, policies or keys there, and repeat.", strings.Join(from.Unread, ", "))
+		return nil, refuse(CodeUnmodifiable, "The source cluster cannot read these records: %s. Delete these users, groups, policies or keys at the source, and try again.", strings.Join(from.Unread, ", "))
 	}
 	a := &arriving{ImportOptions: o, s: s, from: from, ids: map[string]string{}, refused: map[string]bool{}, out: &Imported{Notes: []string{}}}
 	for _, steps := range [][]step{a.accounts(), a.policies(), a.entities(Group), a.entities(User), a.entities(Role), a.providers(), a.keys()} {
@@ -134,7 +134,7 @@ func (a *arriving) put(c *edit, table int, at, what string, have, want any, coun
 	case have != nil && sameRecord(have, want):
 		return outcome{count: &a.out.Same}
 	case have != nil && !a.Update:
-		return outcome{note: what + " was changed here or at the source since it came here, and stays as it is"}
+		return outcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}
 	}
 	c.put(table, at, want)
 	return outcome{count: count}
@@ -159,7 +159,7 @@ func (a *arriving) accounts() (steps []step) {
 			have, _ := old.value.(*accountDoc)
 			if other, taken := c.n.accounts[d.ID]; there && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || a.s.isFirst(d.Name) {
 				a.refused[d.ID] = true
-				return outcome{note: what + " is another one here, so nothing of it came along: rename one of the two and repeat"}, nil
+				return outcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
 			}
 			if have != nil {
 				d := *d
@@ -191,7 +191,7 @@ func (a *arriving) policies() (steps []step) {
 		steps = append(steps, func(c *edit) (outcome, error) {
 			what, at := "policy "+m.Name, place(m.Account, m.Name)
 			if a.strange(c, m.Account) {
-				return outcome{note: what + " did not come along, as its account"}, nil
+				return outcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			v, _ := m.Version(m.Default)
 			if err := errors.Join(checkName("policyName", m.Name, 128), checkPath(&m.Path), checkTags(m.Tags), valid(v.Document, policy.Rules{Name: m.Name})); err != nil {
@@ -220,7 +220,7 @@ func (a *arriving) policies() (steps []step) {
 
 // nameConflict returns the outcome for a record whose name is used by an unrelated local record.
 func another(what string) outcome {
-	return outcome{note: what + " is another one here, and stays as it is: delete or rename one of the two and repeat"}
+	return outcome{note: what + " conflicts with an existing one, which was left unchanged: delete or rename one of them and try again"}
 }
 
 // validateStoredPolicy compiles doc with the size limit for stored policies and returns any error.
@@ -237,7 +237,7 @@ func (a *arriving) entities(k Kind) (steps []step) {
 		steps = append(steps, func(c *edit) (outcome, error) {
 			what, at := t.word+" "+e.Name, place(e.Account, e.Name)
 			if a.strange(c, e.Account) {
-				return outcome{note: what + " did not come along, as its account"}, nil
+				return outcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			if err := errors.Join(checkName(t.field, e.Name, t.longest), checkPath(&e.Path), e.checkRest(), e.checkDocuments()); err != nil {
 				a.ids[e.ID] = ""
@@ -246,7 +246,7 @@ func (a *arriving) entities(k Kind) (steps []step) {
 			e, whole := a.here(e)
 			if !whole {
 				a.ids[e.ID] = ""
-				return outcome{note: what + " did not come along, because a policy or group of it did not"}, nil
+				return outcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
 			}
 			old, there := c.n.tables[t.table].docs[at]
 			have, _ := old.value.(*Entity)
@@ -262,7 +262,7 @@ func (a *arriving) entities(k Kind) (steps []step) {
 			}
 			if was := c.n.byID[e.ID]; was != nil { // renamed at the source
 				if !a.Update || was.Kind != k {
-					return outcome{note: what + " is called " + was.Name + " here, and stays so"}, nil
+					return outcome{note: what + " is named " + was.Name + " in this cluster and was not renamed"}, nil
 				}
 				c.drop(t.table, place(was.Account, was.Name))
 			}
@@ -333,7 +333,7 @@ func (a *arriving) providers() (steps []step) {
 		steps = append(steps, func(c *edit) (outcome, error) {
 			what, at := "identity provider "+p.Name(), place(p.Account, p.Name())
 			if a.strange(c, p.Account) {
-				return outcome{note: what + " did not come along, as its account"}, nil
+				return outcome{note: what + " was not imported because its account was not imported"}, nil
 			}
 			if err := p.check(); err != nil {
 				return outcome{note: what}, err
@@ -358,10 +358,10 @@ func (a *arriving) keys() (steps []step) {
 			what, user := "access key "+x.AccessKey, a.id(x.User)
 			if x.User == "" && x.Account == a.s.root.Account.ID {
 				if user = a.RootUser; user == "" {
-					return outcome{note: what + " belongs to the root of the source: to bring it, name a user who gets it"}, nil
+					return outcome{note: what + " belongs to the root of the source cluster: to import it, specify a user to receive it"}, nil
 				}
 			} else if x.User != "" && c.n.byID[user] == nil || a.strange(c, x.Account) {
-				return outcome{note: what + " did not come along, as its owner"}, nil
+				return outcome{note: what + " was not imported because its owner was not imported"}, nil
 			}
 			d := keyDoc{Account: x.Account, User: user, Off: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy}
 			old, there := c.n.tables[tableKeys].docs[x.AccessKey]
@@ -376,7 +376,7 @@ func (a *arriving) keys() (steps []step) {
 				return outcome{count: &a.out.Same}, nil
 			}
 			if have != nil && !a.Update {
-				return outcome{note: what + " was changed here or at the source since it came here, and stays as it is"}, nil
+				return outcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
 			}
 			var err error
 			if d.Secret, err = a.s.secrets.seal([]byte(x.SecretKey), d.bound(x.AccessKey)); err != nil {

@@ -77,12 +77,12 @@ func TestImportKeepsWhoMayDoWhat(t *testing.T) {
 	}
 	ann := must[*Entity](t)(away.Get(ctx, first, User, "ann"))
 	if was := must[*Entity](t)(home.Get(ctx, home.First().ID, User, "ann")); ann.ID != was.ID || len(ann.Groups) != 1 {
-		t.Errorf("ann is another user now: %+v", ann)
+		t.Errorf("ann has a different ID or groups after the import: %+v", ann)
 	}
 	work := must[*Managed](t)(away.PolicyByName(ctx, first, "work"))
 	role := must[*Entity](t)(away.Get(ctx, first, Role, "worker"))
 	if !strings.Contains(work.Versions[0].Document, "iam::"+first+":role") || role.TrustIDs["arn:aws:iam::"+first+":user/ann"] != ann.ID {
-		t.Errorf("the first account has its former ID in %s and %+v", work.Versions[0].Document, role.TrustIDs)
+		t.Errorf("the first account's ID was not replaced in %s and %+v", work.Versions[0].Document, role.TrustIDs)
 	}
 	if again := bring(t, home, away, ImportOptions{}); again.Same != 11 || len(again.Notes) != 1 {
 		t.Errorf("the second time: %+v", again)
@@ -118,7 +118,7 @@ func TestImportLendsNobodyRights(t *testing.T) {
 	}
 	for _, word := range []string{"policy work", "group team", "user ann", keys["ann"][0]} {
 		if !slices.ContainsFunc(got.Notes, func(n string) bool { return strings.Contains(n, word) }) {
-			t.Errorf("no word of %s in %q", word, got.Notes)
+			t.Errorf("%s is not mentioned in %q", word, got.Notes)
 		}
 	}
 	if text := strings.Join(got.Notes, " ") + to.log.String() + fmt.Sprintf("%v %+v", got, home); strings.Contains(text, keys["ann"][1]) || strings.Contains(text, keys["limited"][1]) {
@@ -152,7 +152,7 @@ func TestImportTellsUsersByTheirKeys(t *testing.T) {
 		if _, ok, err := away.Lookup(ctx, "key-of-"+name); ok != same || err != nil {
 			t.Errorf("the key of %s works here: %t, %v", name, ok, err)
 		}
-		if noted := slices.ContainsFunc(got.Notes, func(n string) bool { return strings.HasPrefix(n, "user "+name+" is another one here") }); noted == same {
+		if noted := slices.ContainsFunc(got.Notes, func(n string) bool { return strings.HasPrefix(n, "user "+name+" conflicts with an existing one") }); noted == same {
 			t.Errorf("%s: %q", name, got.Notes)
 		}
 	}
@@ -188,12 +188,12 @@ func TestExportOpensForItsImporterAlone(t *testing.T) {
 	key, other := must[*Importer](t)(NewImporter()), must[*Importer](t)(NewImporter())
 	sealed := must[[]byte](t)(home.Export(t.Context(), key.Public()))
 	if strings.Contains(string(sealed), keys["ann"][1]) || strings.Contains(string(sealed), keys["ann"][0]) {
-		t.Error("the export shows a key")
+		t.Error("the export contains a plaintext key")
 	}
 	if _, err := home.Import(t.Context(), other, sealed, ImportOptions{}); err == nil {
-		t.Error("another importer opens the export")
+		t.Error("a different importer decrypted the export")
 	}
 	if _, err := home.Export(t.Context(), []byte("no key")); err == nil {
-		t.Error("an export for nobody")
+		t.Error("Export accepted an invalid public key")
 	}
 }

@@ -77,7 +77,7 @@ func (a *arriving) extraKeys(ctx context.Context) error {
 		owner := k.User
 		owner = cmp.Or(owner, k.Account)
 		if owners[owner] && !there[k.AccessKey] {
-			a.out.Notes = append(a.out.Notes, "access key "+k.AccessKey+" is valid here and not at the source: delete it here if it was deleted there")
+			a.out.Notes = append(a.out.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
 		}
 	}
 	return nil

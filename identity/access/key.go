@@ -85,13 +85,13 @@ func (s *Store) checkGiven(g GivenKey) error {
 	k, secret := g.AccessKey, g.SecretKey
 	switch {
 	case len(k) < minAccessKey || !isWord(k, "._@+-", maxAccessKey):
-		return refuse(CodeInvalidInput, "An access key has %d to %d letters, digits or . _ @ + -", minAccessKey, maxAccessKey)
+		return refuse(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters . _ @ + -", minAccessKey, maxAccessKey)
 	case strings.HasPrefix(k, prefixSession):
-		return refuse(CodeInvalidInput, "Access keys that begin with %s are those of sessions.", prefixSession)
+		return refuse(CodeInvalidInput, "Access keys that start with %s are reserved for sessions.", prefixSession)
 	case len(secret) < minSecret || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return refuse(CodeInvalidInput, "A secret key has %d to %d printable ASCII characters without spaces.", minSecret, maxSecret)
+		return refuse(CodeInvalidInput, "A secret key must consist of %d to %d printable ASCII characters without spaces.", minSecret, maxSecret)
 	case k == s.cfg.Root.User:
-		return refuse(CodeAlreadyExists, "The access key is taken.")
+		return refuse(CodeAlreadyExists, "The access key is already in use.")
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *Store) newKey(given *GivenKey, expires time.Time) (GivenKey, keyDoc, er
 // the past.
 func (s *Store) checkTerms(d *keyDoc, end bool) error {
 	if end && !d.Expires.IsZero() && !d.Expires.After(s.cfg.Now()) {
-		return refuse(CodeInvalidInput, "The key would have expired already.")
+		return refuse(CodeInvalidInput, "The expiration time of the key must be in the future.")
 	}
 	if d.Policy == "" {
 		return nil
@@ -138,7 +138,7 @@ func (s *Store) checkTerms(d *keyDoc, end bool) error {
 // addKey adds a new access key to the change set. It fails if the key already exists.
 func (c *edit) addKey(g GivenKey, d keyDoc) error {
 	if _, there := c.n.tables[tableKeys].docs[g.AccessKey]; there {
-		return refuse(CodeAlreadyExists, "The access key is taken.")
+		return refuse(CodeAlreadyExists, "The access key is already in use.")
 	}
 	c.put(tableKeys, g.AccessKey, &d)
 	return nil

@@ -31,7 +31,7 @@ func TestKeyWithPolicyStaysLimited(t *testing.T) {
 	}
 	service := who(t, s, "service")
 	if service == nil || !may(service, policy.GetObject) || may(service, policy.PutObject) {
-		t.Fatal("the key may do other things than its policy says")
+		t.Fatal("the key's permissions do not match its policy")
 	}
 	session, err := s.SessionOf(t.Context(), service, "service", Terms{Duration: time.Hour})
 	if err != nil {

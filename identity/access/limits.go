@@ -84,11 +84,11 @@ func checkTags(tags []Tag) error {
 		low := strings.ToLower(t.Key)
 		switch {
 		case t.Key == "" || len(t.Key) > 128 || len(t.Value) > 256 || strings.HasPrefix(low, "aws:"):
-			return refuse(CodeInvalidInput, "A tag's key must have 1 to 128 characters and not begin with aws:, and its value at most 256.")
+			return refuse(CodeInvalidInput, "A tag key must have 1 to 128 characters and must not start with aws:. A tag value must have at most 256 characters.")
 		case seen[low]:
 			return refuse(CodeInvalidInput, "Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 		case strings.ContainsFunc(t.Key+t.Value, func(r rune) bool { return r < ' ' || r == 0x7f }):
-			return refuse(CodeInvalidInput, "A tag must not have control characters.")
+			return refuse(CodeInvalidInput, "A tag must not contain control characters.")
 		}
 		seen[low] = true
 	}

@@ -244,7 +244,7 @@ func (s *Store) edit(ctx context.Context, account, arn string, f func(m *Managed
 func (n *snapshot) own(account, arn string) (*Managed, error) {
 	m, err := n.managed(account, arn)
 	if err == nil && m.Account != account {
-		return nil, refuse(CodeUnmodifiable, "Policy %s is part of every cluster and cannot be changed.", arn)
+		return nil, refuse(CodeUnmodifiable, "Policy %s is built in and cannot be modified.", arn)
 	}
 	return m, err
 }

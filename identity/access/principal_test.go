@@ -44,7 +44,7 @@ func TestPrincipalsAreFound(t *testing.T) {
 			continue
 		}
 		if name, known, err := s.PrincipalName(t.Context(), id); name != row.name || !known || err != nil {
-			t.Errorf("%s is called %q, %v, %v", id, name, known, err)
+			t.Errorf("PrincipalName(%s) = %q, %v, %v", id, name, known, err)
 		}
 	}
 }
@@ -138,18 +138,18 @@ func TestOnlyLastingIdentitiesLast(t *testing.T) {
 		i := c.Who.(*Identity)
 		later := must[*Identity](t)(s.Principal(t.Context(), i.ID))
 		if later == nil || later.ARN != i.ARN || len(later.Policies) != len(i.Policies) {
-			t.Errorf("%s is %+v later", i.ID, later)
+			t.Errorf("Principal(%s) = %+v", i.ID, later)
 		}
 		return i.Lasts()
 	}
 	tags := Terms{Tags: []Tag{{"team", "red"}}}
 	if !lasts(Terms{}) || !lasts(tags) || lasts(Terms{Policy: allowAll}) {
-		t.Error("a session lasts if it has no policy of its own")
+		t.Error("OutlivesSession must be true exactly when there is no session policy")
 	}
 	if err := s.PutInline(t.Context(), role.Account, Role, "role", "red", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"kms:Decrypt","Resource":"*","Condition":{"StringEquals":{"aws:PrincipalTag/team":"red"}}}]}`); err != nil {
 		t.Fatal(err)
 	}
 	if !lasts(Terms{}) || lasts(tags) {
-		t.Error("a session lasts if no policy goes by its own tags")
+		t.Error("OutlivesSession must be true exactly when no policy depends on the session's tags")
 	}
 }

@@ -44,7 +44,7 @@ func (p *Provider) check() error {
 	for i, t := range p.Thumbprints {
 		p.Thumbprints[i] = strings.ReplaceAll(strings.TrimSpace(t), ":", "")
 		if !isWord(p.Thumbprints[i], "", thumbprintHexes) || len(p.Thumbprints[i]) != thumbprintHexes {
-			return refuse(CodeValidation, "Value at 'thumbprintList' failed to satisfy constraint: Member must have length 40, the SHA-1 sum of a certificate in hex")
+			return refuse(CodeValidation, "Value at 'thumbprintList' failed to satisfy constraint: Member must have length 40, the SHA-1 hash of a certificate in hex")
 		}
 	}
 	for _, c := range p.ClientIDs {

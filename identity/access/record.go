@@ -190,7 +190,7 @@ func (e *Entity) trustRules() policy.Rules {
 func compiled(log *slog.Logger, doc string, r policy.Rules) *policy.Policy {
 	p, err := policy.Compile([]byte(doc), r)
 	if err != nil {
-		log.Error("a stored policy cannot be read: until it is replaced it denies everything", "policy", r.Name, "error", err)
+		log.Error("stored policy cannot be read; it denies all requests until it is replaced", "policy", r.Name, "error", err)
 		return policy.DenyAll(r.Kind, r.Name)
 	}
 	return p
@@ -298,7 +298,7 @@ func (s *Store) decode(t int, name string, value []byte) any {
 		v = &Entity{}
 	}
 	if err := json.Unmarshal(value, v); err != nil {
-		s.cfg.Logger.Error("a record of who may do what cannot be read and is left out", "collection", collections[t], "name", name)
+		s.cfg.Logger.Error("IAM record cannot be read; skipping it", "collection", collections[t], "name", name)
 		return nil
 	}
 	switch v := v.(type) {
@@ -310,14 +310,14 @@ func (s *Store) decode(t int, name string, value []byte) any {
 	case *sourceDoc:
 		one, err := s.openSource(v)
 		if err != nil {
-			s.cfg.Logger.Error("the secret of a replication source does not open: remove the source, and add it again", "source", v.Name)
+			s.cfg.Logger.Error("cannot decrypt the secret of a replication source; remove the source and add it again", "source", v.Name)
 			return nil
 		}
 		return one
 	case *keyDoc:
 		secret, err := s.secrets.open(v.Secret, v.bound(name))
 		if err != nil {
-			s.cfg.Logger.Error("the secret of an access key does not open: was the cluster's secret changed?", "key", name)
+			s.cfg.Logger.Error("cannot decrypt the secret of an access key; the cluster secret may have changed", "key", name)
 			return nil
 		}
 		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Off, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,

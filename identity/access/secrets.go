@@ -29,7 +29,7 @@ const (
 	boxOverhead = 1 + boxSalt + 16
 )
 
-var errSealed = errors.New("access: what was sealed does not open")
+var errSealed = errors.New("access: decryption failed")
 
 // Format implements fmt.Formatter. It redacts the key for all verbs.
 func (b box) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "REDACTED") }
@@ -37,11 +37,11 @@ func (b box) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "REDACTED") 
 func (b box) gcm(salt []byte) (cipher.AEAD, []byte, error) {
 	out, err := hkdf.Key(sha256.New, b.key, salt, "holdfast/access/v1", 32+12)
 	if err != nil {
-		return nil, nil, fmt.Errorf("access: derive: %w", err)
+		return nil, nil, fmt.Errorf("access: derive key: %w", err)
 	}
 	c, err := aes.NewCipher(out[:32])
 	if err != nil {
-		return nil, nil, fmt.Errorf("access: derive: %w", err)
+		return nil, nil, fmt.Errorf("access: create cipher: %w", err)
 	}
 	g, err := cipher.NewGCM(c)
 	return g, out[32:], err

@@ -163,7 +163,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 			maps.Copy(d.Buckets, one.owners)
 			d.Secret, err = s.secrets.seal([]byte(one.secret), d.bound())
 		case there:
-			return refuse(CodeUnmodifiable, "The record of the source %s cannot be read. Remove the source, and add it again.", name)
+			return refuse(CodeUnmodifiable, "The record of source %s cannot be read. Remove the source and add it again.", name)
 		case len(c.n.tables[tableSources].docs) >= maxSources:
 			return quota("ReplicationSources", maxSources)
 		default:
@@ -230,7 +230,7 @@ func (s *Store) NoteRefused(ctx context.Context, bucket, accessKey string) {
 	}
 	note := RefusedSource{Bucket: bucket, AccessKey: accessKey, At: now.UTC()}
 	if err := documents.Put(ctx, s.cfg.Metadata, refusedCollection, strconv.Itoa(int(at)), note); err != nil {
-		s.cfg.Logger.Debug("cannot note a refused replication source", "bucket", bucket, "error", err)
+		s.cfg.Logger.Debug("cannot record rejected replication source", "bucket", bucket, "error", err)
 	}
 }
 

@@ -111,7 +111,7 @@ func (s *Store) Run(ctx context.Context) {
 	for n := 0; ; n++ {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		if err := s.refresh(asking); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Debug("who may do what could not be looked at", "error", err)
+			s.cfg.Logger.Debug("cannot refresh IAM data", "error", err)
 		}
 		if n%usageEvery == usageEvery-1 {
 			s.saveUsage(asking)
@@ -137,7 +137,7 @@ func (s *Store) fresh(ctx context.Context) (*snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if err := s.refresh(ctx); err != nil {
-		return nil, kind.Wrap(kind.Unavailable, err, "access: who may do what cannot be told now")
+		return nil, kind.Wrap(kind.Unavailable, err, "access: IAM data is unavailable")
 	}
 	return s.state.Load().snapshot, nil
 }
@@ -185,7 +185,7 @@ func hold(ctx context.Context, one chan struct{}) (done func(), err error) {
 	case one <- struct{}{}:
 		return func() { <-one }, nil
 	case <-ctx.Done():
-		return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "access: others take too long")
+		return nil, kind.Wrap(kind.Unavailable, ctx.Err(), "access: waiting for concurrent IAM operations")
 	}
 }
 

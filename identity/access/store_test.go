@@ -135,7 +135,7 @@ func TestTheFirstAccountNeedsNoDocumentAndIsTheSameOnEveryNode(t *testing.T) {
 	}
 	want, _ := b.secret.Derive("owner", 32)
 	if i.Account.Canonical != fmt.Sprintf("%x", want) {
-		t.Error("the canonical ID is not the one that buckets have had")
+		t.Error("the canonical ID differs from the owner ID of existing buckets")
 	}
 	if a, ok := s.Account(i.Account.Canonical); !ok || a != i.Account {
 		t.Error("the first account is not found by its canonical ID")
@@ -145,9 +145,9 @@ func TestTheFirstAccountNeedsNoDocumentAndIsTheSameOnEveryNode(t *testing.T) {
 		t.Errorf("without the system group: %v %v", ok, err)
 	}
 	b.pass(maxAge + time.Second)
-	for when, s := range map[string]*Store{"that it has never heard": b.store(t), "that it has not heard lately": s} {
+	for when, s := range map[string]*Store{"with no snapshot": b.store(t), "with a stale snapshot": s} {
 		if a, ok := s.Account(i.Account.Canonical); !ok || a != i.Account {
-			t.Errorf("without the system group, %s, the first account is not found, and its buckets are nobody's", when)
+			t.Errorf("first account not found without the system group, %s", when)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestWhatIsMadeAgainUnderAnOldNameInheritsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
-		t.Error("a policy or group of an old name still holds")
+		t.Error("a recreated policy or group applies to the user")
 	}
 	session := must[Session](t)(s.SessionOf(t.Context(), who(t, s, c.AccessKey), c.AccessKey, Terms{Duration: time.Hour}))
 	if err := s.Delete(ctx, a, User, "ann", true); err != nil {
@@ -222,10 +222,10 @@ func TestWhatIsMadeAgainUnderAnOldNameInheritsNothing(t *testing.T) {
 	}
 	b.user(t, s, a, "ann")
 	if i := who(t, s, c.AccessKey); i != nil {
-		t.Errorf("the key of a user that was deleted is %+v's", i.Principal)
+		t.Errorf("the key of a deleted user resolves to %+v", i.Principal)
 	}
 	if _, err := s.open(ctx, session.AccessKey, session.SessionToken); err == nil {
-		t.Error("the session of a user that was deleted goes on")
+		t.Error("the session of a deleted user is still valid")
 	}
 }
 
@@ -238,38 +238,38 @@ func TestALostPermissionIsLostOnEveryFrontWithinTwoSeconds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !who(t, other, c.AccessKey).may("s3:GetObject", "x") {
-		t.Fatal("the other front does not know the user")
+		t.Fatal("the other node does not allow the user")
 	}
 	if err := s.DeleteInline(ctx, a, User, "ann", "p"); err != nil {
 		t.Fatal(err)
 	}
 	if who(t, s, c.AccessKey).may("s3:GetObject", "x") {
-		t.Error("the front that took the change still allows")
+		t.Error("the node that revoked the permission still allows it")
 	}
 	b.pass(maxAge + time.Millisecond) // the other node has not polled
 	if who(t, other, c.AccessKey).may("s3:GetObject", "x") {
-		t.Error("a front that did not refresh for two seconds still allows")
+		t.Error("a node with a stale snapshot still allows the revoked permission")
 	}
 	b.pass(maxAge + time.Millisecond)
 	b.groups.Silence(kind.New(kind.Unavailable, "no leader"))
 	if _, _, err := other.Lookup(ctx, c.AccessKey); kind.Of(err) != kind.Unavailable {
-		t.Errorf("a front that cannot ask says %v", err)
+		t.Errorf("Lookup without the system group = %v, want Unavailable", err)
 	}
 	if i := who(t, other, c.AccessKey); i != nil {
-		t.Error("a front that cannot ask still knows the identity")
+		t.Error("a node that cannot refresh still returns the identity")
 	}
 	b.groups.Silence(nil)
 	if err := s.SetKey(ctx, a, "ann", c.AccessKey, false); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok, _ := s.Lookup(ctx, c.AccessKey); ok {
-		t.Error("a key that is off is known")
+		t.Error("a disabled key was accepted")
 	}
 	if err := s.SetKey(ctx, a, "ann", c.AccessKey, true); err != nil {
 		t.Fatal(err)
 	}
 	if k, ok, _ := s.Lookup(ctx, c.AccessKey); !ok || k.SecretKey != c.SecretKey {
-		t.Error("a key that is on again has another secret")
+		t.Error("a re-enabled key is unknown or has a different secret")
 	}
 }
 
@@ -283,11 +283,11 @@ func TestKeysExpireAndAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, ok, _ := s.Lookup(ctx, "mine"); !ok {
-		t.Error("a given key is not known")
+		t.Error("a supplied key was not found")
 	}
 	b.pass(time.Minute)
 	if _, ok, _ := s.Lookup(ctx, "mine"); ok {
-		t.Error("an expired key is known")
+		t.Error("an expired key was accepted")
 	}
 	for g, code := range map[GivenKey]string{
 		{AccessKey: "mine", SecretKey: "my-own-secret"}: CodeAlreadyExists, {AccessKey: "rooter", SecretKey: "my-own-secret"}: CodeAlreadyExists, {AccessKey: "ab", SecretKey: "my-own-secret"}: CodeInvalidInput,
@@ -337,7 +337,7 @@ func TestNoSecretIsStoredOrPrinted(t *testing.T) {
 	said := fmt.Sprintf("%v %+v %#v %s %v %+v %v %#v %v %+v", k, k, *k, *k, s, s, session, session, GivenKey{AccessKey: "a", SecretKey: c.SecretKey}, s.secrets) + b.log.String() + string(a.Documents[0].Value)
 	for what, text := range map[string]string{"key": c.SecretKey, "root": "the-password-of-root", "session": session.SecretKey, "raw": string(s.secrets.key)} {
 		if strings.Contains(said, text) {
-			t.Errorf("the secret of %s is there", what)
+			t.Errorf("the %s secret was leaked", what)
 		}
 	}
 	// A sealed secret is bound to its access key and cannot be opened with a different one.
@@ -349,7 +349,7 @@ func TestNoSecretIsStoredOrPrinted(t *testing.T) {
 		other := bytes.Clone(sealed)
 		other[bit/8] ^= 1 << (bit % 8)
 		if _, err := s.secrets.open(other, "one"); err == nil {
-			t.Fatalf("bit %d flipped, and it opens", bit)
+			t.Fatalf("decryption succeeded with bit %d flipped", bit)
 		}
 	}
 }
@@ -377,7 +377,7 @@ func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
 	}
 	wait.Wait()
 	if wins != 1 || exists != 3 {
-		t.Errorf("%d made it, %d were told that it exists", wins, exists)
+		t.Errorf("got %d successes and %d EntityAlreadyExists errors, want 1 and 3", wins, exists)
 	}
 	for len(fronts) < 12 {
 		fronts = append(fronts, b.store(t))
@@ -395,7 +395,7 @@ func TestNamesAreTakenWhateverTheirCaseUnderAnyRace(t *testing.T) {
 	wait.Wait()
 	b.pass(maxAge + time.Second)
 	if e := must[*Entity](t)(fronts[0].Get(t.Context(), a, User, "ann")); len(e.Inline) != each*len(fronts) {
-		t.Errorf("%d of %d policies are there", len(e.Inline), each*len(fronts))
+		t.Errorf("found %d of %d policies", len(e.Inline), each*len(fronts))
 	}
 }
 
@@ -428,7 +428,7 @@ func TestAccountsAreApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if who(t, s, c.AccessKey) != nil || who(t, s, key.AccessKey) != nil {
-		t.Error("the keys of an account that is off still work")
+		t.Error("the keys of a disabled account still work")
 	}
 	if _, ok := s.AccountByEmail("one@example.org"); ok {
 		t.Error("the old address still finds it")
@@ -448,7 +448,7 @@ func TestAttack_A15_TheFirstAccountDoesNotTellItsKey(t *testing.T) {
 	s, ctx := b.store(t), t.Context()
 	first := s.First()
 	if strings.Contains(first.Name, "rooter") {
-		t.Errorf("it is called %s", first.Name)
+		t.Errorf("account name %s contains the root access key", first.Name)
 	}
 	for _, name := range []string{"root", "ROOT", "rooter", first.ID, first.Canonical} {
 		if a := must[Account](t)(s.FindAccount(ctx, name)); a != first {
@@ -517,7 +517,7 @@ func TestUseOfKeysIsWrittenDownCoarsely(t *testing.T) {
 	c := b.user(t, s, s.First().ID, "ann")
 	ctx := t.Context()
 	if l := must[LastUse](t)(s.LastUsed(ctx, c.AccessKey)); !l.At.IsZero() {
-		t.Error("used before it was")
+		t.Error("a new key has a last use")
 	}
 	use := func() { who(t, s, c.AccessKey).Authenticated("s3", "eu-1", b.clock()) }
 	use()
@@ -537,6 +537,6 @@ func TestUseOfKeysIsWrittenDownCoarsely(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l := must[LastUse](t)(other.LastUsed(ctx, c.AccessKey)); !l.At.IsZero() {
-		t.Error("what a key did outlives it")
+		t.Error("the usage record of a deleted key still exists")
 	}
 }

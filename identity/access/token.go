@@ -114,7 +114,7 @@ const maxSessionPolicies = 10
 func (s *Store) SessionOf(ctx context.Context, who *Identity, accessKey string, t Terms) (Session, error) {
 	// session policies are additive, so this could exceed the key's policy
 	if len(who.Session) > 0 && (t.Policy != "" || len(t.PolicyARNs) > 0) {
-		return Session{}, refuse(CodeValidation, "The access key has a policy of its own, so its sessions cannot have another. Use a key without one.")
+		return Session{}, refuse(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}
 	c := claims{Account: who.Account.ID, Of: accessKey, Mark: who.mark}
 	if who.Type == policy.User {
@@ -149,7 +149,7 @@ func (s *Store) sessionFor(ctx context.Context, c claims, t Terms) (Session, err
 		c.Policy = string(policy.Compact([]byte(t.Policy))) // strip white space to keep the token small
 	}
 	if len(t.PolicyARNs) > maxSessionPolicies {
-		return Session{}, refuse(CodePackedPolicyTooLarge, "At most %d managed policies may bound a session.", maxSessionPolicies)
+		return Session{}, refuse(CodePackedPolicyTooLarge, "A session can have at most %d managed policies.", maxSessionPolicies)
 	}
 	n, err := s.current(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (s *Store) issue(c claims, d time.Duration, least int, deadlines ...time.Ti
 		plain, err = json.Marshal(c)
 	}
 	if err != nil {
-		return out, fmt.Errorf("access: encode a session: %w", err)
+		return out, fmt.Errorf("access: encode session: %w", err)
 	}
 	boxes, err := s.tokenBoxes()
 	if err != nil {
@@ -203,7 +203,7 @@ func (s *Store) issue(c claims, d time.Duration, least int, deadlines ...time.Ti
 	}
 	token := base64.RawURLEncoding.EncodeToString(sealed)
 	if len(token) > maxToken {
-		return out, refuse(CodePackedPolicyTooLarge, "The session's policies and tags take more than fits into its token.")
+		return out, refuse(CodePackedPolicyTooLarge, "The session policies and tags are too large for the session token.")
 	}
 	out.Credentials = sigv4.Credentials{AccessKey: c.Key, SecretKey: c.Secret, SessionToken: token}
 	out.Expires, out.Packed = time.Unix(c.Expires, 0).UTC(), 100*len(token)/maxToken

@@ -55,13 +55,13 @@ func TestASessionIsOfItsRoleWithinItsPolicies(t *testing.T) {
 		t.Errorf("%v", i.Tags)
 	}
 	if !i.may("s3:GetObject", "x") || i.may("s3:PutObject", "x") {
-		t.Error("the session policy does not bound the session")
+		t.Error("the session policy does not restrict the session")
 	}
 	if err := s.DeleteInline(ctx, r.Account, Role, "role", "all"); err != nil {
 		t.Fatal(err)
 	}
 	if c, _ = s.open(ctx, session.AccessKey, session.SessionToken); c.Who.(*Identity).may("s3:GetObject", "x") {
-		t.Error("a session keeps what its role has lost")
+		t.Error("the session kept a permission that was removed from its role")
 	}
 	m := must[*Managed](t)(s.CreatePolicy(ctx, Managed{Account: r.Account, Name: "p"}, allowAll))
 	bound := must[Session](t)(s.SessionFor(ctx, r, Terms{Name: "x", Duration: time.Hour, PolicyARNs: []string{m.ARN()}}))
@@ -69,7 +69,7 @@ func TestASessionIsOfItsRoleWithinItsPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, _ = s.open(ctx, bound.AccessKey, bound.SessionToken); c.Who.(*Identity).may("s3:GetObject", "x") {
-		t.Error("a session whose policy was deleted is not bounded any more")
+		t.Error("the session is unrestricted after its session policy was deleted")
 	}
 	if err := s.Delete(ctx, r.Account, Role, "role", true); err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestAttack_A15_ASessionEndsWithTheSecretThatMadeIt(t *testing.T) {
 	}
 	made("my-second-secret")
 	if works(s, ann) {
-		t.Error("a session goes on with a key of the same name and another secret")
+		t.Error("the session is still valid after its key was recreated with a different secret")
 	}
 }
 
@@ -133,7 +133,7 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 		sigv4.Sign(q, c, "", "", b.clock(), sigv4.UnsignedPayload)
 		id, _, err := verifier.Verify(q)
 		if err == nil && From(id).SessionARN == "" {
-			t.Fatal("verified, and nobody")
+			t.Fatal("the verified request has no session identity")
 		}
 		return code(err)
 	}
@@ -183,7 +183,7 @@ func TestAttack_A15_SessionTokensAreAuthentic(t *testing.T) {
 	}
 	b.pass(time.Hour)
 	if got := ask(one.Credentials); got != "ExpiredToken" {
-		t.Errorf("after its end: %q", got)
+		t.Errorf("after expiry: %q", got)
 	}
 }
 

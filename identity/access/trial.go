@@ -56,7 +56,7 @@ func (s *Store) try(b *Bearer, role *Entity) (t Trial, named bool) {
 	case d.Effect == policy.ExplicitDeny:
 		t.Reason = fmt.Sprintf("Statement %d of the trust policy denies it.", d.Statement+1)
 	case len(t.Failed) == 0:
-		t.Reason = "The trust policy lets in every user of the provider. Add a condition on a claim such as sub."
+		t.Reason = "The trust policy would allow every user of the provider. Add a condition on a claim such as sub."
 	}
 	return t, named
 }

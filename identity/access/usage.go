@@ -74,7 +74,7 @@ func (s *Store) saveUsage(ctx context.Context) {
 	}
 	_, err := documents.Change(ctx, s.cfg.Metadata, changes...)
 	if err != nil {
-		s.cfg.Logger.Debug("when keys were used could not be written down", "error", err)
+		s.cfg.Logger.Debug("cannot save access key usage", "error", err)
 	}
 }
 

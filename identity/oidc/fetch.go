@@ -41,7 +41,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 		Keys   string `json:"jwks_uri"`
 	}
 	if err := json.Unmarshal(text, &settings); err != nil {
-		return nil, fmt.Errorf("%s is no JSON document of an OpenID Connect provider", at)
+		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document", at)
 	}
 	if !SameIssuer(settings.Issuer, p.Issuer) {
 		return nil, fmt.Errorf("%s belongs to the issuer %.300q: register the provider with that URL", at, settings.Issuer)
@@ -49,7 +49,7 @@ func (v *Verifier) fetchKeys(ctx context.Context, p *Provider) ([]crypto.PublicK
 	u, err := url.Parse(settings.Keys)
 	local := strings.HasPrefix(p.Issuer, "http://") // ParseIssuer allows plain HTTP only for loopback hosts
 	if err != nil || u.Host == "" || u.Scheme != "https" && (!local || u.Scheme != "http" || !loopback.Host(u.Hostname())) {
-		return nil, fmt.Errorf("%s names %.300q for its keys, which is no https:// URL", at, settings.Keys)
+		return nil, fmt.Errorf("%s has the jwks_uri %.300q, which is not an https:// URL", at, settings.Keys)
 	}
 	if text, err = v.get(ctx, p, settings.Keys); err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (v *Verifier) client(p *Provider, host string) *http.Client {
 func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
-		return nil, fmt.Errorf("%.300q is no URL", address)
+		return nil, fmt.Errorf("invalid URL %.300q", address)
 	}
 	client := v.client(p, r.URL.Hostname())
 	defer client.CloseIdleConnections()
@@ -90,13 +90,13 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", address, err)
 	case resp.StatusCode >= 300 && resp.StatusCode < 400:
-		return nil, fmt.Errorf("%s redirects to %.300q, and redirects are not followed: register the provider with the URL that its tokens have as iss", address, resp.Header.Get("Location"))
+		return nil, fmt.Errorf("%s redirects to %.300q, but redirects are not followed: register the provider with the URL in the iss claim of its tokens", address, resp.Header.Get("Location"))
 	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s answers %d to anonymous requests: let everybody read the provider's settings and keys", address, resp.StatusCode)
+		return nil, fmt.Errorf("%s returned status %d for anonymous requests: make the provider's discovery document and keys publicly readable", address, resp.StatusCode)
 	case resp.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("%s answers %d", address, resp.StatusCode)
+		return nil, fmt.Errorf("%s returned status %d", address, resp.StatusCode)
 	case len(text) > maxDocument:
-		return nil, fmt.Errorf("%s has over %d bytes", address, maxDocument)
+		return nil, fmt.Errorf("response from %s exceeds %d bytes", address, maxDocument)
 	}
 	return text, nil
 }
@@ -107,7 +107,7 @@ func (v *Verifier) get(ctx context.Context, p *Provider, address string) ([]byte
 func (v *Verifier) trust(host string, thumbprints []string) func(tls.ConnectionState) error {
 	return func(c tls.ConnectionState) error {
 		if len(c.PeerCertificates) == 0 {
-			return errors.New("the provider has no certificate")
+			return errors.New("the provider presented no certificate")
 		}
 		options := x509.VerifyOptions{DNSName: host, Roots: v.roots, Intermediates: x509.NewCertPool(), CurrentTime: v.cfg.Now()}
 		for _, cert := range c.PeerCertificates[1:] {

@@ -36,21 +36,21 @@ func ParseIssuer(text string) (string, error) {
 	case text == "":
 		return "", errors.New("the issuer is empty; use the URL of the provider, such as https://id.example.com")
 	case len(text) > maxIssuer:
-		return "", fmt.Errorf("the issuer has %d characters, and %d are the most", len(text), maxIssuer)
+		return "", fmt.Errorf("the issuer has %d characters, but the maximum is %d", len(text), maxIssuer)
 	case err != nil || u.Host == "" || u.Opaque != "":
-		return "", errors.New("the issuer is no URL; use one such as https://id.example.com/realms/staff")
+		return "", errors.New("the issuer is not a valid URL; use a URL such as https://id.example.com/realms/staff")
 	case u.User != nil:
-		return "", errors.New("the issuer has a user name or password; remove it")
+		return "", errors.New("the issuer must not contain a user name or password")
 	case u.RawQuery != "" || u.ForceQuery || strings.Contains(text, "#"):
-		return "", errors.New("the issuer has a query or a fragment; remove everything from ? or # on")
+		return "", errors.New("the issuer must not contain a query or fragment; remove the ? or # and everything after it")
 	case strings.ContainsAny(text, "*\"\\") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return "", errors.New("the issuer has characters that cannot be in an ARN; write them percent-encoded")
+		return "", errors.New("the issuer contains characters that are not allowed in an ARN; percent-encode them")
 	case slices.Contains(services, strings.ToLower(strings.Trim(u.Host+u.Path, "/"))):
-		return "", fmt.Errorf("the issuer cannot be %s: conditions could not tell its claims from the keys that begin with %s:; use the host's full name", u.Host, u.Host)
+		return "", fmt.Errorf("the issuer cannot be %s, because its claims would conflict with the condition keys that start with %s:; use the fully qualified host name", u.Host, u.Host)
 	case u.Scheme == "http" && !loopback.Host(u.Hostname()):
-		return "", errors.New("the issuer must begin with https://; plain HTTP is for providers on this machine (localhost) only, because others could forge its keys")
+		return "", errors.New("the issuer must start with https://; plain HTTP is only allowed for localhost, because an attacker could forge the provider's keys")
 	case u.Scheme != "https" && u.Scheme != "http":
-		return "", fmt.Errorf("the issuer must begin with https://, not %s://", u.Scheme)
+		return "", fmt.Errorf("the issuer must start with https://, not %s://", u.Scheme)
 	}
 	_, rest, _ := strings.Cut(text, "://")
 	return u.Scheme + "://" + rest, nil // url.Parse has converted the scheme to lower case

@@ -31,7 +31,7 @@ func TestParseIssuerErrorsNameTheCause(t *testing.T) {
 		"http://id.example.com":                     "https://",
 		"ldap://id.example.com":                     "not ldap://",
 		"https://AWS/":                              "cannot be AWS",
-		"https://":                                  "no URL",
+		"https://":                                  "not a valid URL",
 		"https://ann:pw@id.example.com":             "password",
 		"https://id.example.com?realm=staff":        "query",
 		"https://id.example.com/#":                  "fragment",
@@ -59,7 +59,7 @@ func FuzzParseIssuer(f *testing.F) {
 		again, err := ParseIssuer(got)
 		u, bad := url.Parse(got)
 		if err != nil || again != got || bad != nil || u.Host == "" || strings.ContainsAny(got, " *?#") || len(got) > maxIssuer {
-			t.Errorf("%q became %q, and that %q, %v", text, got, again, err)
+			t.Errorf("ParseIssuer(%q) = %q; parsing that again = %q, %v", text, got, again, err)
 		}
 	})
 }

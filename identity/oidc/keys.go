@@ -143,7 +143,7 @@ func (k *keySet) VerifySignature(ctx context.Context, jwt string) ([]byte, error
 	case len(keys) == 0:
 		k.err = &Error{Code: CodeUnreachable, Message: "Couldn't retrieve verification key from your identity provider " + s.provider.Issuer + ".", Cause: why}
 	default:
-		k.err = refuse(CodeInvalidToken, "The token is signed with none of the keys that %s publishes.", s.provider.Issuer)
+		k.err = refuse(CodeInvalidToken, "The token's signature matches none of the keys that %s publishes.", s.provider.Issuer)
 	}
 	return payload, err
 }
@@ -161,7 +161,7 @@ func readKeys(text []byte) ([]crypto.PublicKey, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, errors.New("the provider's keys are no JSON Web Key Set")
+		return nil, errors.New("the provider's keys are not a valid JSON Web Key Set")
 	}
 	var keys []crypto.PublicKey
 	for _, one := range set.Keys {
@@ -176,9 +176,9 @@ func readKeys(text []byte) ([]crypto.PublicKey, error) {
 	}
 	switch {
 	case len(keys) == 0:
-		return nil, errors.New("the provider publishes no key for signatures")
+		return nil, errors.New("the provider publishes no signing keys")
 	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("the provider publishes %d keys, and %d are the most", len(keys), maxKeys)
+		return nil, fmt.Errorf("the provider publishes %d keys, but the maximum is %d", len(keys), maxKeys)
 	}
 	return keys, nil
 }

@@ -27,7 +27,7 @@ type SignIn struct {
 func (s *SignIn) Check() (err error) {
 	if s.Issuer == "" {
 		if s.ClientID != "" || s.Role != "" || s.PolicyClaim != "" || len(s.Scopes) > 0 {
-			return errors.New("--oidc-issuer is missing: --oidc-client-id, --oidc-role, --oidc-policy-claim and --oidc-scope need it")
+			return errors.New("--oidc-issuer is missing: it is required by --oidc-client-id, --oidc-role, --oidc-policy-claim and --oidc-scope")
 		}
 		return nil
 	}
@@ -35,7 +35,7 @@ func (s *SignIn) Check() (err error) {
 		return fmt.Errorf("--oidc-issuer: %w", err)
 	}
 	if s.ClientID = strings.TrimSpace(s.ClientID); s.ClientID == "" {
-		return errors.New("--oidc-client-id is missing: set it to the client ID that the provider has for Holdfast")
+		return errors.New("--oidc-client-id is missing: set it to the client ID under which Holdfast is registered with the provider")
 	}
 	if s.Role = strings.TrimSpace(s.Role); s.Role != "" && (!strings.HasPrefix(s.Role, "arn:aws:iam::") || !strings.Contains(s.Role, ":role/")) {
 		return fmt.Errorf("--oidc-role %.100s: use the ARN of a role, such as arn:aws:iam::123456789012:role/staff; \"aws iam get-role\" shows it", s.Role)

@@ -56,15 +56,15 @@ func ClaimedIssuer(raw string) (string, error) {
 	}
 	switch {
 	case len(raw) > maxToken:
-		return "", refuse(CodeInvalidToken, "The token has over %d characters.", maxToken)
+		return "", refuse(CodeInvalidToken, "The token is longer than %d characters.", maxToken)
 	case len(part) == 5:
-		return "", refuse(CodeInvalidToken, "The token is encrypted. Have the provider sign it only.")
+		return "", refuse(CodeInvalidToken, "The token is encrypted. Configure the provider to sign tokens without encrypting them.")
 	case len(part) != 3 || !decodePart(part[0], &header) || !decodePart(part[1], &payload):
 		return "", refuse(CodeInvalidToken, "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
 	case !slices.Contains(algorithms, header.Algorithm):
-		return "", refuse(CodeInvalidToken, "The token is signed with %.20q. Have the provider sign it with a published key, for example with RS256.", header.Algorithm)
+		return "", refuse(CodeInvalidToken, "The token is signed with %.20q. Configure the provider to use an asymmetric algorithm such as RS256.", header.Algorithm)
 	case payload.Issuer == "":
-		return "", refuse(CodeInvalidToken, "The token names no issuer: it has no claim iss.")
+		return "", refuse(CodeInvalidToken, "The token has no issuer (iss) claim.")
 	}
 	return payload.Issuer, nil
 }
@@ -86,13 +86,13 @@ func readClaims(payload []byte) (*Token, error) {
 	d.UseNumber()
 	var all map[string]any
 	if err := d.Decode(&all); err != nil {
-		return nil, refuse(CodeInvalidToken, "The claims of the token cannot be read.")
+		return nil, refuse(CodeInvalidToken, "The token's claims are malformed.")
 	}
 	t := &Token{Claims: map[string][]string{}, Audience: scalars(all["aud"])}
 	t.Issuer, _ = all["iss"].(string)
 	t.Subject, _ = all["sub"].(string)
 	if t.Subject == "" {
-		return nil, refuse(CodeInvalidToken, "The token names no user: it has no claim sub.")
+		return nil, refuse(CodeInvalidToken, "The token has no subject (sub) claim.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if name == tagsClaim || strings.HasPrefix(name, tagsClaim+"/") {

@@ -42,7 +42,7 @@ func FuzzToken(f *testing.F) {
 			return
 		}
 		if got.Subject == "" {
-			t.Error("a token without a user")
+			t.Error("accepted a token without a subject")
 		}
 		for name, values := range got.Claims {
 			if len(values) == 0 {

@@ -92,7 +92,7 @@ func (v *Verifier) Verify(ctx context.Context, p *Provider, raw string) (*Token,
 	}
 	t.Expires = expires
 	if !slices.ContainsFunc(t.Audience, func(a string) bool { return slices.Contains(p.ClientIDs, a) }) {
-		return nil, refuse(CodeInvalidToken, "Incorrect token audience (the token is for %.300q, which is no client ID of the provider here)", t.Audience)
+		return nil, refuse(CodeInvalidToken, "Incorrect token audience (the token is for %.300q, which is not a registered client ID of the provider)", t.Audience)
 	}
 	return t, nil
 }

@@ -136,7 +136,7 @@ func TestKeysOutliveTheProvider(t *testing.T) {
 	idp.Handler.Store(&down)
 	raw := idp.Sign(t, b.clock(), nil)
 	_, err := b.Verify(t.Context(), p, raw)
-	refused(t, err, raw, oidc.CodeUnreachable, "answers 502")
+	refused(t, err, raw, oidc.CodeUnreachable, "returned status 502")
 	idp.Handler.Store(nil)
 	b.pass(time.Minute)
 	if err := verify(); err != nil {
@@ -161,7 +161,7 @@ func TestKeysOutliveTheProvider(t *testing.T) {
 		refused(t, verify(), "", oidc.CodeInvalidToken, "none of the keys")
 	}
 	if n := idp.Asked.Load() - before; n != 0 {
-		t.Errorf("the provider was asked %d times within a moment", n)
+		t.Errorf("the provider received %d requests, want 0", n)
 	}
 	b.pass(11 * time.Second)
 	if err := verify(); err != nil {
@@ -179,13 +179,13 @@ func TestProviderCannotSendTheServerElsewhere(t *testing.T) {
 			http.Redirect(w, r, elsewhere.Issuer+"/keys", http.StatusFound)
 		},
 		"belongs to the issuer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"issuer":%q}`, elsewhere.Issuer) },
-		"no https:// URL": func(w http.ResponseWriter, _ *http.Request) {
+		"not an https:// URL": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":"http://169.254.1.1/keys"}`, idp.Issuer)
 		},
-		"has over 262144 bytes": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 300<<10)) },
-		"no JSON document":      func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
-		"anonymous requests":    func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
-		"no key for signatures": func(w http.ResponseWriter, r *http.Request) {
+		"exceeds 262144 bytes":                          func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 300<<10)) },
+		"not a valid OpenID Connect discovery document": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
+		"anonymous requests":                            func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+		"no signing keys": func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasSuffix(r.URL.Path, "/keys") {
 				_, _ = w.Write([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0"},{"kty":"new"},7]}`))
 				return
@@ -200,10 +200,10 @@ func TestProviderCannotSendTheServerElsewhere(t *testing.T) {
 		refused(t, err, raw, oidc.CodeUnreachable, part)
 	}
 	if n := elsewhere.Asked.Load(); n != 0 {
-		t.Errorf("another host was asked %d times", n)
+		t.Errorf("another host received %d requests", n)
 	}
 	if !strings.Contains(b.log.String(), "cannot fetch the keys of an identity provider") {
-		t.Error("the log does not say why")
+		t.Error("the fetch error was not logged")
 	}
 }
 
@@ -251,6 +251,6 @@ func TestFirstTokensShareOneFetch(t *testing.T) {
 	}
 	all.Wait()
 	if n := idp.Asked.Load(); n != 2 {
-		t.Errorf("the provider was asked %d times; its settings and its keys are 2", n)
+		t.Errorf("the provider received %d requests, want 2 (discovery and keys)", n)
 	}
 }

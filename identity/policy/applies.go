@@ -8,20 +8,20 @@ func (r Rules) checkAction(a action) error {
 	switch {
 	case r.Kind == Bucket:
 		if !knownAction(a) {
-			return r.refuse(faultAction, a.text, "S3 has no action "+quoted(a.text)+"; one such as s3:GetObject, s3:Get* or s3:* can be here")
+			return r.refuse(faultAction, a.text, "S3 has no action "+quoted(a.text)+"; use an action such as s3:GetObject, s3:Get* or s3:*")
 		}
 		return nil
 	case strings.Count(a.text, ":") > 1:
 		return &Error{CodeMalformedPolicyDocument, "Actions/Condition can contain only one colon.", "Action is " + quoted(a.text)}
 	case !isAction(a.text):
-		return r.refuse(faultAction, a.text, "Action is "+quoted(a.text)+`; it must be "*" or begin with a service, as s3:GetObject does`)
+		return r.refuse(faultAction, a.text, "Action is "+quoted(a.text)+`; it must be "*" or start with a service prefix, as in s3:GetObject`)
 	}
 	vendor, _, _ := strings.Cut(a.text, ":")
 	if a.text != "*" && strings.Trim(vendor, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-.") != "" {
 		return &Error{CodeMalformedPolicyDocument, quote("Vendor %s is not valid", short(vendor)), "Action is " + quoted(a.text)}
 	}
 	if r.Kind == Trust && !strings.EqualFold(vendor, "sts") {
-		return &Error{CodeMalformedPolicyDocument, "AssumeRole policy may only specify STS AssumeRole actions.", "Action is " + quoted(a.text) + ", and can be sts:AssumeRole, sts:AssumeRoleWithWebIdentity and sts:TagSession"}
+		return &Error{CodeMalformedPolicyDocument, "AssumeRole policy may only specify STS AssumeRole actions.", "Action is " + quoted(a.text) + "; the allowed actions are sts:AssumeRole, sts:AssumeRoleWithWebIdentity and sts:TagSession"}
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (r Rules) checkApplies(s *statement) error {
 	}
 	for i := range s.conditions {
 		if group, ok := keyGroup(s.conditions[i].key); ok && group&(keys|keysAll) == 0 {
-			return r.refuse(faultKeyApplies, s.conditions[i].keyText, "Condition: no action of the statement has the key "+quoted(s.conditions[i].keyText)+"; move it to a statement of its own")
+			return r.refuse(faultKeyApplies, s.conditions[i].keyText, "Condition: no action in the statement supports the key "+quoted(s.conditions[i].keyText)+"; move it to a separate statement")
 		}
 	}
 	return nil
@@ -85,19 +85,19 @@ func (r Rules) checkApplies(s *statement) error {
 func (r Rules) levelCause(action string, needs level) string {
 	switch needs {
 	case onBucket:
-		return action + " is about the bucket: Resource needs " + quoted(s3Prefix+r.Bucket)
+		return action + " applies to the bucket: Resource must include " + quoted(s3Prefix+r.Bucket)
 	case onObject:
-		return action + " is about objects: Resource needs " + quoted(s3Prefix+r.Bucket+"/*")
+		return action + " applies to objects: Resource must include " + quoted(s3Prefix+r.Bucket+"/*")
 	}
-	return action + " is about the account, and no bucket's policy can allow or deny it"
+	return action + " applies to the account, so a bucket policy cannot allow or deny it"
 }
 
 // conditionKeyHint returns a message that explains why a condition key is invalid.
 func (r Rules) keyCause(name string) string {
 	if r.Kind != Bucket {
-		return quoted(name) + " must begin with a service, as aws:SourceIp does"
+		return quoted(name) + " must start with a service prefix, as in aws:SourceIp"
 	}
-	return "S3 has no condition key " + quoted(name) + "; one of aws:… or of S3 can be here, such as aws:SourceIp or s3:prefix"
+	return "S3 has no condition key " + quoted(name) + "; use a global or S3 condition key, such as aws:SourceIp or s3:prefix"
 }
 
 // isValidConditionKey reports whether a lower-case condition key is allowed in the document. Bucket

@@ -23,20 +23,20 @@ func TestErrorsNameTheCause(t *testing.T) {
 		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::other/*"}`),
 			[]string{"Policy has invalid resource (", "statement 2", `"arn:aws:s3:::other/*"`, `"arn:aws:s3:::own/"`}},
 		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::own"}`),
-			[]string{"Action does not apply to any resource(s) in statement (", "statement 2", "s3:PutObject is about objects", `"arn:aws:s3:::own/*"`}},
-		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::own/*"}`), []string{"s3:ListBucket is about the bucket", `"arn:aws:s3:::own"`}},
+			[]string{"Action does not apply to any resource(s) in statement (", "statement 2", "s3:PutObject applies to objects", `"arn:aws:s3:::own/*"`}},
+		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::own/*"}`), []string{"s3:ListBucket applies to the bucket", `"arn:aws:s3:::own"`}},
 		{bucket, second(`{"Effect":"Allow","Principal":{"AWS":"ann"},"Action":"s3:*","Resource":"arn:aws:s3:::own/*"}`),
 			[]string{"Invalid principal in policy (", "statement 2", `Principal, AWS: "ann"`, "the ARN of"}},
-		{bucket, second(`{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111111111111:group/staff"},"Action":"s3:*","Resource":"arn:aws:s3:::own/*"}`), []string{"is a group", "name its users"}},
+		{bucket, second(`{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111111111111:group/staff"},"Action":"s3:*","Resource":"arn:aws:s3:::own/*"}`), []string{"is a group", "list its users"}},
 		{bucket, second(`{"Effect":"Allow","Principal":{"AWS":"AIDAABCDEFGHIJKLMNOP"},"Action":"s3:*","Resource":"arn:aws:s3:::own/*"}`), []string{"has been deleted"}},
 		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/*","Condition":{"IpAddress":{"aws:SourceIp":["10.0.0.1","here"]}}}`),
 			[]string{"Invalid IP address in Conditions (", "Condition, IpAddress, aws:SourceIp", `"here"`, "203.0.113.0/24"}},
-		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/*","Conditions":{}}`), []string{"Unknown field Conditions (", "statement 2", "Condition, spelled so"}},
+		{bucket, second(`{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::own/*","Conditions":{}}`), []string{"Unknown field Conditions (", "statement 2", "NotResource and Condition"}},
 		{bucket, "{\n  \"Version\": \"2012-10-17\",\n  \"Statement\": [,]\n}", []string{"This policy contains invalid Json (", "line 3, column 17"}},
 		{bucket, "\n\n {\"Statement\":{},\"é\":1,\"é\":2}", []string{"line 3, column 27", `"é"`}},
-		{bucket, `{"Statement":[`, []string{"ends before its last brace"}},
-		{bucket, "[]", []string{"the first byte must be '{' (", `begins with "[]"`}},
-		{Rules{}, `{"Version":"2012-10-18","Statement":[]}`, []string{"Syntax errors in policy. (", `Version can be "2012-10-17" or "2008-10-17", and is "2012-10-18"`}},
+		{bucket, `{"Statement":[`, []string{"ends before its closing brace"}},
+		{bucket, "[]", []string{"the first byte must be '{' (", `starts with "[]"`}},
+		{Rules{}, `{"Version":"2012-10-18","Statement":[]}`, []string{"Syntax errors in policy. (", `Version must be "2012-10-17" or "2008-10-17", but is "2012-10-18"`}},
 		{Rules{}, `{"Statement":[{"Sid":"A","Effect":"Allow","Action":"GetObject","Resource":"*"}]}`, []string{"prefaced by a vendor", `statement 1 "A"`, `"GetObject"`}},
 		{Rules{}, `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"photos/*"}]}`, []string{`Resource photos/* must be in ARN format or "*".`, "statement 1", `arn:aws:s3:::BUCKET/*`}},
 	} {
@@ -50,7 +50,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 		for _, part := range row.want {
 			_, after, found := strings.Cut(rest, part)
 			if !found {
-				t.Errorf("%s: %q is not where it should be in %q", row.doc, part, e.Told())
+				t.Errorf("%s: %q is missing or out of order in %q", row.doc, part, e.Told())
 				break
 			}
 			rest = after
@@ -121,7 +121,7 @@ func TestShownRenamesPrincipalsAlone(t *testing.T) {
 	for now, want := range map[string]string{name: name, other: other, "": "AIDAALICE"} {
 		got := Shown(text, r, func(string) (string, bool) { return now, now != "" })
 		if got != strings.Replace(text, `{"AWS":"`+name, `{"AWS":"`+want, 1) {
-			t.Errorf("called %q: %s", now, got)
+			t.Errorf("current name %q: got %s", now, got)
 		}
 	}
 	if got := Shown("{unreadable", r, func(string) (string, bool) { return "", false }); got != "{unreadable" {

@@ -50,15 +50,15 @@ func (c class) wants() string {
 	case classDate:
 		return "date such as 2026-12-31T23:59:59Z"
 	case classBool, classNull:
-		return "true or false"
+		return "Boolean (true or false)"
 	case classBinary:
-		return "base64"
+		return "base64 string"
 	case classAddress:
 		return "IP address or network such as 203.0.113.0/24"
 	case classARN:
 		return "ARN with six parts"
 	}
-	return "text with well-formed variables such as ${aws:username}"
+	return "string with well-formed variables such as ${aws:username}"
 }
 
 type order uint8
@@ -126,23 +126,23 @@ type value struct {
 // parseConditions compiles a Condition element.
 func (r Rules) readConditions(n node, variables bool) ([]condition, error) {
 	if n.form != formObject {
-		return nil, r.refuse(faultSyntax, "Condition", "Condition must be an object of operators")
+		return nil, r.refuse(faultSyntax, "Condition", "Condition must be an object whose keys are operators")
 	}
 	var all []condition
 	for _, m := range n.members {
 		c, ok := readOperator(m.name)
 		if !ok {
-			return nil, r.refuse(faultOperator, m.name, "Condition has "+quoted(m.name)+", which is no operator; names are case-sensitive, as in StringEquals")
+			return nil, r.refuse(faultOperator, m.name, "Condition has "+quoted(m.name)+", which is not a valid operator; names are case-sensitive, as in StringEquals")
 		}
 		if m.value.form != formObject {
-			return nil, r.refuse(faultSyntax, m.name, "Condition, "+short(m.name)+": it must be an object of condition keys")
+			return nil, r.refuse(faultSyntax, m.name, "Condition, "+short(m.name)+": the value must be an object whose keys are condition keys")
 		}
 		seen := map[string]bool{}
 		for _, k := range m.value.members {
 			c := c
 			c.key, c.keyText = strings.ToLower(k.name), k.name
 			if seen[c.key] {
-				return nil, r.refuse(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" is there twice; upper and lower case are the same")
+				return nil, r.refuse(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" appears twice; condition keys are case-insensitive")
 			}
 			seen[c.key] = true
 			if !r.knowsKey(c.key) {
@@ -172,16 +172,16 @@ func readOperator(name string) (c condition, ok bool) {
 func (r Rules) readValues(c *condition, n node, variables bool) error {
 	texts, ok := n.scalars()
 	if !ok {
-		return r.refuse(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+short(c.keyText)+": it must be a string, a number, true or false, or a list of them")
+		return r.refuse(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+short(c.keyText)+": the value must be a string, a number, a Boolean, or a list of these")
 	}
 	c.values = make([]value, 0, len(texts))
 	for _, text := range texts {
 		v, ok := c.readValue(text, variables)
 		if !ok && c.class == classAddress {
-			return r.refuse(faultAddress, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is no "+c.class.wants())
+			return r.refuse(faultAddress, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.wants())
 		}
 		if !ok {
-			return r.refuse(faultValue, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is no "+c.class.wants())
+			return r.refuse(faultValue, text, "Condition, "+c.operatorText+", "+short(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.wants())
 		}
 		c.values = append(c.values, v)
 		c.reads = append(c.reads, variableKeys(v.pattern)...)

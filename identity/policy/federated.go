@@ -86,7 +86,7 @@ func (r Rules) checkFederated(s *statement) error {
 	for _, arn := range s.principals.arns {
 		if _, provider, ok := strings.Cut(arn, providerPart); ok && !s.narrows(arn) {
 			return &Error{CodeMalformedPolicyDocument, "The trust policy lets every user of the identity provider " + short(provider) + " assume the role.",
-				"add a condition on a claim that tells users apart, such as StringEquals with " + quoted(provider+":sub") + "; the audience is the same for all users of an application"}
+				"add a condition on a claim that identifies users, such as StringEquals with " + quoted(provider+":sub") + "; the audience is the same for all users of an application"}
 		}
 	}
 	return nil

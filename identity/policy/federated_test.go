@@ -115,10 +115,10 @@ func TestTrustInAllUsersIsRefused(t *testing.T) {
 			t.Errorf("%s: %v", conditions, err)
 		}
 		if e, ok := AsError(err); !good && (!ok || e.Code != CodeMalformedPolicyDocument || !strings.Contains(e.Told(), "every user of the identity provider "+idpName) || !strings.Contains(e.Told(), idpName+":sub")) {
-			t.Errorf("%s: %v does not say why", conditions, err)
+			t.Errorf("%s: error %v does not explain the cause", conditions, err)
 		}
 		if old, err := trustOf(t, federated+conditions+`}`, false); err != nil || good && old.String() != p.String() {
-			t.Errorf("%s is not read when it is stored: %v", conditions, err)
+			t.Errorf("%s does not compile as a stored policy: %v", conditions, err)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestNoNewTrustPolicyAdmitsStrangers(t *testing.T) {
 		}
 		r.Keys = slashed
 		if d := MayAssumeByToken(r, p); d.Allowed() {
-			t.Fatalf("%s admits a stranger", text)
+			t.Fatalf("%s allows an unlisted user", text)
 		}
 	})
 	if accepted == 0 {
@@ -176,6 +176,6 @@ func TestMissesHaveBothValues(t *testing.T) {
 		t.Errorf("%v %s\nwant %s", named, got, want)
 	}
 	if _, named := p.Misses(bearer("sts:AssumeRole")); named {
-		t.Error("a statement about another action counts")
+		t.Error("a statement for a different action was matched")
 	}
 }

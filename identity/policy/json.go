@@ -15,10 +15,10 @@ import (
 const maxDepth = 6
 
 var (
-	errDepth     = errors.New("this is nested deeper than a policy can be")
-	errDuplicate = errors.New("a name occurs twice in one object")
-	errEncoding  = errors.New("this is not UTF-8; save the document as UTF-8")
-	errTrailing  = errors.New("there is text after the last brace")
+	errDepth     = errors.New("nesting is too deep for a policy")
+	errDuplicate = errors.New("duplicate key in object")
+	errEncoding  = errors.New("invalid UTF-8; save the document as UTF-8")
+	errTrailing  = errors.New("unexpected text after the closing brace")
 	errNull      = errors.New("null is not allowed in a policy")
 )
 
@@ -202,13 +202,13 @@ func beginning(text []byte) string {
 	if len(text) > 20 {
 		text = append(bytes.ToValidUTF8(text[:20], nil), "…"...)
 	}
-	return "the document begins with " + strconv.Quote(string(text))
+	return "the document starts with " + strconv.Quote(string(text))
 }
 
 // describeSyntaxError returns an error detail with the line and column of a JSON error.
 func position(doc []byte, offset int, err error) string {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return "the document ends before its last brace"
+		return "the document ends before its closing brace"
 	}
 	before := doc[:max(0, min(len(doc), offset))]
 	line, column := 1+bytes.Count(before, []byte("\n")), utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])+1

@@ -26,7 +26,7 @@ func Compile(doc []byte, r Rules) (*Policy, error) {
 		return nil, r.refuse(faultJSON, "", err.Error())
 	}
 	if compact.Len() > r.limit() {
-		return nil, r.tooLarge(r.limit(), fmt.Sprintf("without white space the document has %d bytes", compact.Len()))
+		return nil, r.tooLarge(r.limit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
 	}
 	p := &Policy{kind: r.Kind, name: r.Name, size: compact.Len()}
 	statements, err := r.readDocument(p, n)
@@ -38,7 +38,7 @@ func Compile(doc []byte, r Rules) (*Policy, error) {
 	}
 	p.public = p.isPublic()
 	if n := p.singles(); n > maxSingles {
-		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d question marks in patterns, and %d are the most", n, maxSingles))
+		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxSingles))
 	}
 	p.keys = p.gatherKeys()
 	return p, nil
@@ -52,7 +52,7 @@ func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
 		switch m := &n.members[i]; m.name {
 		case "Version":
 			if p.version = m.value.text; m.value.form != formString || p.version != version2008 && p.version != version2012 {
-				return nil, r.refuse(faultVersion, m.value.text, "Version can be "+quoted(version2012)+" or "+quoted(version2008)+", and is "+m.value.shown())
+				return nil, r.refuse(faultVersion, m.value.text, "Version must be "+quoted(version2012)+" or "+quoted(version2008)+", but is "+m.value.shown())
 			}
 		case "Id":
 			if p.id = m.value.text; m.value.form != formString {
@@ -61,7 +61,7 @@ func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
 		case "Statement":
 			statements = &m.value
 		default:
-			return nil, r.refuse(faultUnknown, m.name, "a policy can have Version, Id and Statement, spelled so; this one has "+quoted(m.name))
+			return nil, r.refuse(faultUnknown, m.name, "the allowed elements are Version, Id and Statement (case-sensitive), but the policy has "+quoted(m.name))
 		}
 	}
 	switch {
@@ -76,7 +76,7 @@ func (r Rules) readDocument(p *Policy, n node) ([]node, error) {
 	case len(statements.items) == 0:
 		return nil, r.refuse(faultEmpty, "Statement", "Statement is empty")
 	case len(statements.items) > maxStatements:
-		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d statements, and %d are the most", len(statements.items), maxStatements))
+		return nil, r.refuse(faultMany, "", fmt.Sprintf("the document has %d statements, but the maximum is %d", len(statements.items), maxStatements))
 	}
 	return statements.items, nil
 }
@@ -143,14 +143,14 @@ func (r Rules) readElements(n node) (e elements, err error) {
 		case "Condition":
 			e.condition = v
 		default:
-			return e, r.refuse(faultUnknown, n.members[i].name, "it has "+quoted(n.members[i].name)+"; a statement can have Sid, Effect, "+
-				"Principal, Action, Resource and Condition, spelled so, and NotPrincipal, NotAction and NotResource")
+			return e, r.refuse(faultUnknown, n.members[i].name, "unknown element "+quoted(n.members[i].name)+"; the allowed elements (case-sensitive) are Sid, Effect, "+
+				"Principal, NotPrincipal, Action, NotAction, Resource, NotResource and Condition")
 		}
 	}
 	for name, both := range map[string]bool{"Principal": e.principal != nil && e.notPrincipal != nil, "Action": e.action != nil && e.notAction != nil,
 		"Resource": e.resource != nil && e.notResource != nil} {
 		if both {
-			return e, r.refuse(faultSyntax, "", "it has both "+name+" and Not"+name)
+			return e, r.refuse(faultSyntax, "", "a statement cannot have both "+name+" and Not"+name)
 		}
 	}
 	return e, nil
@@ -196,11 +196,11 @@ func (r Rules) readStatement(n node, variables bool) (s statement, err error) {
 func (r Rules) readEffect(s *statement, n *node) error {
 	switch {
 	case n == nil:
-		return r.refuse(faultMissing, "Effect", "it has no Effect")
+		return r.refuse(faultMissing, "Effect", "Effect is missing")
 	case n.form != formString:
 		return r.refuse(faultSyntax, "Effect", `Effect must be "Allow" or "Deny"`)
 	case n.text != "Allow" && n.text != "Deny":
-		return r.refuse(faultEffect, n.text, `Effect must be "Allow" or "Deny", spelled so, and is `+quoted(n.text))
+		return r.refuse(faultEffect, n.text, `Effect must be "Allow" or "Deny" (case-sensitive), but is `+quoted(n.text))
 	}
 	s.allow = n.text == "Allow"
 	return nil
@@ -213,13 +213,13 @@ func (r Rules) readWho(s *statement, principal, notPrincipal *node) (err error) 
 	named := r.Kind == Bucket || r.Kind == Trust
 	switch {
 	case !named && (principal != nil || notPrincipal != nil):
-		return &Error{CodeMalformedPolicyDocument, "Policy document should not specify a principal.", "a principal is for the policies of buckets and for those that say who may assume a role"}
+		return &Error{CodeMalformedPolicyDocument, "Policy document should not specify a principal.", "Principal is only allowed in bucket policies and trust policies"}
 	case !named:
 		return nil
 	case principal == nil && notPrincipal == nil:
-		return r.refuse(faultMissing, "Principal", "it has no Principal")
+		return r.refuse(faultMissing, "Principal", "Principal is missing")
 	case notPrincipal != nil && s.allow:
-		return r.refuse(faultPrincipal, quoted("NotPrincipal"), "NotPrincipal can only deny")
+		return r.refuse(faultPrincipal, quoted("NotPrincipal"), "NotPrincipal can only be used with Deny")
 	case notPrincipal != nil:
 		s.principals, err = r.readPrincipals(*notPrincipal, true)
 		return err
@@ -234,7 +234,7 @@ func (r Rules) readActions(s *statement, n, not *node) error {
 		n, name, s.notAction = not, "NotAction", true
 	}
 	if n == nil {
-		return r.refuse(faultMissing, "Action", "it has no Action")
+		return r.refuse(faultMissing, "Action", "Action is missing")
 	}
 	texts, ok := n.strings()
 	switch {
@@ -257,7 +257,7 @@ func (r Rules) readActions(s *statement, n, not *node) error {
 func (r Rules) readResources(s *statement, n, not *node, variables bool) error {
 	if r.Kind == Trust {
 		if n != nil || not != nil {
-			return &Error{CodeMalformedPolicyDocument, "Has prohibited field Resource", "the policy is about the role that it belongs to"}
+			return &Error{CodeMalformedPolicyDocument, "Has prohibited field Resource", "a trust policy always applies to its own role"}
 		}
 		s.anyResource = true
 		return nil
@@ -267,7 +267,7 @@ func (r Rules) readResources(s *statement, n, not *node, variables bool) error {
 		n, name, s.notResource = not, "NotResource", true
 	}
 	if n == nil {
-		return r.refuse(faultMissing, "Resource", "it has no Resource")
+		return r.refuse(faultMissing, "Resource", "Resource is missing")
 	}
 	texts, ok := n.strings()
 	switch {

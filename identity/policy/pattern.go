@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-var errVariable = errors.New("a policy variable is not well formed")
+var errVariable = errors.New("malformed policy variable")
 
 // token is a literal, wildcard or variable in a pattern.
 type token struct {

@@ -148,7 +148,7 @@ func (p *Policy) Principals() []Named {
 // UnknownPrincipalError returns the Error for a principal that does not exist.
 func RefusePrincipal(k Kind, who Named) error {
 	err := Rules{Kind: k}.refuse(faultPrincipal, quoted(who.Provider)+":"+quoted(who.Name),
-		"Principal, "+who.Provider+": "+quoted(who.Name)+" does not exist; names are case-sensitive, and ARNs have the path")
+		"Principal, "+who.Provider+": "+quoted(who.Name)+" does not exist; names are case-sensitive, and ARNs must include the path")
 	return at(err, who.at, who.sid)
 }
 

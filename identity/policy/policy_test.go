@@ -99,7 +99,7 @@ func TestCannedPoliciesCompile(t *testing.T) {
 		}
 	}
 	if _, ok := FindCanned("arn:aws:iam::aws:policy/None"); ok {
-		t.Error("a policy was found that there is not")
+		t.Error("FindCanned returned a policy for an unknown ARN")
 	}
 }
 
@@ -230,7 +230,7 @@ func TestDerivedKeysAreComputed(t *testing.T) {
 	zero := newEnv(&Request{})
 	for _, k := range derived {
 		if got := zero.lookup(k); len(got) != 0 && k != "aws:userid" && k != "aws:principaltype" && k != "aws:viaawsservice" {
-			t.Errorf("%s of nothing is %q", k, got)
+			t.Errorf("%s of an empty request is %q", k, got)
 		}
 	}
 }
@@ -288,13 +288,13 @@ func FuzzCompile(f *testing.F) {
 		p, err := Compile(doc, r)
 		if err != nil {
 			if e, ok := AsError(err); !ok || e.Code == "" || e.Message == "" || len(e.Told()) > 2000 {
-				t.Fatalf("no code, no words or too many: %v", err)
+				t.Fatalf("error has no code, no message or too long a message: %v", err)
 			}
 			return
 		}
 		again, err := Compile([]byte(p.String()), r)
 		if err != nil {
-			t.Fatalf("printed as what is refused: %v\n%s", err, p)
+			t.Fatalf("String returned an invalid document: %v\n%s", err, p)
 		}
 		if again.String() != p.String() || again.IsPublic() != p.IsPublic() {
 			t.Fatalf("printed as\n%s\nand again as\n%s", p, again)

@@ -104,7 +104,7 @@ func (r Rules) readPrincipals(n node, not bool) (*principals, error) {
 	for _, m := range n.members {
 		names, ok := m.value.strings()
 		if !ok {
-			return nil, r.refuse(faultPrincipal, quoted(m.name), "Principal, "+short(m.name)+": it must be a string or a list of strings")
+			return nil, r.refuse(faultPrincipal, quoted(m.name), "Principal, "+short(m.name)+": the value must be a string or a list of strings")
 		}
 		for _, name := range names {
 			if !s.add(m.name, r.owned(name), r.IDs) {
@@ -127,9 +127,9 @@ func principalCause(provider, name string) string {
 			return "Principal, AWS: " + quoted(name) + " is the unique ID of a user or role that has been deleted; remove it"
 		}
 		if strings.Contains(name, ":group/") {
-			return "Principal, AWS: " + quoted(name) + " is a group, which cannot be a principal; name its users"
+			return "Principal, AWS: " + quoted(name) + " is a group, which cannot be a principal; list its users instead"
 		}
-		allowed = `"*", an account's number of twelve digits, or the ARN of an account's root, a user, a role or a role's session, without wildcards`
+		allowed = `"*", a 12-digit account ID, or the ARN of a root, user, role or role session, without wildcards`
 	case "CanonicalUser":
 		allowed = "the canonical ID of an account"
 	case "Federated":
@@ -137,7 +137,7 @@ func principalCause(provider, name string) string {
 	case "Service":
 		allowed = "a name without wildcards"
 	default:
-		return "Principal has " + quoted(provider) + "; it can have AWS, CanonicalUser, Federated and Service"
+		return "Principal has " + quoted(provider) + "; the allowed keys are AWS, CanonicalUser, Federated and Service"
 	}
 	return "Principal, " + provider + ": " + quoted(name) + " must be " + allowed
 }

@@ -169,7 +169,7 @@ func TestPatternAgreesWithReference(t *testing.T) {
 		}
 		for i := range text {
 			if refGlob(refExact(glob, true), text) && !p.reaches(text[:i]) {
-				t.Fatalf("%q matches %q, and does not reach %q", glob, text, text[:i])
+				t.Fatalf("%q matches %q, but canMatchPrefix(%q) is false", glob, text, text[:i])
 			}
 		}
 	})

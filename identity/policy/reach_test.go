@@ -37,10 +37,10 @@ func TestReachIsWhatIsAllowed(t *testing.T) {
 		p := &Policies{Identity: compile(row.statements, Identity), Session: compile(row.session, Session)}
 		r := &Request{Principal: Principal{Type: User, Account: "123456789012", Name: "ann"}, Keys: map[string][]string{"aws:sourceip": {"192.0.2.7"}}}
 		if row.in != "" && !Reaches(r, p, row.in) {
-			t.Errorf("%s: %s is not in reach", row.name, row.in)
+			t.Errorf("%s: %s is not visible", row.name, row.in)
 		}
 		if Reaches(r, p, row.out) {
-			t.Errorf("%s: %s is in reach", row.name, row.out)
+			t.Errorf("%s: %s is visible", row.name, row.out)
 		}
 	}
 }

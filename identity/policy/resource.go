@@ -73,7 +73,7 @@ func (r Rules) readResource(text string, variables bool) (resource, error) {
 	for i := range s.head {
 		// Variables are only allowed in the last part.
 		if s.head[i], err = parsePattern(part[i], true, variables); err != nil || s.head[i].dynamic {
-			return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": variables are for the last part of an ARN")
+			return s, r.refuse(faultResource, text, "Resource "+quoted(text)+": variables are only allowed in the last part of an ARN")
 		}
 	}
 	return s, nil
@@ -84,7 +84,7 @@ func (r Rules) resourceCause(text string) string {
 	if r.Kind != Bucket {
 		return `Resource must be "*" or an ARN such as ` + quoted(s3Prefix+"BUCKET/*")
 	}
-	return "Resource " + quoted(text) + " is not in this bucket: it must be " + quoted(s3Prefix+r.Bucket) + " for the bucket, or begin with " +
+	return "Resource " + quoted(text) + " is not in this bucket: it must be " + quoted(s3Prefix+r.Bucket) + " for the bucket, or start with " +
 		quoted(s3Prefix+r.Bucket+"/") + " for objects"
 }
 

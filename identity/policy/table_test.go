@@ -109,7 +109,7 @@ func TestTable(t *testing.T) {
 		})
 	}
 	if t.Logf("%d cases", total); total < 300 && !t.Failed() {
-		t.Errorf("%d cases; at least 300 are promised", total)
+		t.Errorf("got %d cases, want at least 300", total)
 	}
 }
 
@@ -214,7 +214,7 @@ func (t *table) verdict(word []string) {
 	if e, ok := AsError(err); ok {
 		got = e.Code + " " + e.Message
 		if e.Cause == "" && !strings.Contains(e.Message, "Statement") {
-			t.Errorf("line %d: %q does not say what is wrong", at, e.Message)
+			t.Errorf("line %d: error %q has no cause", at, e.Message)
 		}
 	}
 	if wanted := strings.Join(want, " "); word[0] == "accept" && err != nil || word[0] == "refuse" && got != wanted {

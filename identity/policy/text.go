@@ -23,7 +23,7 @@ func Text(saved []byte, k Kind) ([]byte, error) {
 func TooLong(k Kind, size int64) error { return Rules{Kind: k}.tooLong(size) }
 
 func (r Rules) tooLong(size int64) error {
-	return r.tooLarge(r.limit(), fmt.Sprintf("with its white space the document has %d bytes, and %d are the most", size, MaxRaw))
+	return r.tooLarge(r.limit(), fmt.Sprintf("the document has %d bytes including white space, but the maximum is %d", size, MaxRaw))
 }
 
 // Compact removes the white space between a document's elements. It returns invalid JSON unchanged.

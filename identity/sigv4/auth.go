@@ -121,7 +121,7 @@ func authArgs(query []param) (a arguments, found bool, _ *Error) {
 		}
 		found = true
 		if *at != nil || !exactArg(p.name) {
-			return a, true, queryMalformed("The query has an authentication parameter twice, or not in its documented spelling.", p.name)
+			return a, true, queryMalformed("An authentication parameter in the query is duplicated or has the wrong case.", p.name)
 		}
 		*at = &p.value
 	}
@@ -166,18 +166,18 @@ func headerAuth(r *http.Request, value string) (auth, *Error) {
 			ok = false
 		}
 		if !ok || *at != "" || val == "" {
-			return a, headerMalformed("it must have Credential, SignedHeaders and Signature, each once, separated by commas.")
+			return a, headerMalformed("it must contain Credential, SignedHeaders and Signature exactly once each, separated by commas.")
 		}
 		*at = val
 	}
 	if credential == "" || headers == "" || signature == "" {
-		return a, headerMalformed("it must have Credential, SignedHeaders and Signature, each once, separated by commas.")
+		return a, headerMalformed("it must contain Credential, SignedHeaders and Signature exactly once each, separated by commas.")
 	}
 	if !a.parseCredential(credential) {
 		return a, headerMalformed(msgCredential)
 	}
 	if !a.parseSigned(headers) {
-		return a, headerMalformed("the SignedHeaders are mal-formed; expecting lower-case names in order, separated by semicolons, with host among them.")
+		return a, headerMalformed("the SignedHeaders are mal-formed; expecting sorted lower-case names, separated by semicolons and including host.")
 	}
 	if !a.parseSignature(signature) {
 		return a, headerMalformed("the Signature is mal-formed; expecting 64 hexadecimal digits.")
@@ -244,7 +244,7 @@ func queryAuth(q *arguments) (auth, *Error) {
 	}
 	a.expires = time.Duration(seconds) * time.Second
 	if !a.parseSigned(*q.headers) {
-		return a, queryMalformed("X-Amz-SignedHeaders must be lower-case names in order, separated by semicolons, with host among them", argHeaders)
+		return a, queryMalformed("X-Amz-SignedHeaders must be sorted lower-case names, separated by semicolons and including host", argHeaders)
 	}
 	if !a.parseSignature(*q.signature) {
 		return a, queryMalformed("X-Amz-Signature must be 64 hexadecimal digits", argSignature)

@@ -123,7 +123,7 @@ func TestAttack_A3_NothingUnauthenticatedIsHandedOn(t *testing.T) {
 				got, err := io.ReadAll(&smallReads{body, buf})
 				wantCode(t, err, "SignatureDoesNotMatch")
 				if len(got) != chunk*8192 || !bytes.Equal(got, data[:len(got)]) {
-					t.Fatalf("%s: %d bytes were handed on, %d were authentic", form, len(got), chunk*8192)
+					t.Fatalf("%s: %d bytes were returned, but only %d were authentic", form, len(got), chunk*8192)
 				}
 			}
 		}
@@ -145,8 +145,8 @@ func TestAttack_A3_HugeChunkEndsInTheErrorNotInItsLastByte(t *testing.T) {
 		if n >= int64(len(data)) {
 			t.Fatalf("%d bytes of %d", n, len(data))
 		}
-		if n, again := body.Read(make([]byte, 10)); n != 0 || again != err { //nolint:errorlint // the very same
-			t.Fatal("the error does not stay")
+		if n, again := body.Read(make([]byte, 10)); n != 0 || again != err { //nolint:errorlint // must be the identical error
+			t.Fatal("a second Read did not return the same error")
 		}
 	}
 }
@@ -235,7 +235,7 @@ func TestAttack_A3_BrokenFramingIsRefused(t *testing.T) {
 					t.Errorf("%s, %s: %d bytes and %v; want %s", name, form, len(got), err, c.code)
 				}
 				if form != StreamingUnsigned && !bytes.HasPrefix(u.data, got) {
-					t.Errorf("%s, %s: unauthentic bytes were handed on", name, form)
+					t.Errorf("%s, %s: unverified bytes were returned", name, form)
 				}
 			}
 		}
@@ -285,7 +285,7 @@ func TestWrongHashIsRefusedInsteadOfTheLastByte(t *testing.T) {
 			continue
 		}
 		if wantCode(t, err, "XAmzContentSHA256Mismatch"); len(got) == len(data) {
-			t.Fatal("all of a wrong body was handed on")
+			t.Fatal("the corrupt body was returned in full")
 		}
 	}
 }
@@ -426,7 +426,7 @@ func TestLargeReadsAreNotCopied(t *testing.T) {
 			}
 		}
 		if src.direct < int64(len(data))*97/100 {
-			t.Errorf("%s: %d of %d bytes came straight", form, src.direct, len(data))
+			t.Errorf("%s: only %d of %d bytes were read directly", form, src.direct, len(data))
 		}
 	}
 }

@@ -22,7 +22,7 @@ func FuzzQuery(f *testing.F) {
 		want, wantErr := url.ParseQuery(raw)
 		got, err := parseQuery(nil, raw)
 		if (err == nil) != (wantErr == nil) {
-			t.Fatalf("net/url says %v, we %v", wantErr, err)
+			t.Fatalf("net/url returned %v, parseQuery returned %v", wantErr, err)
 		}
 		if err != nil {
 			return
@@ -129,7 +129,7 @@ func FuzzChunkReader(f *testing.F) {
 		}
 		if p.Kind != StreamingUnsignedTrailer {
 			if !bytes.HasPrefix(u.data, got) {
-				t.Fatal("unauthentic bytes")
+				t.Fatal("unverified bytes were returned")
 			}
 			return
 		}

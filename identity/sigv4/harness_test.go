@@ -89,7 +89,7 @@ func wantCode(t testing.TB, err error, code string) *Error {
 	case err == nil:
 		t.Fatalf("accepted; want %s", code)
 	case !errors.As(err, &e):
-		t.Fatalf("%v is no *Error; want %s", err, code)
+		t.Fatalf("got %v, want an *Error with code %s", err, code)
 	case e.Code != code:
 		t.Fatalf("got %s (%s), want %s", e.Code, e.Message, code)
 	case kind.Of(err) != e.Kind || e.Kind == kind.Unknown:

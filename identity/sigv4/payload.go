@@ -84,7 +84,7 @@ func parsePayload(r *http.Request, a *auth, query []param) (Payload, *Error) {
 	}
 	if p.Kind == StreamingSigned || p.Kind == StreamingSignedTrailer {
 		if a == nil || a.form == formQuery {
-			return p, invalidRequest("A body with signed chunks needs a signature in the Authorization header.")
+			return p, invalidRequest("A body with signed chunks requires a signature in the Authorization header.")
 		}
 	}
 	if err := p.trailers(r); err != nil {
@@ -102,7 +102,7 @@ func (p *Payload) presigned(query []param) *Error {
 			continue
 		}
 		if found || header != "" && header != query[i].value {
-			return queryMalformed("X-Amz-Content-Sha256 is there twice", argSHA256)
+			return queryMalformed("X-Amz-Content-Sha256 is specified more than once", argSHA256)
 		}
 		found = true
 		p.hash = query[i].value
@@ -131,7 +131,7 @@ func (p *Payload) trailers(r *http.Request) *Error {
 				return e
 			}
 			if !p.Kind.HasTrailers() && r.Header.Get(name) == "" {
-				e := invalidRequest("x-amz-trailer needs an x-amz-content-sha256 header that announces trailers.")
+				e := invalidRequest("x-amz-trailer requires an x-amz-content-sha256 value that allows trailers.")
 				e.Header = "x-amz-trailer"
 				return e
 			}

@@ -13,7 +13,7 @@ func TestSecretsLeaveNoTrace(t *testing.T) {
 		buf := s.buf
 		s.release()
 		if bytes.Contains(buf, []byte("kk")) {
-			t.Errorf("%d bytes are still there", size)
+			t.Errorf("buffer of %d bytes was not cleared", size)
 		}
 	}
 }

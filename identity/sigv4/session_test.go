@@ -59,7 +59,7 @@ func TestASessionIsKnownByItsTokenAlone(t *testing.T) {
 		if c.code != "" {
 			wantCode(t, err, c.code)
 			if len(who.seen) != before {
-				t.Errorf("%s: the witness was told of a request that was refused", c.name)
+				t.Errorf("%s: the observer was notified of a rejected request", c.name)
 			}
 			continue
 		}

@@ -51,7 +51,7 @@ func (c *chunkReader) readTrailers() error {
 	}
 	switch {
 	case !c.signed:
-		if _, err := c.src.Peek(1); err != io.EOF { //nolint:errorlint // as in end
+		if _, err := c.src.Peek(1); err != io.EOF { //nolint:errorlint // as in expectEOF
 			if err := c.blank(asError(malformedTrailer)); err != nil {
 				return err
 			}
@@ -144,8 +144,8 @@ func (c *chunkReader) blank(fail func() error) error {
 func (c *chunkReader) end() error {
 	switch _, err := c.src.ReadByte(); {
 	case err == nil:
-		return incomplete("The body goes on after its last chunk.", nil)
-	case err == io.EOF: //nolint:errorlint // an error that wraps it is no clean end
+		return incomplete("The body has unexpected data after its last chunk.", nil)
+	case err == io.EOF: //nolint:errorlint // a wrapped EOF is not a clean end of stream
 		return nil
 	default:
 		return readError(err)

@@ -86,10 +86,10 @@ func checkDocChunked(t *testing.T, r *http.Request, seed string, body []byte) ma
 	}
 	ours := sigv4test.Chunks(string(got), chain, 65536, trailers) // also validates the test encoder
 	if trailers == nil && ours != string(body) {
-		t.Fatal("sigv4test frames the example in another way")
+		t.Fatal("sigv4test's framing differs from the example")
 	}
 	if trailers != nil && strings.ReplaceAll(ours, "\r\n", "\n") != strings.Replace(strings.ReplaceAll(string(body), "\r\n", "\n"), "==\n\n", "==\n", 1) {
-		t.Fatal("sigv4test signs the example in another way")
+		t.Fatal("sigv4test's signatures differ from the example")
 	}
 	return trailers
 }

@@ -341,7 +341,7 @@ func TestAttack_A5_PathIsSignedAsItIsUsed(t *testing.T) {
 		Sign(r, docCreds, "", "", testTime, UnsignedPayload)
 		got := onWire(t, r)
 		if got.URL.Path != path {
-			t.Fatalf("%q came as %q", path, got.URL.Path)
+			t.Fatalf("path %q was received as %q", path, got.URL.Path)
 		}
 		if _, _, err := v.Verify(got); err != nil {
 			t.Fatalf("%q: %v", path, err)

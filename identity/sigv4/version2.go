@@ -147,7 +147,7 @@ func headersV2(h http.Header, query []param) ([]param, *Error) {
 		switch {
 		// A newline would let the holder of a URL merge two signed headers into one.
 		case !headerToken(name) || strings.ContainsFunc(p.value, func(c rune) bool { return c < ' ' && c != '\t' || c == 0x7f }):
-			return nil, invalidArgument("The query has a header with characters that no header may have.", "")
+			return nil, invalidArgument("A header in the query contains invalid characters.", "")
 		case slices.ContainsFunc(all[sent:], same):
 			return nil, invalidRequest("The query has " + name + " more than once.")
 		case !slices.ContainsFunc(all[:sent], same):
@@ -173,7 +173,7 @@ func (q *QueryV2) signed(query []param) ([]param, *Error) {
 		// The holder of the URL could use that to drop one.
 		for i, part := range strings.Split(p.value, "&") {
 			if name, _, _ := strings.Cut(part, "="); i > 0 && q.covers(name) {
-				return nil, invalidArgument("The value of "+p.name+" looks like another argument. Sign this URL with version 4.", p.name)
+				return nil, invalidArgument("The value of "+p.name+" is ambiguous, because it contains another signed parameter. Sign this URL with Signature Version 4.", p.name)
 			}
 		}
 		all = append(all, p)
