@@ -14,7 +14,7 @@ import (
 
 func always(*Entry) bool { return true }
 
-// relist opens the list in dir, hands it to use, and returns the text of the list after its end.
+// withList opens the list in dir, calls use, closes the list, and returns the contents of the file.
 func relist(t *testing.T, dir string, use func(l *list)) []byte {
 	t.Helper()
 	l, err := openList(dir, identity{}, failing{}, always)
@@ -32,7 +32,8 @@ func relist(t *testing.T, dir string, use func(l *list)) []byte {
 	return text
 }
 
-// TestOpenedObjectSparesItsNamesake: when the key of x is there at last, the file of x as it was stored goes, and not the object x.sealed.
+// Decrypting x in a later run must remove the encrypted copy of x, but not an unrelated object
+// named x.sealed.
 func TestOpenedObjectSparesItsNamesake(t *testing.T) {
 	dir := t.TempDir()
 	f, err := NewFolder(dir)
@@ -55,8 +56,8 @@ func TestOpenedObjectSparesItsNamesake(t *testing.T) {
 	}
 }
 
-// TestNewerNullVersionComes: a null version takes the place of the one before. What came of an older one is not what a newer drive has, and
-// an older drive has nothing new.
+// Null versions share an ID. A newer null version must be recovered even if an older one is listed,
+// and an older one must be skipped.
 func TestNewerNullVersionComes(t *testing.T) {
 	at := func(seconds int64, etag string) *Entry {
 		return &Entry{State: Came, Bucket: "b", Key: "k", Version: "null", Modified: time.Unix(seconds, 0).UTC(), ETag: etag}
@@ -79,8 +80,8 @@ func TestNewerNullVersionComes(t *testing.T) {
 	})
 }
 
-// TestSealedRecordsStayInTheList: without its record, a file that is as it was stored cannot be opened by anybody. A run with other drives or
-// buckets keeps it.
+// An encrypted file cannot be decrypted without the manifest in its entry, so a run with different
+// drives or buckets must keep that entry.
 func TestSealedRecordsStayInTheList(t *testing.T) {
 	dir := t.TempDir()
 	e := give("k", "null", true, "x").Entry
@@ -107,7 +108,7 @@ func TestSealedRecordsStayInTheList(t *testing.T) {
 	}
 }
 
-// TestDirectoryIsOfOneRun: a second run would remove what the first one is writing.
+// A second concurrent run would delete the temporary files of the first.
 func TestDirectoryIsOfOneRun(t *testing.T) {
 	dir := t.TempDir()
 	f, err := NewFolder(dir)
@@ -133,7 +134,8 @@ func TestDirectoryIsOfOneRun(t *testing.T) {
 	})
 }
 
-// TestNewestVersionHasTheName: BUCKET/KEY is the newest version also when a later run finds it. The one before goes aside, and the list says where.
+// BUCKET/KEY must hold the newest version even if a later run finds it. The previous version is
+// moved, and the list records its new path.
 func TestNewestVersionHasTheName(t *testing.T) {
 	dir := t.TempDir()
 	save := func(version, text string, seconds int64, marker bool) {
@@ -179,7 +181,7 @@ func TestNewestVersionHasTheName(t *testing.T) {
 	check("", "first", "second", "third", "")
 }
 
-// TestListIsOfOneTarget: what one store got is not in another one, and what came of one cluster not what another has.
+// A list describes one cluster and one target, and must not be reused with another.
 func TestListIsOfOneTarget(t *testing.T) {
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -202,7 +204,8 @@ func TestListIsOfOneTarget(t *testing.T) {
 	}
 }
 
-// TestOrderIsThatOfTheLastRun: a later run may find versions in between. The list is what "rescue DIR --to s3://" sends, in this order.
+// A later run can find additional versions of a key. "rescue DIR --to s3://" sends versions in list
+// order, so the list must reflect the updated order.
 func TestOrderIsThatOfTheLastRun(t *testing.T) {
 	dir := t.TempDir()
 	version := func(id string, newer int) *Entry {
@@ -229,7 +232,8 @@ func TestOrderIsThatOfTheLastRun(t *testing.T) {
 	}
 }
 
-// TestChangedFileIsNoSavedVersion: somebody has changed a file that came. The version comes again, beside it.
+// If a user modifies a recovered file, the next run saves the version again at another path and
+// keeps the modified file.
 func TestChangedFileIsNoSavedVersion(t *testing.T) {
 	dir := t.TempDir()
 	for _, run := range []string{"first", "second"} {

@@ -14,15 +14,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// BucketsName is the file with the settings of all buckets, beside the list.
+// BucketsFileName is the name of the file that holds the settings of all buckets. It is stored next
+// to the version list.
 const BucketsName = "buckets.json"
 
-// Bucket is one in that file. Its JSON is documented in docs/rescue.md.
+// Bucket is an entry in the buckets file. Its JSON form is documented in docs/rescue.md.
 type Bucket struct {
 	Name       string            `json:"name"`
 	Versioning string            `json:"versioning,omitempty"` // ENABLED or SUSPENDED
 	ObjectLock bool              `json:"object_lock,omitempty"`
-	Settings   map[string]string `json:"settings,omitempty"` // by name, as they are stored: most in S3's XML
+	Settings   map[string]string `json:"settings,omitempty"` // stored documents by name, mostly S3 XML
 }
 
 func bucketOf(b *metapb.Bucket) Bucket {
@@ -43,9 +44,9 @@ func (b *Bucket) record() *metapb.Bucket {
 	return &metapb.Bucket{Name: b.Name, ObjectLock: b.ObjectLock, Versioning: metapb.Versioning(metapb.Versioning_value[b.Versioning])}
 }
 
-// saveBuckets writes the settings of the buckets whose records are there.
+// saveBuckets writes the settings of all known buckets to the buckets file in dir.
 func saveBuckets(dir string, all map[string]*metapb.Bucket) error {
-	if len(all) == 0 { // an earlier run may have known them
+	if len(all) == 0 { // keep the file from an earlier run, if any
 		return nil
 	}
 	var list []Bucket
@@ -59,7 +60,7 @@ func saveBuckets(dir string, all map[string]*metapb.Bucket) error {
 	return vfs.ReplaceFile(vfs.OS{}, dir, BucketsName, append(text, '\n'))
 }
 
-// loadBuckets reads them. A bucket that is not in the file has versions if one of its own is not the null version.
+// loadBuckets reads the buckets file in dir. It returns an empty map if the file does not exist.
 func loadBuckets(dir string) (map[string]*metapb.Bucket, error) {
 	all := map[string]*metapb.Bucket{}
 	text, err := os.ReadFile(filepath.Join(dir, BucketsName))
@@ -76,7 +77,7 @@ func loadBuckets(dir string) (map[string]*metapb.Bucket, error) {
 	return all, err
 }
 
-// unnamed is a bucket without a record.
+// placeholderBucket returns default settings for a bucket whose metadata is lost.
 func unnamed(name string) *metapb.Bucket {
 	return &metapb.Bucket{Name: name, Versioning: metapb.Versioning_ENABLED, ObjectLock: strings.HasPrefix(name, madeUp)}
 }

@@ -11,19 +11,21 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// claimsName is the file with the hashes of the keys that a store did not have before. It is written before they are sent, so that a run that
-// was killed knows its objects again.
+// sentKeysFileName is the name of the file that holds the hashes of the keys that the rescue
+// created in the target store. A hash is written before its object is sent, so that a restarted run
+// can recognize its own objects.
 const claimsName = "sent.keys"
 
 type claims struct {
 	dir string
 
 	mu   sync.Mutex
-	file *os.File // nil: not read yet
+	file *os.File // nil until the file is loaded
 	all  map[xxh3.Uint128]bool
 }
 
-// read opens the file. It is called with mu.
+// loadLocked reads the file and opens it for writing, unless it is already open. The caller must
+// hold c.mu.
 func (c *claims) read() error {
 	if c.file != nil {
 		return nil
@@ -42,7 +44,7 @@ func (c *claims) read() error {
 		c.all[fromBytes(h)] = true
 	}
 	c.file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, private)
-	if err == nil { // what was cut short is written over
+	if err == nil { // overwrite a truncated final hash
 		_, err = c.file.Seek(int64(len(b)/16*16), 0)
 	}
 	return err
@@ -57,7 +59,7 @@ func fromBytes(b [16]byte) (h xxh3.Uint128) {
 
 func claimOf(bucket, key string) xxh3.Uint128 { return xxh3.HashString128(bucket + "\x00" + key) }
 
-// has reports whether a key was sent.
+// has reports whether this run or an earlier run sent the key.
 func (c *claims) has(bucket, key string) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// spoil flips a bit in every so many bytes of each file of a drive but its name.
+// corruptDrive flips about one random bit per 256 KiB in every file of the drive except drive.json.
 func spoil(t *testing.T, drive string, seed uint64) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -35,8 +35,8 @@ func spoil(t *testing.T, drive string, seed uint64) {
 	}
 }
 
-// TestParityIsEnough: with 2+2, all objects come although one drive is gone and another is damaged everywhere, and none with wrong bytes from
-// fewer drives.
+// With 2+2 coding, all objects are recovered when one drive is missing and another is corrupt. With
+// fewer drives, no corrupt data is returned.
 func TestParityIsEnough(t *testing.T) {
 	for seed, release := range []string{"0.1.0", "0.2.0"} {
 		t.Run(release, func(t *testing.T) {
@@ -47,7 +47,8 @@ func TestParityIsEnough(t *testing.T) {
 			cfg.Drives = []string{all[0], all[1], all[3]}
 			dir := t.TempDir()
 			report, list := into(t, cfg, dir)
-			// The last commands of a group may be on the drive that is damaged and the one that is gone alone: then the report is unsure.
+			// A group's last commands may exist only on the corrupt and the missing drive, so the
+			// report may be incomplete.
 			if n := compareSet(t, s, dir, list); n != len(s.Objects) || len(report.Problems) > 0 || len(report.Drives) != 1 {
 				t.Errorf("%d of %d objects came: %+v", n, len(s.Objects), report)
 			}
@@ -61,7 +62,8 @@ func TestParityIsEnough(t *testing.T) {
 	}
 }
 
-// TestLostGroupIsReported: one drive has no record of some groups. What can be named comes, and the rest is counted.
+// A single drive lacks the metadata of some groups. Objects with metadata are recovered, and the
+// others are counted.
 func TestLostGroupIsReported(t *testing.T) {
 	s, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	cfg.Drives = cfg.Drives[1:2]
@@ -84,7 +86,8 @@ func TestLostGroupIsReported(t *testing.T) {
 	}
 }
 
-// TestBadRecordLosesNoGroup: of a log with a bad record in its middle, on the only drive that is left, what is before it counts.
+// If the only available Raft log has a corrupt record in the middle, the entries before that record
+// are still used.
 func TestBadRecordLosesNoGroup(t *testing.T) {
 	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	cfg.Drives = cfg.Drives[:1]
@@ -101,7 +104,7 @@ func TestBadRecordLosesNoGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	records := bytes.Split(b, []byte("HFL1"))
-	middle := len(bytes.Join(records[:len(records)*2/3], []byte("HFL1"))) + 50 // behind the header of a record
+	middle := len(bytes.Join(records[:len(records)*2/3], []byte("HFL1"))) + 50 // past the record header
 	b[middle] ^= 1
 	if err := os.WriteFile(logs[0], b, 0o600); err != nil {
 		t.Fatal(err)
@@ -112,8 +115,8 @@ func TestBadRecordLosesNoGroup(t *testing.T) {
 	}
 }
 
-// TestDamagedRecordsEndNothing: of a drive that is damaged everywhere and alone, the objects that come are right, and the report says that
-// others may be missing.
+// With a single, heavily corrupted drive, all recovered objects are intact and the report shows
+// that others may be missing.
 func TestDamagedRecordsEndNothing(t *testing.T) {
 	for seed := range uint64(6) {
 		s, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "cluster"))

@@ -1,21 +1,26 @@
-// Package rescue brings objects back from the drives of a cluster that does not run any more, without a server and without a majority:
-// every version whose record is on any drive, and of which enough shards are left.
+// Package rescue recovers objects from the drives of a stopped cluster, without a server or a
+// quorum. It recovers every version that has metadata on at least one drive and enough intact
+// shards.
 //
-// # How
+// # Steps
 //
-//  1. Package disk opens the drives, and writes nothing there.
-//  2. Of each metadata group the replica counts that knows the latest command. Package history tells its versions (metadata.go).
-//  3. Each version is read from its shards and checked: blocks by their checksums, sealed parts by their tags, plain ones by their MD5 (reader.go).
-//  4. A Target takes it: a directory (folder.go) or another store (store.go).
-//  5. The list says what became of every version. The next run passes over what came (list.go).
+//  1. Package disk opens the drives read-only.
+//  2. For each metadata group, the replica with the latest command is selected, and package history
+//     reconstructs its versions (metadata.go).
+//  3. Each version is read from its shards and verified: blocks by checksum, encrypted parts by
+//     authentication tag, and unencrypted parts by MD5 (reader.go).
+//  4. The version is written to a Target, which is a directory (folder.go) or another S3 store
+//     (store.go).
+//  5. The version list records the outcome for every version. Later runs skip the versions that
+//     were already recovered (list.go).
 //
-// # States of a version
+// # Version states
 //
-//	came       it is in the target, and every byte of it was checked
-//	sealed     its key is missing. A directory has it as it was stored
-//	damaged    there are shards, but not enough right ones
-//	lost       there are not enough shards
-//	elsewhere  its data was never copied here: an import had not come to it
-//	deleted    an older replica has it, the latest one does not
-//	refused    the target did not take it
+//	came       recovered: the version is in the target and was fully verified
+//	sealed     the encryption key is missing; a directory target holds the ciphertext
+//	damaged    enough shards exist, but too few of them are intact
+//	lost       too few shards exist
+//	elsewhere  an import had not yet copied the data to this cluster
+//	deleted    the version exists on an older replica, but not on the latest
+//	refused    the target rejected the version
 package rescue

@@ -11,14 +11,15 @@ import (
 	"holdfast/seal"
 )
 
-// maxModifiedMs is the end of the year 9999 in Unix milliseconds, the latest time that the list can
-// encode. A version that was written on top of a replica with that date has a later one.
+// maxModifiedMs is the end of the year 9999 in Unix milliseconds, the latest time that the version
+// list can encode. A version that was written on top of a replicated version with that date has a
+// later timestamp.
 const maxModifiedMs = 253_402_300_799_999
 
-// State is what became of a version. doc.go explains them.
+// State is the outcome of rescuing a version. The package comment describes each state.
 type State string
 
-// The states.
+// Possible values of State.
 const (
 	Came      State = "came"
 	Sealed    State = "sealed"
@@ -29,51 +30,52 @@ const (
 	Refused   State = "refused"
 )
 
-// Entry is a version in the list. Its JSON is documented in docs/rescue.md.
+// Entry describes one version in the version list. Its JSON form is documented in docs/rescue.md.
 type Entry struct {
 	State  State  `json:"state"`
 	Reason string `json:"reason,omitempty"`
-	File   string `json:"file,omitempty"` // below the directory
+	File   string `json:"file,omitempty"` // relative to the target directory
 
 	Bucket       string            `json:"bucket"`
 	Key          string            `json:"key"`
 	Version      string            `json:"version"` // "null" for the null version
 	Newest       bool              `json:"newest,omitempty"`
-	Newer        int               `json:"newer_versions,omitempty"` // how many the key has
+	Newer        int               `json:"newer_versions,omitempty"` // number of newer versions of the key
 	DeleteMarker bool              `json:"delete_marker,omitempty"`
 	Modified     time.Time         `json:"modified"`
 	Size         uint64            `json:"size"`
 	ETag         string            `json:"etag,omitempty"`
-	Parts        []uint64          `json:"parts,omitempty"` // of a multipart upload: bytes of each
+	Parts        []uint64          `json:"parts,omitempty"` // part sizes of a multipart upload, in bytes
 	Headers      map[string]string `json:"headers,omitempty"`
 	Metadata     map[string]string `json:"metadata,omitempty"`
-	Tags         string            `json:"tags,omitempty"` // as in x-amz-tagging
+	Tags         string            `json:"tags,omitempty"` // in x-amz-tagging format
 	LockMode     string            `json:"lock_mode,omitempty"`
 	LockUntil    time.Time         `json:"lock_until,omitzero"`
 	LegalHold    bool              `json:"legal_hold,omitempty"`
 	StorageClass string            `json:"storage_class,omitempty"`
 	Encryption   string            `json:"encryption,omitempty"` // SSE-C, SSE-S3 or SSE-KMS
-	KeyID        string            `json:"key_id,omitempty"`     // of SSE-KMS
+	KeyID        string            `json:"key_id,omitempty"`     // SSE-KMS only
 	Checksum     string            `json:"checksum,omitempty"`   // algorithm, type and value
-	// Record is the version's record (metapb.Manifest), of one that is sealed: with the key it opens the file.
+	// Record is the encoded metapb.Manifest of a version in the Sealed state. Decrypting the file
+	// later requires both the manifest and the key.
 	Record   []byte `json:"record,omitempty"`
-	BucketID string `json:"bucket_id,omitempty"` // likewise
+	BucketID string `json:"bucket_id,omitempty"` // set only together with Record
 
-	displaces bool // another version has another file since
+	displaces bool // saving this version renamed an older version's file
 }
 
-// nullVersion is the ID of a version that was stored while its bucket had no versioning.
+// nullVersion is the ID of a version that was written while versioning was not enabled.
 const nullVersion = "null"
 
-// version is one to be rescued.
+// version is an object version to be rescued.
 type version struct {
 	bucketID id.Bucket
-	bucket   *metapb.Bucket // its name is made up if the record is lost
+	bucket   *metapb.Bucket // a placeholder if the bucket's metadata is lost
 	key      string
 	manifest *metapb.Manifest
 	newest   bool
-	newer    int               // versions of the key
-	customer *seal.CustomerKey // that opened it
+	newer    int               // number of newer versions of the key
+	customer *seal.CustomerKey // the SSE-C key that unwrapped objectKey
 	object   *seal.ObjectKey
 }
 
@@ -112,10 +114,10 @@ func (v *version) entry() Entry {
 	return e
 }
 
-// checksumLabel is what checksums of sealed objects are sealed under.
+// checksumLabel is the label used to encrypt the checksum of an encrypted object.
 const checksumLabel = "checksum"
 
-// sum is the version's checksum, nil if there is none, or none that can be read.
+// checksum returns the version's checksum, or nil if it has none or it cannot be decrypted.
 func (v *version) sum() []byte {
 	c := v.manifest.Checksum
 	if c == nil || len(c.Sealed) == 0 {

@@ -18,27 +18,29 @@ import (
 )
 
 const (
-	// Aside is the directory beside the buckets with all that is no newest version. No bucket has such a name.
+	// AuxDirName is the subdirectory of the target that holds everything except the newest version
+	// of each key. It is not a valid bucket name, so it cannot collide with a bucket.
 	Aside = "_rescue"
-	// maxName and maxPath are what file systems take, in bytes.
+	// maxNameLen and maxPathLen are the file system limits on names and paths, in bytes.
 	maxName, maxPath = 255 - len(sealedSuffix), 4000
-	// sealedSuffix ends the name of a file that is as it was stored.
+	// sealedSuffix is appended to the name of a file that is still encrypted.
 	sealedSuffix = ".sealed"
 	private      = 0o600
 	privateDir   = 0o700
 )
 
-// Folder puts versions into a directory: BUCKET/KEY is the newest one, and _rescue/versions/BUCKET/KEY/VERSION another. Keys that
-// are no names of files go to _rescue/keys/BUCKET/SHA-256 OF THE KEY/VERSION.
+// Folder is a Target that saves versions to a directory. The newest version of a key is saved as
+// BUCKET/KEY, and older versions as _rescue/versions/BUCKET/KEY/VERSION. Keys that are not valid
+// file paths are saved as _rescue/keys/BUCKET/HASH/VERSION, where HASH is the SHA-256 of the key.
 type Folder struct {
 	root *os.Root
 	lock *os.File
 	temp atomic.Uint64
-	held map[xxh3.Uint128]holder // by the hash of the name; written by Has alone
-	used nameSet                 // the files of listed versions, and the names that Put has tried
+	held map[xxh3.Uint128]holder // keyed by path hash; written only by Has
+	used nameSet                 // files in the version list, and paths that Put has tried
 }
 
-// NewFolder makes the directory if it is not there.
+// NewFolder opens and locks the target directory, creating it if necessary.
 func NewFolder(dir string) (*Folder, error) {
 	if err := os.MkdirAll(dir, privateDir); err != nil {
 		return nil, err
@@ -52,7 +54,7 @@ func NewFolder(dir string) (*Folder, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	f := &Folder{root: root, lock: lock, held: map[xxh3.Uint128]holder{}}
-	err = root.RemoveAll(f.tempDir()) // of a run that was interrupted
+	err = root.RemoveAll(f.tempDir()) // left over from an interrupted run
 	if err == nil {
 		err = root.MkdirAll(f.tempDir(), privateDir)
 	}
@@ -64,7 +66,7 @@ func NewFolder(dir string) (*Folder, error) {
 
 func (f *Folder) tempDir() string { return path.Join(Aside, "unfinished") }
 
-// Close ends the use of the directory.
+// Close removes temporary files and unlocks the directory.
 func (f *Folder) Close() error {
 	return errors.Join(f.root.RemoveAll(f.tempDir()), f.root.Close(), f.lock.Close())
 }
@@ -105,7 +107,7 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 	return fmt.Errorf("name a file for %s/%s: %w", v.Bucket, v.Key, err)
 }
 
-// unseal removes the file of an earlier run that did not have the key.
+// removeSealedCopy removes the encrypted copy of v that an earlier run saved without the key.
 func (f *Folder) unseal(v *Item) {
 	if v.Encryption == "" || v.State == Sealed {
 		return
@@ -113,12 +115,13 @@ func (f *Folder) unseal(v *Item) {
 	sealed := *v.Entry
 	sealed.State = Sealed
 	for _, to := range places(&sealed) {
-		_ = f.root.Remove(to + sealedSuffix) // most often there is none
+		_ = f.root.Remove(to + sealedSuffix) // usually does not exist
 	}
 }
 
-// places are where a version may go, the best first. Some names are taken, or no names: a file cannot be a directory as well, and on some
-// systems A and a are one.
+// candidatePaths returns the paths at which v can be saved, in order of preference. Fallbacks are
+// needed because a path can be invalid or taken: a file cannot also be a directory, and some file
+// systems ignore case.
 func places(v *Entry) (all []string) {
 	if isName(v.Key) {
 		if v.Newest && v.State != Sealed {
@@ -128,10 +131,11 @@ func places(v *Entry) (all []string) {
 	}
 	sum := sha256.Sum256([]byte(v.Key))
 	last := path.Join(Aside, "keys", v.Bucket, hex.EncodeToString(sum[:]), v.Version)
-	return append(all, last, fmt.Sprintf("%s-%d", last, v.Modified.UnixMilli())) // of null versions there can be several
+	// a key can have several null versions
+	return append(all, last, fmt.Sprintf("%s-%d", last, v.Modified.UnixMilli()))
 }
 
-// isName reports whether a key can be the name of a file below a directory.
+// isValidFilePath reports whether key can be used as a relative file path.
 func isName(key string) bool {
 	for part := range strings.SplitSeq(key, "/") {
 		if part == "" || part == "." || part == ".." || len(part) > maxName || strings.ContainsRune(part, 0) {
@@ -141,14 +145,15 @@ func isName(key string) bool {
 	return len(key) <= maxPath
 }
 
-// place gives a file its name, unless another one has it.
+// linkNoReplace makes the file name available at the path to. It fails if a file with different
+// content already exists there.
 func (f *Folder) place(name, to string) error {
 	if err := f.root.MkdirAll(path.Dir(to), privateDir); err != nil {
 		return err
 	}
-	err := f.root.Link(name, to) // which never replaces
+	err := f.root.Link(name, to) // unlike rename, link never overwrites
 	if errors.Is(err, fs.ErrExist) {
-		if f.same(name, to) { // put by a run that ended before it was in the list
+		if f.same(name, to) { // saved by a run that stopped before updating the list
 			return nil
 		}
 		return err
@@ -156,7 +161,7 @@ func (f *Folder) place(name, to string) error {
 	if err == nil {
 		return nil
 	}
-	// There may be no hard links here.
+	// The file system may not support hard links. Reserve the path, then rename.
 	file, err := f.root.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, private)
 	if err != nil {
 		return err
@@ -181,7 +186,8 @@ func (f *Folder) same(a, b string) bool {
 	return err == nil && errOther == nil && string(sumOne.Sum(nil)) == string(sumOther.Sum(nil))
 }
 
-// Has reports whether the file of an entry is there, and corrects its name if it was moved. It is not called while versions are put.
+// Has reports whether the file for e exists, and updates e.File if the file has moved. It must not
+// be called concurrently with Put.
 func (f *Folder) Has(e *Entry) bool {
 	if e.DeleteMarker {
 		return true
@@ -202,7 +208,8 @@ func (f *Folder) Has(e *Entry) bool {
 // syncfs reports only the write errors since then.
 func (f *Folder) Sync() error { return syncAll(f.lock) }
 
-// Apart refuses a directory that is in a drive, or has one in it: nothing is written to a drive.
+// CheckNoOverlap returns an error if dir is inside one of the drives or contains one. A rescue must
+// never write to a drive.
 func Apart(dir string, drives []string) error {
 	place, err := realPath(dir)
 	if err != nil {
@@ -220,7 +227,7 @@ func Apart(dir string, drives []string) error {
 	return nil
 }
 
-// realPath follows the links of a path that may not be there yet.
+// realPath returns the absolute path with symbolic links resolved. The path does not need to exist.
 func realPath(name string) (string, error) {
 	name, err := filepath.Abs(name)
 	if err != nil {

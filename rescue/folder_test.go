@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// give is an Item with some bytes.
+// newTestItem returns an Item whose content is text.
 func give(key, version string, newest bool, text string) *Item {
 	return &Item{
 		Entry:  &Entry{State: Came, Bucket: "b", Key: key, Version: version, Newest: newest, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)},
@@ -24,7 +24,8 @@ func give(key, version string, newest bool, text string) *Item {
 	}
 }
 
-// TestAnyKeyGetsFileOfItsOwn: whatever a key looks like, its bytes are below the directory, and under no other key's name.
+// Every key, however unusual, must be saved inside the target directory and must not collide with
+// another key.
 func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
 	outside := t.TempDir()
 	dir := filepath.Join(outside, "to")
@@ -67,7 +68,7 @@ func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
 	}
 }
 
-// TestFilesThatAreThereStay: a file of somebody else is not replaced, nor followed out of the directory.
+// Put must not overwrite existing files or follow symbolic links out of the directory.
 func TestFilesThatAreThereStay(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	for _, err := range []error{
@@ -98,7 +99,6 @@ func TestFilesThatAreThereStay(t *testing.T) {
 	}
 }
 
-// TestDrivesAreNoTargets: nothing is written to a drive.
 func TestDrivesAreNoTargets(t *testing.T) {
 	dir := t.TempDir()
 	drive := filepath.Join(dir, "mnt", "a")

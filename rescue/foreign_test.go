@@ -12,7 +12,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestObjectsOfOthersStay: a bucket of the same name may have objects of its own. They are neither replaced nor hidden.
+// Objects that already exist in a target bucket must not be overwritten or hidden by a new version.
 func TestObjectsOfOthersStay(t *testing.T) {
 	_, cfg := open(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
@@ -36,7 +36,7 @@ func TestObjectsOfOthersStay(t *testing.T) {
 		if err != nil || report.States[Came].Versions == 0 {
 			t.Fatalf("%v, %+v", err, report)
 		}
-		if n := report.States[Refused].Versions; n != 6 { // one, and the five of a key
+		if n := report.States[Refused].Versions; n != 6 { // one version of "inlined" and five of "key"
 			t.Errorf("%d versions were refused: %+v", n, report.Problems)
 		}
 		for bucket, key := range map[string]string{"plain": "inlined", "versions": "key"} {
@@ -53,13 +53,14 @@ func TestObjectsOfOthersStay(t *testing.T) {
 	}
 	again := NewStore(store.client, "us-east-1", "", "", store.scratch)
 	defer again.Close()
-	cfg.Target, cfg.List = again, t.TempDir() // as if the first run had been killed before it wrote its list
+	cfg.Target, cfg.List = again, t.TempDir() // simulate a first run that was killed before it wrote its list
 	if report, err := Run(t.Context(), cfg); err != nil || report.States[Refused].Versions != 6 {
 		t.Errorf("what was sent is not known again: %v, %+v", err, report)
 	}
 }
 
-// TestMissingLocksAreReported: a bucket that is there may have no object lock. The versions come, and no run calls that all.
+// If an existing target bucket lacks object lock, the versions are still sent, but no run reports
+// the rescue as complete.
 func TestMissingLocksAreReported(t *testing.T) {
 	_, cfg := open(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
@@ -79,7 +80,8 @@ func TestMissingLocksAreReported(t *testing.T) {
 	}
 }
 
-// TestNewObjectsStay: between two runs, somebody may use the new store. What they store stays also in a bucket that was made for the rescue.
+// Objects that clients write between two runs must be kept, even in a bucket that the rescue
+// created.
 func TestNewObjectsStay(t *testing.T) {
 	_, cfg := open(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
@@ -114,7 +116,7 @@ func TestNewObjectsStay(t *testing.T) {
 	}
 }
 
-// entriesOf are the keys that some drives have in the buckets of cfg.
+// listKeys returns the keys that the given drives hold in the buckets selected by cfg.
 func entriesOf(t *testing.T, cfg Config, drives []string) (keys []string) {
 	t.Helper()
 	cfg.Drives = drives

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// counting is a target that counts how often a version was begun again.
+// retryCountingTarget is a Target that counts how often a read is restarted.
 type counting struct {
 	dir     string
 	again   *atomic.Int64
@@ -45,7 +45,7 @@ func (c *counting) Put(ctx context.Context, v *Item) error {
 	return err
 }
 
-// TestHopelessDataIsReadOnce: where too few blocks are right, it does not help to leave out others.
+// If too few blocks are intact, retrying with some shards excluded cannot succeed.
 func TestHopelessDataIsReadOnce(t *testing.T) {
 	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	for _, drive := range cfg.Drives[:3] {
@@ -54,7 +54,7 @@ func TestHopelessDataIsReadOnce(t *testing.T) {
 				return err
 			}
 			b, err := os.ReadFile(path)
-			for i := 1000; i < len(b); i += 1000 { // the header stays
+			for i := 1000; i < len(b); i += 1000 { // keep the header intact
 				b[i] ^= 1
 			}
 			return errors.Join(err, os.WriteFile(path, b, 0o600))

@@ -11,13 +11,15 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// identityName is the file beside the list with what it is a list of.
+// identityFileName is the name of the file that holds the listIdentity. It is stored next to the
+// version list.
 const identityName = "list.json"
 
-// identity is what a list is of: nothing came that went from another cluster, or to another place.
+// listIdentity identifies the source cluster and the target of a version list. A list must not be
+// reused with a different cluster or target, because versions would be skipped incorrectly.
 type identity struct {
 	Cluster string `json:"cluster"`
-	Store   string `json:"store,omitempty"` // "": the list is in the directory that it is of
+	Store   string `json:"store,omitempty"` // empty if the target is the directory that holds the list
 }
 
 func readIdentity(dir string) (of identity, err error) {
@@ -32,7 +34,8 @@ func readIdentity(dir string) (of identity, err error) {
 	return of, nil
 }
 
-// check refuses the directory of another list, and marks a new one.
+// verifyOrCreate returns an error if dir holds a list with a different identity. If dir has no
+// identity file yet, it creates one.
 func (i identity) check(dir string) error {
 	was, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,50 +12,55 @@ import (
 	"holdfast/seal"
 )
 
-// Target takes versions, those of a key one after the other, oldest first.
+// Target is the destination of a rescue. It receives the versions of each key sequentially, oldest
+// first.
 type Target interface {
-	// Put stores a version and says in its Entry where. A *Refusal concerns this version alone; another error ends the run.
+	// Put stores a version and records its location in the item's Entry. A *RejectedError affects
+	// only this version; any other error aborts the run.
 	Put(ctx context.Context, v *Item) error
-	// Withdraw takes back a version that an earlier run has put, and that was deleted, as other drives know. A *Refusal says what is left to do.
+	// Withdraw retracts a version that an earlier run stored, but that newer metadata shows to be
+	// deleted. A *RejectedError describes what the operator must do manually.
 	Withdraw(e *Entry) error
-	// Sync makes durable what was put.
+	// Sync makes all stored versions durable.
 	Sync() error
 }
 
-// Refusal says why a target does not take a version.
+// RejectedError reports that a target cannot accept a particular version.
 type Refusal struct{ Err error }
 
 func (r *Refusal) Error() string { return r.Err.Error() }
 
-// Unwrap gives the reason.
+// Unwrap returns the underlying error.
 func (r *Refusal) Unwrap() error { return r.Err }
 
 func refused(format string, args ...any) error { return &Refusal{fmt.Errorf(format, args...)} }
 
-// Item is a version on its way to a target.
+// Item is a version to be written to a Target.
 type Item struct {
 	*Entry
-	// Source is the bucket that it was in.
+	// Source is the bucket that contained the version.
 	Source *metapb.Bucket
-	// Customer is the key of a version under SSE-C.
+	// CustomerKey is the version's SSE-C key, if any.
 	Customer *seal.CustomerKey
-	// Context is that of SSE-KMS.
+	// Context is the SSE-KMS encryption context.
 	Context seal.Context
-	// Late: a newer version of the key came in an earlier run.
+	// OutOfOrder is true if an earlier run already recovered a newer version of the key.
 	Late bool
-	// Pieces is in how many parts it was uploaded.
+	// NumParts is the number of parts in which the version was uploaded.
 	Pieces int
-	// Read appends pieces from..to-1 to w, and fails unless all their bytes are right.
+	// Read appends the parts in the range [from, to) to w. It returns an error if they fail
+	// verification.
 	Read func(ctx context.Context, w Sink, from, to int) error
 }
 
-// Sink is where a version goes: what turns out wrong is taken back.
+// Sink receives the data of a version. It supports Truncate so that data that fails verification
+// can be discarded.
 type Sink interface {
 	io.ReadWriteSeeker
 	Truncate(size int64) error
 }
 
-// item is the version for a target.
+// newItem returns an Item that reads v from its shards.
 func (r *reader) item(v *version, e *Entry) *Item {
 	m := v.manifest
 	i := &Item{Entry: e, Source: v.bucket, Customer: v.customer, Pieces: 1}
@@ -63,7 +68,7 @@ func (r *reader) item(v *version, e *Entry) *Item {
 		i.Pieces = len(m.Parts)
 	}
 	if m.Envelope != nil {
-		i.Context, _ = seal.DecodeContext(m.Envelope.KmsContext) // it was decoded before
+		i.Context, _ = seal.DecodeContext(m.Envelope.KmsContext) // errors were reported when the key was unwrapped
 	}
 	i.Read = func(ctx context.Context, w Sink, from, to int) error {
 		if !m.Multipart {
@@ -86,12 +91,12 @@ func (r *reader) item(v *version, e *Entry) *Item {
 	return i
 }
 
-// sourceError is one of the drives, and not of the target.
+// sourceError wraps an error that comes from the source drives rather than the target.
 type sourceError struct{ error }
 
 func (e *sourceError) Unwrap() error { return e.error }
 
-// compare reads what was written since begin.
+// verifyMD5 reads w from offset start to the end and compares the MD5 of that data with want.
 func compare(w Sink, begin int64, want string) error {
 	if _, err := w.Seek(begin, io.SeekStart); err != nil {
 		return targetError{err}

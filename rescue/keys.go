@@ -25,14 +25,15 @@ var (
 	errNoVault  = errors.New("its key is in a Vault: give --vault-address and the credentials")
 )
 
-// keys opens what is sealed.
+// keyUnwrapper decrypts the object keys of encrypted versions.
 type keys struct {
 	customer  []*seal.CustomerKey
-	envelopes *kms.Envelopes // nil: there is no root key
+	envelopes *kms.Envelopes // nil if the root key is unavailable
 	vault     bool
 }
 
-// RootKey opens the root key of a cluster with its secret, by the copies on some of its drives. The servers may run.
+// RootKey uses the cluster secret s to decrypt the root key stored on the drives at paths. It is
+// safe to call while the servers are running.
 func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
 	var drives []*disk.Drive
 	for _, path := range paths {
@@ -45,7 +46,7 @@ func RootKey(s secret.Cluster, paths []string) (secret.Cluster, error) {
 	return openRoot(s, drives, nil)
 }
 
-// checkRoot refuses the root key of another cluster.
+// verifyRootKey returns an error if root is not the root key of the given drives.
 func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
 	mark, err := root.Derive("drives", 8)
 	for _, d := range drives {
@@ -56,11 +57,12 @@ func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
 	return err
 }
 
-// errRootDamaged: the secret is the right one, and all copies of the root key are damaged.
+// errRootKeyCorrupt means that the cluster secret is correct, but every copy of the root key is
+// corrupt.
 var errRootDamaged = errors.New("no copy of the root key (keyring.json) is whole, so what the cluster's keys encrypted cannot be opened: copy the file from any other drive of the cluster")
 
-// openRoot finds the root key with the cluster secret. See FORMATS.md, "The root key".
-// more is a copy from the system group, if there is one.
+// decryptRootKey decrypts the root key with the cluster secret s. It tries systemCopy, the optional
+// copy from the system group, and then the copy on each drive. See FORMATS.md, "The root key".
 func openRoot(s secret.Cluster, drives []*disk.Drive, more []byte) (secret.Cluster, error) {
 	if s.IsZero() {
 		return s, nil
@@ -97,10 +99,10 @@ func openRoot(s secret.Cluster, drives []*disk.Drive, more []byte) (secret.Clust
 	case others != "":
 		return secret.Cluster{}, fmt.Errorf("this is another cluster secret (fingerprint %s) than that of the drives (%s)", s.Fingerprint(), others)
 	}
-	return s, checkRoot(s, drives) // of 0.1.0: the secret is the root key
+	return s, checkRoot(s, drives) // in release 0.1.0, the secret is the root key
 }
 
-// records are those of the built-in KMS. They are read only.
+// readOnlyKeyStore is a read-only kms.Store that holds the master keys of the built-in KMS.
 type records [][]byte
 
 // Load implements kms.Store.
@@ -111,7 +113,8 @@ func (records) Save(context.Context, string, []byte, []byte) error {
 	return errors.New("the keys of a cluster that is being rescued do not change")
 }
 
-// newKeys makes the KMS of the cluster. vault may be nil.
+// newKeyUnwrapper returns a keyUnwrapper for the given root, master and SSE-C keys. vault may be
+// nil.
 func newKeys(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*seal.CustomerKey) (*keys, error) {
 	k := &keys{customer: customer, vault: vault != nil}
 	if root.IsZero() {
@@ -120,7 +123,7 @@ func newKeys(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*se
 	all := make(records, len(master))
 	for i, r := range master {
 		if all[i] = append([]byte(nil), r...); len(r) > 1 {
-			all[i][1] = 1 // a key that was disabled opens what it has sealed: there is no server any more that could enable it
+			all[i][1] = 1 // treat disabled keys as enabled, because there is no server to re-enable them
 		}
 	}
 	builtin, err := kms.NewBuiltin(kms.Config{Secret: root, Store: all, Rand: rand.Reader, Now: time.Now, MaxAge: 1000 * time.Hour, MaxStale: 1000 * time.Hour})
@@ -135,7 +138,8 @@ func newKeys(root secret.Cluster, master [][]byte, vault kms.KMS, customer []*se
 	return k, nil
 }
 
-// open finds the key of a version. That of a plain one is nil.
+// unwrapKey decrypts the object key of v and sets v.objectKey. It does nothing if v is not
+// encrypted.
 func (k *keys) open(ctx context.Context, v *version) error {
 	env := v.manifest.Envelope
 	if env == nil {

@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// ListName is the file with an Entry for each version, one a line.
+	// ListFileName is the name of the version list, which has one JSON-encoded Entry per line.
 	ListName = "versions.jsonl"
-	// flushEvery and flushAfter are when the list is made durable, with what it says: so many entries, or so long, may be brought again.
+	// The target and the list are synced after maxPendingEntries entries or flushInterval,
+	// whichever comes first. This limits the work that is repeated after a crash.
 	flushEvery = 10_000
 	flushAfter = 5 * time.Second
-	maxLine    = 64 << 20 // bytes: the record of 10,000 sealed parts
+	maxLine    = 64 << 20 // large enough for a manifest with 10,000 encrypted parts
 )
 
-// list is the file, and what it says of earlier runs.
+// versionList manages the list file and indexes the results of earlier runs.
 type list struct {
 	dir    string
 	target Target
@@ -35,20 +36,21 @@ type list struct {
 	lock   *os.File
 
 	mu      sync.Mutex
-	came    map[xxh3.Uint128]int    // how many newer versions the key has, as the list says
-	newer   map[xxh3.Uint128]int    // and where it has others by now
-	reasons map[xxh3.Uint128]string // of those: why something of it did not come
-	nulls   map[xxh3.Uint128]int64  // by key: when the latest null version that came was modified
-	later   map[xxh3.Uint128]int64  // likewise, of those keys: when the one that came in this run was
+	came    map[xxh3.Uint128]int    // number of newer versions, according to the file
+	newer   map[xxh3.Uint128]int    // updated counts, where they differ from recovered
+	reasons map[xxh3.Uint128]string // why a version was only partially recovered
+	nulls   map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
+	later   map[xxh3.Uint128]int64  // like nullModTimes, for replacements recovered in this run
 	sealed  map[xxh3.Uint128]bool
-	opened  map[xxh3.Uint128]bool   // of those: came in this run
-	gone    map[xxh3.Uint128]*Entry // of all that came before: were deleted
-	stale   bool                    // entries before this run have to be corrected
+	opened  map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
+	gone    map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
+	stale   bool                    // entries from earlier runs must be rewritten
 	pending [][]byte
 	flushed time.Time
 }
 
-// nameOf tells versions apart. A null version can take the place of another.
+// versionHash returns a hash that identifies the version. For a null version it includes the
+// modification time and ETag, because null versions replace each other under the same ID.
 func nameOf(e *Entry) xxh3.Uint128 {
 	version := e.Version
 	if version == nullVersion {
@@ -59,7 +61,8 @@ func nameOf(e *Entry) xxh3.Uint128 {
 
 func nameOfKey(e *Entry) xxh3.Uint128 { return xxh3.HashString128(e.Bucket + "\x00" + e.Key) }
 
-// openList begins a list in dir with what came before, as far as has says that it is still there.
+// openList opens or creates the version list in dir. It keeps the entries of previously saved
+// versions for which has returns true.
 func openList(dir string, of identity, target Target, has func(*Entry) bool) (*list, error) {
 	if err := os.MkdirAll(dir, privateDir); err != nil {
 		return nil, err
@@ -88,7 +91,7 @@ func openList(dir string, of identity, target Target, has func(*Entry) bool) (*l
 	return l, nil
 }
 
-// lockDir sees to it that a directory is of one run alone, until the result is closed.
+// lockDir takes an exclusive lock on dir. Closing the returned file releases the lock.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -97,10 +100,11 @@ func lockDir(dir string) (*os.File, error) {
 	if errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return nil, errors.Join(fmt.Errorf("another rescue writes to %s: wait for its end, or choose another directory", dir), f.Close())
 	}
-	return f, nil // some file systems have no locks
+	return f, nil // ignore other errors: some file systems do not support locks
 }
 
-// rewrite replaces the list by the entries that keep wants, and leaves it open for more.
+// rewrite atomically replaces the list file with the entries for which keep returns true, and
+// leaves the file open for appending.
 func (l *list) rewrite(keep func(*Entry) bool) error {
 	path := filepath.Join(l.dir, ListName)
 	next, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, private)
@@ -134,7 +138,7 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		e, line := &Entry{}, lines.Bytes()
-		if json.Unmarshal(line, e) != nil { // the last one may be cut short by a power cut
+		if json.Unmarshal(line, e) != nil { // a power failure may have truncated the last line
 			continue
 		}
 		file, newer, newest, state := e.File, e.Newer, e.Newest, e.State
@@ -146,13 +150,13 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 				return err
 			}
 		}
-		_, _ = w.Write(line) // Flush has the error
+		_, _ = w.Write(line) // errors are reported by Flush
 		_ = w.WriteByte('\n')
 	}
 	return lines.Err()
 }
 
-// know notes what came before.
+// indexEntry adds an entry from an earlier run to the in-memory indexes.
 func (l *list) know(e *Entry) {
 	if e.State == Sealed {
 		l.sealed[nameOf(e)] = true
@@ -167,7 +171,8 @@ func (l *list) know(e *Entry) {
 	}
 }
 
-// has reports whether a version came before, or of null versions a later one.
+// wasRecovered reports whether an earlier run recovered e or, if e is a null version, a later null
+// version of the same key.
 func (l *list) has(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,21 +184,23 @@ func (l *list) has(e *Entry) bool {
 	return came || e.Version == nullVersion && l.nulls[nameOfKey(e)] > e.Modified.UnixMilli()
 }
 
-// partly says what did not come of a version that came before; "" if all did.
+// partialReason returns the reason why an earlier run recovered e only partially, or "" if it was
+// recovered completely.
 func (l *list) partly(e *Entry) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.reasons[nameOf(e)]
 }
 
-// still reports whether a version came sealed before.
+// wasSavedSealed reports whether an earlier run saved e without decrypting it.
 func (l *list) still(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sealed[nameOf(e)]
 }
 
-// brought reports whether an earlier run brought a version, which is not the same as has for null versions that were replaced.
+// isInTarget reports whether an earlier run wrote e to the target. Unlike wasRecovered, it returns
+// false for a null version that has since been replaced.
 func (l *list) brought(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -202,7 +209,7 @@ func (l *list) brought(e *Entry) bool {
 	return (came || l.sealed[nameOf(e)]) && !replaced
 }
 
-// withdraw gives the entry of a version that came before another state.
+// markWithdrawn schedules an update of a previously saved version's entry to the state of e.
 func (l *list) withdraw(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -221,7 +228,7 @@ func (l *list) add(e *Entry) error {
 		l.later[key] = e.Modified.UnixMilli()
 	}
 	if name := nameOf(e); l.sealed[name] {
-		if e.State != Came { // the file that came sealed is worth more, and its record opens it
+		if e.State != Came { // keep the existing entry: its manifest is needed to decrypt the saved file
 			return nil
 		}
 		l.opened[name], l.stale = true, true
@@ -237,7 +244,8 @@ func (l *list) write(line []byte) error {
 	return l.flush()
 }
 
-// flush first makes durable what the entries say.
+// flush writes the pending entries. It syncs the target first, so that the list never refers to
+// data that is not durable.
 func (l *list) flush() error {
 	if len(l.pending) == 0 {
 		return nil
@@ -247,7 +255,7 @@ func (l *list) flush() error {
 	}
 	w := bufio.NewWriter(l.file)
 	for _, line := range l.pending {
-		_, _ = w.Write(line) // Flush has the error
+		_, _ = w.Write(line) // errors are reported by Flush
 	}
 	l.pending, l.flushed = nil, time.Now()
 	return errors.Join(w.Flush(), l.file.Sync())
@@ -264,14 +272,14 @@ func (l *list) close() error {
 			}
 			gone := l.gone[nameOf(e)]
 			e.Newest = e.Newest && gone == nil
-			l.there(e) // corrects the name of its file
+			l.there(e) // updates e.File if the file has moved
 			if gone != nil && (e.State == Came || e.State == Sealed) {
 				e.State, e.Reason = gone.State, gone.Reason
 			}
 			return e.State != Sealed || !l.opened[nameOf(e)]
 		})
 	}
-	if err == nil { // files may have moved without a new entry, and the list was renamed
+	if err == nil { // files may have moved without a new entry, and the list file was renamed
 		err = errors.Join(l.target.Sync(), vfs.OS{}.SyncDir(l.dir))
 	}
 	return errors.Join(err, l.file.Close(), l.lock.Close())

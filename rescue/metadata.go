@@ -14,28 +14,30 @@ import (
 	"holdfast/rescue/history"
 )
 
-// systemGroup has buckets, drives and master keys; the others have objects.
+// systemGroup is the group that stores buckets, drives and master keys. All other groups store
+// objects.
 const systemGroup = 0
 
-// group is a metadata group as it was last.
+// group is the latest recoverable state of a metadata group.
 type group struct {
 	number uint32
 	latest *history.Group
-	whole  []*disk.Replica // all that have records; older ones may have versions that were deleted since
-	from   *disk.Replica   // whose records the latest goes on from
-	last   uint64          // the index of the last command
-	// damaged: records are missing, and what older replicas have counts too. unsure: they are, or the last commands.
+	whole  []*disk.Replica // all replicas that have records; older ones may include deleted versions
+	from   *disk.Replica   // the replica whose records are the base of latest
+	last   uint64          // index of the last command
+	// corrupt means that records are missing, so versions from older replicas are merged in.
+	// incomplete means that records or the most recent commands are missing.
 	damaged, unsure bool
 }
 
-// metadata is all that the drives say of versions.
+// metadata holds the cluster metadata that was recovered from the drives.
 type metadata struct {
 	system  *history.System
 	names   map[id.Bucket]*metapb.Bucket
 	groups  []*group
-	unsure  []uint32 // groups whose records are damaged on all drives that are left
-	missing []uint32 // groups without a replica that is of use
-	few     []uint32 // groups whose last commands others may have: a majority stored them, and these are too few to meet each one
+	unsure  []uint32 // groups whose metadata is corrupt on all available drives
+	missing []uint32 // groups without a usable replica
+	few     []uint32 // groups with too few available replicas to guarantee that every committed command is present
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
@@ -72,7 +74,8 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	return m, nil
 }
 
-// tooFewReplicas reports whether a majority of a group can be elsewhere.
+// mayMissCommits reports whether the replicas that are not in all could form a quorum, and could
+// therefore hold commits that none of the available replicas has.
 func tooFewReplicas(all []*disk.Replica) bool {
 	voters := 0
 	for _, r := range all {
@@ -81,7 +84,9 @@ func tooFewReplicas(all []*disk.Replica) bool {
 	return len(all) <= voters-(voters/2+1)
 }
 
-// choose finds the replica that knows the latest command, and one whose records that one can go on from. sure: none ever knew a later one.
+// selectReplicas returns the replica with the most recent usable log (commands), and a replica on
+// whose records that log can be replayed (records). upToDate reports whether no replica has seen a
+// later command.
 func choose(all []*disk.Replica) (records, commands *disk.Replica, sure bool) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *disk.Replica) int {
 		return cmp.Or(later(b.Last, a.Last), cmp.Compare(b.Applied, a.Applied))
@@ -103,14 +108,15 @@ func choose(all []*disk.Replica) (records, commands *disk.Replica, sure bool) {
 	return nil, nil, false
 }
 
-// later compares two commands by their term and index.
+// compareLogPositions compares two log positions by term, then by index.
 func later(a, b func() (term, index uint64)) int {
 	termA, indexA := a()
 	termB, indexB := b()
 	return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
 }
 
-// follow hands the commands behind the records to apply.
+// replayCommands calls apply for each command in the log of commands that has not yet been applied
+// to records.
 func follow(records, commands *disk.Replica, apply func(index uint64, cmd *metapb.Command) error) error {
 	return commands.Commands(records.Applied, func(index uint64, b []byte) error {
 		cmd := &metapb.Command{}
@@ -146,7 +152,7 @@ func readGroup(number uint32, all []*disk.Replica) *group {
 		return nil
 	}
 	g := &group{number: number, latest: history.NewGroup(number, records), damaged: records.Drive.Damage != nil}
-	if follow(records, commands, g.latest.Apply) != nil { // what followed is lost
+	if follow(records, commands, g.latest.Apply) != nil { // the remaining commands are lost
 		g.damaged = true
 	}
 	g.unsure = g.damaged || !sure
@@ -160,10 +166,11 @@ func readGroup(number uint32, all []*disk.Replica) *group {
 	return g
 }
 
-// madeUp begins the name of a bucket whose record is lost.
+// placeholderPrefix starts the generated name of a bucket whose metadata is lost.
 const madeUp = "bucket-"
 
-// bucket is the record of a bucket, with a name that is made up if it is lost.
+// bucketByID returns the metadata of bucket b, or a placeholder with a generated name if the
+// metadata is lost.
 func (m *metadata) bucket(b id.Bucket) *metapb.Bucket {
 	if m.names[b] == nil {
 		m.names[b] = &metapb.Bucket{Name: madeUp + b.String(), Id: b[:], Versioning: metapb.Versioning_ENABLED}
@@ -171,7 +178,8 @@ func (m *metadata) bucket(b id.Bucket) *metapb.Bucket {
 	return m.names[b]
 }
 
-// each visits the versions of one key after the other, newest first, and with deleted also some that were deleted: those are gone.
+// forEachKey calls visit with the versions of each key, newest first. If includeDeleted is set, it
+// also visits versions that exist only on older replicas, passing deleted as true.
 func (m *metadata) each(deleted bool, visit func(versions []*version, gone bool) error) error {
 	for _, g := range m.groups {
 		if g.damaged {
@@ -193,7 +201,8 @@ func (m *metadata) each(deleted bool, visit func(versions []*version, gone bool)
 	return nil
 }
 
-// doubt marks groups in which records turned out to be damaged. It is called when all versions were visited.
+// markCorruptGroups marks the groups in which corrupt records were found. It must be called after
+// forEachKey has visited all versions.
 func (m *metadata) doubt() {
 	for _, g := range m.groups {
 		if len(g.latest.Damaged) == 0 || g.damaged {
@@ -205,7 +214,7 @@ func (m *metadata) doubt() {
 	}
 }
 
-// merged visits what any replica of a damaged group has.
+// visitMerged visits the union of the versions on all replicas of a corrupt group.
 func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) error) error {
 	replicas := []*history.Group{g.latest}
 	for _, r := range g.whole {
@@ -215,11 +224,12 @@ func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) e
 	}
 	var failed error
 	for i, r := range replicas {
-		// An error of the records ends what they can tell, and others may know the rest.
+		// Ignore read errors: they end the scan of this replica, but other replicas may have the
+		// remaining keys.
 		_ = r.Each(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
 			for _, before := range replicas[:i] {
 				if known, _ := before.Versions(bucket, key); len(known) > 0 {
-					return nil // visited
+					return nil // already visited
 				}
 			}
 			for _, other := range replicas[i+1:] {
@@ -236,7 +246,8 @@ func (m *metadata) merged(g *group, visit func(versions []*version, gone bool) e
 	return nil
 }
 
-// merge adds versions of a key that only an older replica has, newest first. Of null versions the latest one counts.
+// mergeVersions adds to all the versions that exist only in older, keeping the newest first. Only
+// the latest null version is kept.
 func merge(all, older []*metapb.Manifest) []*metapb.Manifest {
 	all = slices.Clone(all)
 	in := func(list []*metapb.Manifest, v *metapb.Manifest) int {
@@ -260,7 +271,7 @@ func merge(all, older []*metapb.Manifest) []*metapb.Manifest {
 	return all
 }
 
-// others visits the versions that only older replicas have: they were deleted.
+// visitDeleted visits the deleted versions of g, that is, those that exist only on older replicas.
 func (m *metadata) others(g *group, visit func(versions []*version, gone bool) error) error {
 	seen := map[string]bool{}
 	for _, r := range g.whole {

@@ -12,7 +12,7 @@ import (
 	"holdfast/rescue/history"
 )
 
-// badRecord is a store with a version whose record is damaged.
+// corruptRecords is a history.Records that holds one corrupt version record.
 type badRecord struct{}
 
 func (badRecord) Get([]byte) ([]byte, error) { return nil, nil }
@@ -21,7 +21,8 @@ func (badRecord) Walk(_ []byte, visit func(key, value []byte) error) error {
 	return visit([]byte("v0123456789abcdefkey\x00\x0112345678"), []byte("no record"))
 }
 
-// TestDamagedVersionMakesItsGroupUnsure: a version that cannot be read is in no list, so the report has to say that some are missing.
+// An unreadable version cannot appear in the list, so the report must show that its group is
+// incomplete.
 func TestDamagedVersionMakesItsGroupUnsure(t *testing.T) {
 	m := &metadata{groups: []*group{{number: 7, latest: history.NewGroup(7, badRecord{})}, {number: 8, latest: history.NewGroup(8, nil)}}}
 	if err := m.each(false, func([]*version, bool) error { return nil }); err != nil {
@@ -32,7 +33,7 @@ func TestDamagedVersionMakesItsGroupUnsure(t *testing.T) {
 	}
 }
 
-// TestMinorityIsNotWhole: the last changes were acknowledged by two drives of three. One may lack them.
+// A commit needs two of three replicas, so a single drive may lack the most recent changes.
 func TestMinorityIsNotWhole(t *testing.T) {
 	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "cluster"))
 	all := cfg.Drives
@@ -45,9 +46,11 @@ func TestMinorityIsNotWhole(t *testing.T) {
 	}
 }
 
-// TestVersionsOfReplicasAreMerged: versions that only an older replica has keep their place. Else they would end up above newer ones in a store.
+// Versions that exist only on an older replica must keep their position. Otherwise they would
+// supersede newer versions in the target store.
 func TestVersionsOfReplicasAreMerged(t *testing.T) {
-	list := func(text string) (all []*metapb.Manifest) { // each an ID of two characters and a time; "n" begins a null version
+	// each word is a two-character ID and a timestamp; IDs starting with "n" are null versions
+	list := func(text string) (all []*metapb.Manifest) {
 		for _, v := range strings.Fields(text) {
 			all = append(all, &metapb.Manifest{VersionId: []byte(v[:2]), ModifiedMs: int64(v[2] - '0'), NullVersion: v[0] == 'n'})
 		}
@@ -58,7 +61,7 @@ func TestVersionsOfReplicasAreMerged(t *testing.T) {
 		{"d14", "c13 b12", "d14 c13 b12"},
 		{"b12", "d14 b12", "d14 b12"},
 		{"", "b12 a11", "b12 a11"},
-		{"d14 a19", "c13 a19", "d14 c13 a19"}, // a clock was wrong
+		{"d14 a19", "c13 a19", "d14 c13 a19"}, // clock skew
 		{"n24 b12", "b12 n11", "n24 b12"},
 	} {
 		var got []string

@@ -11,26 +11,27 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// holder is the version whose file has the name BUCKET/KEY since an earlier run.
+// pathOwner identifies the version that an earlier run saved as BUCKET/KEY.
 type holder struct {
 	version  string
 	modified time.Time
 }
 
-// plainName is the file of a key's newest version.
+// plainPath returns BUCKET/KEY, the path at which the newest version of a key is saved.
 func plainName(e *Entry) string { return e.Bucket + "/" + e.Key }
 
-// aside is where a version goes when a later run finds a newer one.
+// noncurrentPath returns the path to which a version is moved when a later run finds a newer
+// version.
 func aside(e *Entry) string {
 	name := e.Version
-	if name == nullVersion { // there can be several
+	if name == nullVersion { // a key can have several null versions
 		name = fmt.Sprintf("%s-%d", name, e.Modified.UnixMilli())
 	}
 	return path.Join(Aside, "versions", e.Bucket, e.Key, name)
 }
 
-// correct names the file of a version that went aside, where the list does not say so yet. The newest version gets the plain name if
-// that is free again.
+// reconcilePath updates e.File if the file was moved to its noncurrent path after the entry was
+// written. If e is the newest version and the plain path is free, it moves the file there.
 func (f *Folder) correct(e *Entry) {
 	if e.State != Came {
 		return
@@ -45,13 +46,14 @@ func (f *Folder) correct(e *Entry) {
 	if err != nil {
 		return
 	}
-	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, there) { // a run ended in between
+	// a run stopped between link and unlink
+	if plain, err := f.root.Stat(e.File); err == nil && os.SameFile(plain, there) {
 		_ = f.root.Remove(e.File)
 	}
 	e.File, e.Newest = aside(e), false
 }
 
-// raise gives a version the plain name, if nothing has it.
+// promoteToPlainPath moves the file of e to its plain path if that path is free.
 func (f *Folder) raise(e *Entry) {
 	_, taken := f.root.Lstat(plainName(e))
 	if _, err := f.root.Stat(e.File); err != nil || !errors.Is(taken, fs.ErrNotExist) || !isName(e.Key) {
@@ -63,32 +65,34 @@ func (f *Folder) raise(e *Entry) {
 	}
 }
 
-// Withdraw implements Target: the version stays, but not under the plain name.
+// Withdraw implements Target. It keeps the version's file, but moves it away from the plain path.
 func (f *Folder) Withdraw(e *Entry) error {
 	h, ok := f.held[xxh3.HashString128(plainName(e))]
 	if !ok || h.version != e.Version || !h.modified.Equal(e.Modified) {
 		return nil
 	}
-	if _, err := f.root.Stat(aside(e)); err == nil { // a newer one has the plain name
+	if _, err := f.root.Stat(aside(e)); err == nil { // already moved; a newer version owns the plain path
 		return nil
 	}
 	if err := f.place(plainName(e), aside(e)); err != nil {
 		return err
 	}
-	if err := f.root.Remove(plainName(e)); err != nil && !errors.Is(err, fs.ErrNotExist) { // without hard links it has been moved
+	// without hard links, the file was already renamed
+	if err := f.root.Remove(plainName(e)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// makeRoom moves the file of an older version away from the plain name of a newer one. Files of others stay.
+// vacatePlainPath moves an older version's file away from the plain path so that v can use it.
+// Files that the rescue did not create are never moved.
 func (f *Folder) makeRoom(v *Entry) {
 	h, ok := f.held[xxh3.HashString128(plainName(v))]
 	if !ok || !v.Newest || h.modified.After(v.Modified) {
 		return
 	}
 	old := Entry{Bucket: v.Bucket, Key: v.Key, Version: h.version, Modified: h.modified}
-	if f.place(plainName(v), aside(&old)) == nil { // else the newer one goes aside
+	if f.place(plainName(v), aside(&old)) == nil { // on failure, Put saves v at a fallback path
 		_ = f.root.Remove(plainName(v))
 		v.displaces = true
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// putText saves text as the newest version of b/key in a run of its own, and returns its entry.
+// putText saves text as the newest version of b/key in a separate run, and returns its entry.
 func putText(t *testing.T, dir, text string, listed ...*Entry) *Entry {
 	t.Helper()
 	f, err := NewFolder(dir)
@@ -54,7 +54,7 @@ func TestFolderReplacesOnlyFilesTornByPowerCut(t *testing.T) {
 				t.Fatal(err)
 			}
 			var listed []*Entry
-			if c.listed { // as on a file system that ignores case
+			if c.listed { // simulate a case-insensitive file system
 				listed = append(listed, &Entry{State: Came, Bucket: "b", Key: "KEY", File: "b/key", Size: uint64(len(c.found))})
 			}
 			e, want := putText(t, dir, text, listed...), c.found
@@ -71,7 +71,7 @@ func TestFolderReplacesOnlyFilesTornByPowerCut(t *testing.T) {
 	}
 }
 
-// failingSync is a target that cannot be made durable.
+// failingSync is a Target whose Sync always fails.
 type failingSync struct{ Target }
 
 var errSync = errors.New("sync failed")

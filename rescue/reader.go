@@ -22,7 +22,8 @@ type reader struct {
 	stripes *stripes
 }
 
-// part writes the plaintext of part i to w; of a version that is sealed and has no key, what is stored.
+// readPart writes the plaintext of part i to w. If v is encrypted and its key is unavailable, it
+// writes the ciphertext.
 func (r *reader) part(ctx context.Context, v *version, i int, w Sink) error {
 	p := v.manifest.Parts[i]
 	check := v.checkOf(i)
@@ -64,7 +65,7 @@ func (r *reader) part(ctx context.Context, v *version, i int, w Sink) error {
 	return first
 }
 
-// try reads a part without some of its shards.
+// tryReadPart reads and verifies a part without using the shards in exclude.
 func (r *reader) try(ctx context.Context, v *version, p *metapb.Part, d *data, avoid []int, check *check, w io.Writer) error {
 	out := io.MultiWriter(check.begin(), targets{w})
 	if v.object == nil {
@@ -108,7 +109,7 @@ func inlined(v *version, p *metapb.Part, check *check, w io.Writer) error {
 	return err
 }
 
-// targetError is one of the target, and not of the shards.
+// targetError wraps an error that comes from the target rather than the shards.
 type targetError struct{ error }
 
 func (e targetError) Unwrap() error { return e.error }
@@ -118,7 +119,7 @@ func isTargets(err error) bool {
 	return errors.As(err, &t)
 }
 
-// targets marks the errors of a target.
+// targetWriter wraps write errors in targetError.
 type targets struct{ w io.Writer }
 
 func (t targets) Write(b []byte) (int, error) {
@@ -129,15 +130,16 @@ func (t targets) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// check compares the plaintext of a part, or of a whole object, with the digests that are stored.
+// partVerifier compares the plaintext of a part or an object with the stored digests.
 type check struct {
-	md5   hash.Hash // nil: none is kept, or tags of the ciphertext say more
-	right []string  // any of these MD5s
-	sum   hash.Hash // nil: there is none
+	md5   hash.Hash // nil if no MD5 is stored, or the data is encrypted and thus authenticated
+	right []string  // acceptable MD5 values
+	sum   hash.Hash // nil if no checksum is stored
 	want  []byte
 }
 
-// checkOf is what part i is held against. That of an object of one part is kept with the object.
+// newPartVerifier returns the verifier for part i. A single-part object stores its digests in the
+// manifest rather than in the part.
 func (v *version) checkOf(i int) *check {
 	m, p := v.manifest, v.manifest.Parts[i]
 	c := &check{}
@@ -146,7 +148,7 @@ func (v *version) checkOf(i int) *check {
 		if !m.Multipart && len(m.Parts) == 1 {
 			c.right = append(c.right, m.Etag)
 		}
-		if !m.Multipart && len(m.Parts) > 1 { // the MD5 is that of the whole: see wholeOf
+		if !m.Multipart && len(m.Parts) > 1 { // the MD5 covers the whole object; see objectMD5
 			c.md5 = nil
 		}
 	}
@@ -166,7 +168,7 @@ func (v *version) checkOf(i int) *check {
 	return c
 }
 
-// wholeMD5 is what all parts together have as their MD5; "" if that is not kept.
+// objectMD5 returns the MD5 of all parts concatenated, or "" if it is not stored.
 func (v *version) wholeMD5() string {
 	if m := v.manifest; m.Envelope == nil && !m.Multipart && len(m.Parts) > 1 && len(m.Etag) == 2*md5.Size {
 		return m.Etag
@@ -174,7 +176,7 @@ func (v *version) wholeMD5() string {
 	return ""
 }
 
-// begin resets the digests, which see all that is written.
+// reset clears the digests and returns a writer that updates them.
 func (c *check) begin() io.Writer {
 	all := []io.Writer{io.Discard}
 	for _, h := range []hash.Hash{c.md5, c.sum} {
@@ -202,7 +204,8 @@ func (c *check) end() error {
 	return errWrongBytes
 }
 
-// there reports whether enough shards of a version seem to be there, without reading them.
+// checkShardsExist returns an error if any part of v has too few shards. It does not read the
+// shards.
 func (r *reader) there(v *version) error {
 	for _, p := range v.manifest.Parts {
 		if len(p.DataId) == 0 {

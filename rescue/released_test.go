@@ -20,10 +20,11 @@ import (
 	"holdfast/seal"
 )
 
-// releasedSets are the data directories that released versions have written, with a ledger of what is on them.
+// releasedSets holds data directories written by past releases, each with a description of its
+// contents.
 const releasedSets = "../cmd/holdfast/testdata/released"
 
-// open unpacks a set, and returns how all of it is rescued into a directory.
+// openReleasedSet unpacks a data set and returns it with a Config that has all its drives and keys.
 func open(t *testing.T, path string) (*set.Set, Config) {
 	t.Helper()
 	dir := t.TempDir()
@@ -54,7 +55,7 @@ func customerKey(t *testing.T) *seal.CustomerKey {
 	return k
 }
 
-// into rescues into a directory, and returns the list.
+// rescueToDir runs a rescue into dir and returns the report and the list entries.
 func into(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 	t.Helper()
 	f, err := NewFolder(dir)
@@ -89,7 +90,8 @@ func into(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 	return report, all
 }
 
-// compareSet compares the objects of a set with what came, and returns how many are whole.
+// verifyRecovered compares the recovered files with the objects in s and returns the number of
+// recovered objects.
 func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (whole int) {
 	t.Helper()
 	for _, o := range s.Objects {
@@ -121,7 +123,7 @@ func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (who
 	return whole
 }
 
-// state is a picture of all files below some directories.
+// hashFiles returns the SHA-256 of every file under dirs, keyed by path.
 func state(t *testing.T, dirs []string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -142,7 +144,8 @@ func state(t *testing.T, dirs []string) map[string]string {
 	return all
 }
 
-// TestReleasedDrivesAreRescued brings all that released versions stored, also where the server was killed, without a change to the drives.
+// Everything stored by past releases must be recoverable without modifying the drives, even if the
+// server was killed.
 func TestReleasedDrivesAreRescued(t *testing.T) {
 	sets, err := set.Find(releasedSets)
 	if err != nil || len(sets) < 4 {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Count is how many versions there are, and their bytes.
+// Count is a number of versions and their total size.
 type Count struct {
 	Versions int64 `json:"versions"`
 	Bytes    int64 `json:"bytes"`
@@ -17,7 +17,7 @@ func (c *Count) add(e *Entry) {
 	c.Bytes += int64(e.Size)
 }
 
-// MissingDrive is a drive of the cluster that was not given.
+// MissingDrive is a drive that belongs to the cluster but was not passed to the rescue.
 type MissingDrive struct {
 	ID   string `json:"id"`
 	Path string `json:"path"`
@@ -28,30 +28,34 @@ type MissingDrive struct {
 type Report struct {
 	Cluster string          `json:"cluster"`
 	States  map[State]Count `json:"states"`
-	// Unlocked is how many versions came without their locks.
+	// WithoutLock is the number of versions that were recovered without their object lock settings.
 	Unlocked int64 `json:"without_lock,omitempty"`
-	// Problems are the first versions that are damaged, lost or refused, that came without their locks, or whose key is missing.
+	// Problems lists the first maxProblems versions that could not be recovered or decrypted, or
+	// that lost their object lock settings.
 	Problems []Entry `json:"problems,omitempty"`
-	// Before is how much of what came had come before this run.
+	// PreviouslyRecovered counts the versions that earlier runs had already recovered.
 	Before Count `json:"before"`
-	// Drives were not given, though the cluster had them.
+	// MissingDrives lists the cluster's drives that were not passed to the rescue.
 	Drives []MissingDrive `json:"missing_drives,omitempty"`
-	// Groups are metadata groups of which no drive has a record: the names of their versions are lost.
+	// LostGroups lists the metadata groups that have no usable replica on any drive. The names of
+	// their objects are lost.
 	Groups []uint32 `json:"lost_groups,omitempty"`
-	// Unsure are groups whose records are damaged on all drives that are left: versions may be missing.
+	// DamagedGroups lists the groups whose metadata is corrupt on all available drives. Some of
+	// their versions may be missing.
 	Unsure []uint32 `json:"damaged_groups,omitempty"`
-	// Few are groups of which a majority of the replicas is elsewhere: the last changes may be missing.
+	// MinorityGroups lists the groups for which a majority of the replicas is unavailable. Their
+	// most recent changes may be missing.
 	Few []uint32 `json:"minority_groups,omitempty"`
-	// Unnamed is how many pieces of data with shards these groups had, each an object or a part.
+	// Unnamed is the number of objects and parts that have shards but belong to a lost group.
 	Unnamed int64 `json:"unnamed"`
-	// Notes say what else is wrong with the drives.
+	// Notes describes other problems with the drives.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// maxProblems bounds what a Report names.
+// maxProblems is the maximum length of Report.Problems.
 const maxProblems = 100
 
-// Whole reports whether everything came.
+// IsComplete reports whether every version was fully recovered.
 func (r *Report) Whole() bool {
 	for _, s := range []State{Sealed, Damaged, Lost, Elsewhere, Refused} {
 		if r.States[s].Versions > 0 {
@@ -77,23 +81,24 @@ func (r *Report) add(e *Entry) {
 	}
 }
 
-// Progress is how far a run is.
+// Progress describes how much of a run is done.
 type Progress struct {
 	Total, Done Count
-	// Left is how long the rest takes at the pace so far; 0 if that is not known yet.
+	// Remaining is the estimated time to completion, or 0 if there is no estimate yet.
 	Left time.Duration
 }
 
-// meter measures it.
+// progressMeter tracks the progress of a run.
 type meter struct {
 	mu    sync.Mutex
 	begun time.Time
 	p     Progress
-	idle  Count // came before: no work
+	idle  Count // recovered by earlier runs; excluded from the rate
 }
 
 const (
-	// versionBytes is what a version costs beside its bytes, in bytes.
+	// versionOverheadBytes is the fixed cost of one version in the time estimate, expressed in
+	// bytes.
 	versionBytes = 64 << 10
 	leastPace    = 3 * time.Second
 )

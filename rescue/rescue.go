@@ -18,30 +18,34 @@ import (
 	"holdfast/seal/kms"
 )
 
-// Config says what is rescued, and where to.
+// Config specifies the source and the target of a rescue.
 type Config struct {
-	// Drives are data directories.
+	// Drives lists the data directories to read.
 	Drives []string
-	// Secret is that of the cluster; zero: what its KMS sealed stays so.
+	// Secret is the cluster secret. If it is zero, objects encrypted with the cluster's KMS stay
+	// encrypted.
 	Secret secret.Cluster
-	// Root is the cluster's root key, if that is given in place of the secret.
+	// Root is the cluster's root key. It can be set instead of Secret.
 	Root secret.Cluster
-	// Vault has keys of SSE-KMS; nil: there is none.
+	// Vault is the external KMS that holds SSE-KMS keys. It may be nil.
 	Vault kms.KMS
-	// Customer are keys of SSE-C. Each is tried.
+	// CustomerKeys lists the SSE-C keys to try on each object.
 	Customer []*seal.CustomerKey
-	// Buckets are those to be rescued; none: all.
+	// Buckets lists the buckets to rescue. If it is empty, all buckets are rescued.
 	Buckets []string
-	// Target is where to; nil: nothing is read but metadata, and the report says what there is.
+	// Target receives the versions. If it is nil, Run reads only metadata and reports what could be
+	// recovered.
 	Target Target
-	// Store names the store, bucket and prefix that Target sends to; "" for a directory. A list is of one of them.
+	// Store identifies the store, bucket and prefix that Target writes to. It is empty for a
+	// directory. A version list is valid for only one Store value.
 	Store string
-	// List is the directory of the list; needed with a Target. Has says whether what an entry of it names is in the target.
+	// List is the directory of the version list, and Has reports whether a listed version exists in
+	// the target. Both are required if Target is set.
 	List string
 	Has  func(*Entry) bool
-	// Parallel is how many keys are rescued at the same time. Default 4.
+	// Parallel is the number of keys to rescue concurrently. The default is 4.
 	Parallel int
-	// Progress gets reports, one a second. It may be nil.
+	// Progress, if not nil, is called once per second.
 	Progress func(Progress)
 }
 
@@ -50,21 +54,21 @@ const (
 	progressEvery   = time.Second
 )
 
-// run is the state of Run.
+// run holds the state of one call to Run or Resend.
 type run struct {
 	cfg      Config
 	metadata *metadata
 	keys     *keys
 	reader   *reader
-	list     *list // nil without a target
+	list     *list // nil if there is no target
 	meter    meter
 
 	mu     sync.Mutex
 	report *Report
-	gone   []Entry // versions that an earlier run brought, and that were deleted
+	gone   []Entry // deleted versions that an earlier run saved
 }
 
-// Run rescues.
+// Run recovers the object versions on cfg.Drives, writes them to cfg.Target, and returns a report.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, defaultParallel)
 	scratch, err := os.MkdirTemp("", "holdfast-rescue-")
@@ -127,7 +131,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 	return drives, nil
 }
 
-// survey notes what is missing as a whole.
+// reportMissing adds corrupt drives, missing drives and lost groups to the report.
 func (r *run) survey(drives []*disk.Drive) {
 	for _, d := range drives {
 		if d.Damage != nil {
@@ -156,7 +160,8 @@ func (r *run) wantsBucket(name string) bool {
 	return len(r.cfg.Buckets) == 0 || slices.Contains(r.cfg.Buckets, name)
 }
 
-// all goes over the versions twice: to count them, and to bring them.
+// rescueAll makes two passes over the versions: the first counts them, and the second recovers
+// them.
 func (r *run) all(ctx context.Context) error {
 	err := r.metadata.each(false, func(versions []*version, gone bool) error {
 		for _, v := range versions {
@@ -192,11 +197,12 @@ func (r *run) all(ctx context.Context) error {
 	return err
 }
 
-// withdraw takes back what an earlier run brought and was deleted. It comes last: by then, newer versions have their places.
+// withdrawDeleted retracts the deleted versions that an earlier run saved. It must run last, after
+// newer versions have been saved at their final paths.
 func (r *run) withdraw(ctx context.Context) error {
 	for i := range r.gone {
 		e := &r.gone[i]
-		if !r.list.brought(e) { // a newer null version has replaced it since
+		if !r.list.brought(e) { // already replaced by a newer null version
 			if err := r.note(e, false); err != nil {
 				return err
 			}
@@ -211,7 +217,7 @@ func (r *run) withdraw(ctx context.Context) error {
 	return nil
 }
 
-// tell reports the progress until its result is called.
+// startProgressReports calls cfg.Progress periodically until stop is called.
 func (r *run) tell() (stop func()) {
 	if r.cfg.Progress == nil {
 		return func() {}
@@ -238,7 +244,7 @@ type job struct {
 	gone     bool
 }
 
-// work has some keys rescued at the same time. The first error ends it.
+// runWorkers rescues up to cfg.Parallel keys concurrently. It stops at the first error.
 func (r *run) work(ctx context.Context) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -275,9 +281,9 @@ func (r *run) work(ctx context.Context) error {
 	return err
 }
 
-// key brings the versions of a key, oldest first.
+// rescueKey recovers the versions of one key, oldest first.
 func (r *run) key(ctx context.Context, j job) error {
-	newest := slices.IndexFunc(j.versions, func(v *version) bool { // of those that came before
+	newest := slices.IndexFunc(j.versions, func(v *version) bool { // newest previously recovered version
 		e := v.entry()
 		return !j.gone && r.list != nil && r.list.has(&e)
 	})
@@ -313,14 +319,16 @@ func (r *run) key(ctx context.Context, j job) error {
 	return nil
 }
 
-// bring sets the state of a version. late: a newer one came before. again: it came sealed before, and still is.
+// rescueVersion recovers v and records the outcome in e. outOfOrder indicates that an earlier run
+// recovered a newer version. stillSealed is true if an earlier run saved v encrypted and its key is
+// still unavailable.
 func (r *run) bring(ctx context.Context, v *version, e *Entry, late bool) (again bool, err error) {
 	if v.manifest.Origin != nil {
 		e.State, e.Reason = Elsewhere, fmt.Sprintf("its data is still at the import source %q", v.manifest.Origin.Source)
 		return false, nil
 	}
 	closed := r.keys.open(ctx, v)
-	*e = v.entry() // its checksum is known now
+	*e = v.entry() // the checksum can now be decrypted
 	if e.State = Came; closed != nil {
 		e.State, e.Reason = Sealed, closed.Error()
 		if r.list != nil && r.list.still(e) {
@@ -342,7 +350,8 @@ func (r *run) bring(ctx context.Context, v *version, e *Entry, late bool) (again
 	return false, r.judge(ctx, e, err)
 }
 
-// judge sets the state of a version that was put, or was not. The errors that it returns end the run.
+// classifyResult sets the state of e according to err, the result of writing it to the target. It
+// returns an error only if the run must be aborted.
 func (r *run) judge(ctx context.Context, e *Entry, err error) error {
 	if ctx.Err() != nil {
 		return errInterrupted
@@ -365,7 +374,7 @@ func (r *run) judge(ctx context.Context, e *Entry, err error) error {
 	return nil
 }
 
-// note writes a version into the list and the report.
+// recordEntry adds e to the version list and the report.
 func (r *run) note(e *Entry, counts bool) error {
 	if r.list != nil {
 		if err := r.list.add(e); err != nil {

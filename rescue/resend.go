@@ -22,21 +22,23 @@ import (
 	"holdfast/seal"
 )
 
-// saved is a directory that an earlier run has filled.
+// savedDir is a directory that was the target of an earlier run.
 type saved struct {
 	root    *os.Root
 	keys    *keys
 	buckets map[string]*metapb.Bucket
-	gone    []Entry // were deleted, as later runs found out
+	gone    []Entry // versions that later runs found to be deleted
 }
 
-// IsSaved reports whether a directory has a list, and so is no drive.
+// IsRescueDir reports whether dir contains a version list, which means that it is the output of a
+// rescue and not a drive.
 func IsSaved(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, Aside, ListName))
 	return err == nil
 }
 
-// Resend sends what an earlier run has saved in a directory to another target. What came sealed is opened if its key is given now.
+// Resend copies the versions that an earlier run saved in dir to another target. Versions that were
+// saved encrypted are decrypted if cfg has their key.
 func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -76,7 +78,7 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	return r.report, errors.Join(err, r.list.close())
 }
 
-// load reads the versions that came, those of a key oldest first.
+// load reads the saved versions from the list at path, sorted by key and then oldest first.
 func (s *saved) load(path string) (all []Entry, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -103,7 +105,8 @@ func (s *saved) load(path string) (all []Entry, err error) {
 			came[nameOf(&all[i])] = true
 		}
 	}
-	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && came[nameOf(&e)] }) // of a run that was killed
+	// stale entries left by a killed run
+	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State == Sealed && came[nameOf(&e)] })
 	slices.SortStableFunc(all, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key), cmp.Compare(b.Newer, a.Newer), a.Modified.Compare(b.Modified))
 	})
@@ -142,7 +145,7 @@ func (r *run) resend(ctx context.Context, s *saved, all []Entry) error {
 
 var errOneKey = errors.New("it was under SSE-C: give the one key that it is to be encrypted with by --sse-c-key")
 
-// item is a saved version for a target.
+// newItem returns an Item that reads the saved file of e.
 func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
 	if s.buckets[e.Bucket] == nil {
 		s.buckets[e.Bucket] = unnamed(e.Bucket)
@@ -189,7 +192,8 @@ func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
 	return i, nil
 }
 
-// open finds the key of a version that came sealed.
+// unwrapKey decodes the manifest of a version that was saved encrypted, and decrypts its object
+// key.
 func (s *saved) open(ctx context.Context, e *Entry) (*version, error) {
 	m := &metapb.Manifest{}
 	if err := proto.Unmarshal(e.Record, m); err != nil {
@@ -203,7 +207,8 @@ func (s *saved) open(ctx context.Context, e *Entry) (*version, error) {
 	return v, s.keys.open(ctx, v)
 }
 
-// unseal opens parts of a file that has the sealed parts one after the other.
+// decryptParts decrypts the parts in the range [from, to) and writes them to w. The file holds the
+// encrypted parts concatenated in order.
 func (s *saved) unseal(v *version, file string, w io.Writer, from, to int) error {
 	f, err := s.root.Open(file)
 	if err != nil {

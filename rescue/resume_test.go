@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// interrupted is a target that is left after some versions.
+// interruptingTarget is a Target that cancels the run after a given number of versions.
 type interrupted struct {
 	*Folder
 	puts  atomic.Int64
@@ -25,7 +25,7 @@ func (i *interrupted) Put(ctx context.Context, v *Item) error {
 	return i.Folder.Put(ctx, v)
 }
 
-// TestInterruptedRunGoesOn: what came before an interruption is not read again, and in the end all is there.
+// A resumed run skips the versions that were already recovered and completes the rest.
 func TestInterruptedRunGoesOn(t *testing.T) {
 	s, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	dir := t.TempDir()
@@ -52,7 +52,7 @@ func TestInterruptedRunGoesOn(t *testing.T) {
 	}
 }
 
-// TestFullTargetEndsTheRun: an error of the target is no damage of a version.
+// A target error must abort the run instead of marking the version as corrupt.
 func TestFullTargetEndsTheRun(t *testing.T) {
 	_, cfg := open(t, filepath.Join(releasedSets, "0.2.0", "server"))
 	full := errors.New("no space left on device")

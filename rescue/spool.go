@@ -24,7 +24,7 @@ type spool struct {
 	// starts[i] is the offset from which key stream i is used, until a later one takes over.
 	starts       []int64
 	offset, size int64
-	buffer       []byte // for Write, which must not modify its argument
+	buffer       []byte // used by Write, which must not modify its argument
 }
 
 // spoolBufferSize is the maximum size of one write to the file.
@@ -51,7 +51,7 @@ func newSpool(dir string) (*spool, error) {
 	return &spool{file: file, block: block, starts: []int64{0}}, nil
 }
 
-// crypt encrypts or decrypts p, which is at offset in the file, in place.
+// xorKeyStream encrypts or decrypts p in place. offset is the position of p in the file.
 func (s *spool) crypt(p []byte, offset int64) {
 	for i, start := range slices.Backward(s.starts) {
 		from := max(start, offset)
@@ -131,5 +131,5 @@ func (s *spool) Truncate(size int64) error {
 // contents returns an independent reader of the whole plaintext.
 func (s *spool) contents() io.Reader { return io.NewSectionReader(s, 0, s.size) }
 
-// Close releases the file.
+// Close closes the file, which frees its disk space.
 func (s *spool) Close() error { return s.file.Close() }

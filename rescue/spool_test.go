@@ -54,7 +54,7 @@ func TestStoreSpoolsOnlyCiphertext(t *testing.T) {
 	const marker, kept = "plaintext", 1001 // kept is not a multiple of the cipher's block size
 	want := bytes.Repeat([]byte(marker), 20_000)
 	var first, second []byte
-	// Like a part whose first attempt failed its checksum, the item rewrites its tail.
+	// Rewrite the tail, as happens when the first read of a part fails its checksum.
 	item := &Item{Entry: &Entry{}, Pieces: 1, Read: func(_ context.Context, w Sink, _, _ int) error {
 		if _, err := w.Write(want); err != nil {
 			return err

@@ -21,51 +21,56 @@ import (
 )
 
 const (
-	// awayTries and awayPause bound how long a store that does not answer is waited for, with pauses that double.
+	// maxAttempts and initialBackoff limit the retries for an unavailable store. The backoff
+	// doubles after each attempt.
 	awayTries = 7
 	awayPause = 500 * time.Millisecond
-	// maxKey is the longest key of S3, in bytes.
+	// maxKeyLen is the maximum length of an S3 key, in bytes.
 	maxKey = 1024
 )
 
-// Store sends versions to another store: those of a key in their order. Their IDs and times are new.
+// Store is a Target that uploads versions to another S3 store. It preserves the order of each key's
+// versions, but not their IDs or modification times.
 type Store struct {
 	client  *client.Client
 	region  string
-	bucket  string // "": each bucket has its own
+	bucket  string // if empty, each source bucket maps to a bucket of the same name
 	prefix  string
-	scratch string // for parts on their way
+	scratch string // directory for spooled parts
 	claims  claims
 
 	mu      sync.Mutex
 	buckets map[string]*bucketThere
 }
 
-// bucketThere is a bucket of the store.
+// targetBucket caches the properties of a bucket in the target store.
 type bucketThere struct {
 	once     sync.Once
 	err      error
 	versions bool
 	lock     bool
-	made     bool // in this run: it is empty
+	made     bool // created by this run, so it has no foreign objects
 }
 
-// NewStore sends to the buckets of the same names, which it makes; or, with a bucket, to that one, with the names in front of the keys.
-// The directory scratch remembers what was sent.
+// NewStore returns a Store that uploads with c. If bucket is empty, each version goes to a bucket
+// with its original name, which is created if necessary. Otherwise all versions go to bucket, and
+// each key is prefixed with prefix and the original bucket name. The keys that were sent are
+// recorded in the directory scratch.
 func NewStore(c *client.Client, region, bucket, prefix, scratch string) *Store {
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratch, claims: claims{dir: scratch}, buckets: map[string]*bucketThere{}}
 }
 
-// Close ends the use of the directory.
+// Close closes the file of sent keys.
 func (s *Store) Close() error { return s.claims.close() }
 
-// Sync implements Target: what a store has answered is durable.
+// Sync implements Target. It does nothing, because acknowledged uploads are already durable.
 func (s *Store) Sync() error { return nil }
 
-// Has says that what came is there: a store is not asked again.
+// Has reports whether e is listed as recovered. It trusts the list and does not query the store.
 func (s *Store) Has(e *Entry) bool { return e.State == Came }
 
-// Withdraw implements Target: nothing is deleted in a store.
+// Withdraw implements Target. It always returns a *RejectedError, because a rescue never deletes
+// versions from a store.
 func (s *Store) Withdraw(*Entry) error {
 	return refused("an earlier run sent this version, but it was deleted before the end, as these drives know: delete it there")
 }
@@ -73,7 +78,7 @@ func (s *Store) Withdraw(*Entry) error {
 // Put implements Target.
 func (s *Store) Put(ctx context.Context, v *Item) error {
 	if v.State == Sealed {
-		return nil // no other store can open it
+		return nil // another store could not decrypt it
 	}
 	bucket, key := v.Bucket, v.Key
 	if s.bucket != "" {
@@ -114,7 +119,7 @@ func (s *Store) Put(ctx context.Context, v *Item) error {
 	return err
 }
 
-// free refuses a key that has an object of somebody else.
+// checkKeyAvailable returns a *RejectedError if key holds an object that the rescue did not upload.
 func (s *Store) free(ctx context.Context, bucket, key string, b *bucketThere) error {
 	if ours, err := s.claims.has(bucket, key); b.made || ours || err != nil {
 		return err
@@ -124,13 +129,14 @@ func (s *Store) free(ctx context.Context, bucket, key string, b *bucketThere) er
 		return nil
 	}
 	var no *Refusal
-	if err == nil || errors.As(err, &no) { // an object under SSE-C is not described without its key
+	if err == nil || errors.As(err, &no) { // HEAD on an SSE-C object fails without its key
 		return refused("the bucket %s has another object of this name, which stays: use --to s3://BUCKET/PREFIX/, or save it to a directory", bucket)
 	}
 	return err
 }
 
-// header describes a version. secret is what each part needs as well.
+// buildHeaders returns the request headers for uploading v. secret holds the SSE-C headers, which
+// must also be sent with every part.
 func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err error) {
 	header, secret = http.Header{}, http.Header{}
 	for name, value := range v.Headers {
@@ -178,7 +184,8 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 	return header, secret, err
 }
 
-// send puts pieces of a version, from a file in between: nothing is sent before all of it is known to be right.
+// sendParts uploads the parts of v in the range [from, to) in one request. It spools them to a file
+// first, so that only fully verified data is sent.
 func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, header http.Header, v *Item, from, to int) (etag string, err error) {
 	f, err := newSpool(s.scratch)
 	if err != nil {
@@ -211,7 +218,7 @@ func (s *Store) send(ctx context.Context, bucket, key string, query url.Values, 
 	return etag, err
 }
 
-// upload sends a version in the parts that it was uploaded in, so that its ETag stays.
+// multipartUpload uploads v with its original part boundaries, which preserves its ETag.
 func (s *Store) upload(ctx context.Context, bucket, key string, v *Item, header, secret http.Header) error {
 	maps.Copy(header, secret)
 	var begun *client.Upload
@@ -236,12 +243,13 @@ func (s *Store) upload(ctx context.Context, bucket, key string, v *Item, header,
 	if err != nil {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
-		_ = patient(clean, func() error { return begun.Abort(clean) }) // it would stay open there
+		_ = patient(clean, func() error { return begun.Abort(clean) }) // do not leave an incomplete upload behind
 	}
 	return err
 }
 
-// ask sends a request without a body, and reads the answer into what into points to, unless that is nil.
+// doRequest sends a request without a body. If result is not nil, the XML response is decoded into
+// it.
 func (s *Store) ask(ctx context.Context, method, bucket, key string, query url.Values, into any) error {
 	return patient(ctx, func() error {
 		res, err := s.client.Ask(ctx, method, bucket, key, query, nil, nil)
@@ -257,7 +265,9 @@ func (s *Store) ask(ctx context.Context, method, bucket, key string, query url.V
 	})
 }
 
-// patient tries again while the store is away. What it refuses concerns one version.
+// withRetry calls do, and retries with exponential backoff while the store is unavailable. S3
+// errors other than authentication and permission failures affect only one version, and are
+// returned as a *RejectedError.
 func patient(ctx context.Context, do func() error) (err error) {
 	pause := awayPause
 	for range awayTries {
@@ -276,7 +286,7 @@ func patient(ctx context.Context, do func() error) (err error) {
 	return err
 }
 
-// ready makes a bucket if it is not there, and learns what it can do.
+// ensureBucket creates the target bucket if necessary and returns its properties.
 func (s *Store) ready(ctx context.Context, name string, v *Item) (*bucketThere, error) {
 	s.mu.Lock()
 	b := s.buckets[name]
@@ -316,7 +326,8 @@ func (s *Store) prepare(ctx context.Context, name string, v *Item, b *bucketTher
 	return nil
 }
 
-// create makes a bucket with the versioning and the object lock of the one that is rescued.
+// createBucket creates a bucket with the same versioning and object lock settings as the source
+// bucket.
 func (s *Store) create(ctx context.Context, name string, v *Item) error {
 	header := http.Header{}
 	if v.Source.GetObjectLock() {
@@ -333,7 +344,8 @@ func (s *Store) create(ctx context.Context, name string, v *Item) error {
 		}
 		return res.Body.Close()
 	})
-	plain := v.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == "" // in one for all, others may have versions
+	// a shared target bucket may also receive versioned objects
+	plain := v.Source.GetVersioning() == metapb.Versioning_UNVERSIONED && s.bucket == ""
 	if err != nil || plain || v.Source.GetObjectLock() {
 		return err
 	}

@@ -37,7 +37,7 @@ func storeOf(t *testing.T, there *servertest.Server) *Store {
 	return NewStore(c, "us-east-1", "", "", t.TempDir())
 }
 
-// versionsThere describes the versions of all keys of a store, newest first, with the SHA-256 of their bytes.
+// listVersionHashes returns the SHA-256 of every version in bucket, grouped by key, newest first.
 func versionsThere(t *testing.T, there *servertest.Server, bucket string) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
@@ -76,8 +76,8 @@ func read(ctx context.Context, there *servertest.Server, bucket, key string, how
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// TestStoreGetsVersionsInOrder sends all that 0.2.0 stored to a server, which then has the same versions of each key in the same order, with
-// their tags and locks. A second run sends nothing.
+// TestStoreReceivesVersionsInOrder rescues the 0.2.0 data set to a server and checks that version
+// order, tags and locks are preserved. A second run must send nothing.
 func TestStoreGetsVersionsInOrder(t *testing.T) {
 	s, cfg := open(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
@@ -105,7 +105,7 @@ func TestStoreGetsVersionsInOrder(t *testing.T) {
 			t.Errorf("%s/%s version %s is not there: %q", o.Bucket, o.Key, o.Version, has[o.Key])
 		}
 	}
-	want := []string{} // as scripts/stored puts them
+	want := []string{} // in the order written by scripts/stored
 	for _, size := range []int{40, 0, 10_000, 20, 10} {
 		sum := sha256.Sum256(set.Text(size))
 		want = append(want, hex.EncodeToString(sum[:]))
@@ -132,7 +132,7 @@ func TestStoreGetsVersionsInOrder(t *testing.T) {
 	}
 }
 
-// TestKeyGoesOverTLSAlone: nothing under SSE-C is sent to a store without TLS, nor stored there in the clear.
+// SSE-C objects must not be sent to a store without TLS, and must not be stored there unencrypted.
 func TestKeyGoesOverTLSAlone(t *testing.T) {
 	_, cfg := open(t, releasedSets+"/0.2.0/server")
 	there := servertest.New(t, 1, erasure.Scheme{K: 1}).Start(t)
@@ -164,7 +164,8 @@ func TestKeyGoesOverTLSAlone(t *testing.T) {
 	}
 }
 
-// TestSavedVersionsAreSentLater: from a directory, all versions come to a store as they do from the drives; what was saved sealed, with its key.
+// Resending from a directory must give the same result as rescuing from the drives. Versions that
+// were saved encrypted are decrypted with the given key.
 func TestSavedVersionsAreSentLater(t *testing.T) {
 	s, cfg := open(t, releasedSets+"/0.2.0/server")
 	keys, dir := cfg.Customer, t.TempDir()

@@ -18,20 +18,21 @@ var (
 	errLeftOut  = errors.New("too few of its shards are right without those that were left out")
 )
 
-// stripes reads data from the shards on all drives.
+// shardFinder locates shards on all drives.
 type stripes struct {
 	drives []*disk.Drive
 	codecs erasure.Codecs
 }
 
-// data is what there is of a data ID.
+// shardSet holds the available shards of one data ID.
 type data struct {
 	erasure.Layout
 	codec  *erasure.Codec
-	shards [][]disk.Shard // by index: copies on several drives
+	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
 }
 
-// find looks for the shards of a data ID with length bytes.
+// find returns the shards of dataID, whose data is length bytes long. It returns an error if there
+// are too few to decode the data.
 func (s *stripes) find(of id.Data, length int64) (*data, error) {
 	found := map[erasure.Layout]*data{}
 	var most *data
@@ -39,7 +40,7 @@ func (s *stripes) find(of id.Data, length int64) (*data, error) {
 		for _, shard := range drive.Shards(of) {
 			l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length}
 			if l.Validate() != nil || l.ShardLen() != shard.Length {
-				continue // of another length: not what the record means
+				continue // the shard length does not match the manifest
 			}
 			d := found[l]
 			if d == nil {
@@ -66,7 +67,7 @@ func tooFew(d *data) error {
 	return fmt.Errorf("%w: %d of %d, and %d are needed", errTooFew, d.there(), d.Shards(), d.K)
 }
 
-// there is of how many shards there is a copy.
+// numAvailable returns the number of shards that have at least one copy.
 func (d *data) there() (n int) {
 	for _, copies := range d.shards {
 		if len(copies) > 0 {
@@ -76,10 +77,11 @@ func (d *data) there() (n int) {
 	return n
 }
 
-// ahead is how many stripes are read before they are needed.
+// readAheadStripes is the number of stripes to prefetch.
 const ahead = 2
 
-// read hands all data to write, stripe by stripe, without the shards in avoid.
+// read decodes the data stripe by stripe and passes it to write. It does not use the shards in
+// exclude.
 func (d *data) read(ctx context.Context, avoid []int, write func([]byte) error) error {
 	type stripe struct {
 		blocks [][]byte
@@ -118,7 +120,8 @@ func (d *data) read(ctx context.Context, avoid []int, write func([]byte) error) 
 	return ctx.Err()
 }
 
-// stripe reads as many blocks as are needed, data shards first, and computes those that are missing.
+// readStripe reads K blocks of stripe n, preferring data shards, and reconstructs any missing data
+// blocks.
 func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
 	blocks := make([][]byte, d.Shards())
 	got := 0
@@ -163,7 +166,7 @@ func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
 	return blocks, nil
 }
 
-// readAny reads a block from the first copy that has it whole.
+// readBlockFromAnyCopy returns block n from the first copy in which it is intact, or nil.
 func readAny(copies []disk.Shard, n int) []byte {
 	for i := range copies {
 		if b, err := copies[i].ReadBlock(n); err == nil {
@@ -173,10 +176,11 @@ func readAny(copies []disk.Shard, n int) []byte {
 	return nil
 }
 
-// maxTries bounds how often data whose shards contradict each other is read.
+// maxReadAttempts limits the shard combinations that are tried when the shards are inconsistent.
 const maxTries = 200
 
-// choices are sets of shards to leave out: none, then each one, then each two, as long as enough are left.
+// exclusionSets returns the sets of shards to exclude in successive read attempts: the empty set,
+// then each single shard, then each pair, and so on while at least K shards remain.
 func (d *data) choices() [][]int {
 	all := [][]int{nil}
 	for i := 0; i < len(all) && len(all) < maxTries; i++ {

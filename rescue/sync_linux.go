@@ -6,5 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncAll makes a whole file system durable: for many small files that takes far less than to sync each.
+// syncFileSystem syncs the file system that contains dir. This is much faster than syncing many
+// small files individually.
 func syncAll(dir *os.File) error { return unix.Syncfs(int(dir.Fd())) }

@@ -8,5 +8,5 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncAll makes all file systems durable.
+// syncFileSystem syncs all file systems, because syncfs is available only on Linux.
 func syncAll(*os.File) error { return unix.Sync() }

@@ -10,19 +10,19 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Files are synced in batches, after they have their names and before the list records them. A
-// power cut can therefore leave a torn file: it has the name and modification time of a version,
-// but lacks some of the data. The list does not have that version, so the next run saves it again
-// and replaces the torn file.
+// Files are synced in batches, after they are linked into place and before the list records them. A
+// power failure can therefore leave a torn file, which has the name and modification time of a
+// version but lacks some of the data. That version is not in the list, so the next run saves it
+// again and replaces the torn file.
 
-// nameSet is a set of file names that ignores case, as some file systems do. Safe for concurrent
-// use.
+// nameSet is a case-insensitive set of file names, because some file systems ignore case. It is
+// safe for concurrent use.
 type nameSet struct {
 	mu     sync.Mutex
 	hashes map[uint64]struct{}
 }
 
-// add adds name, and reports whether it is new.
+// add inserts name and reports whether it was not already in the set.
 func (s *nameSet) add(name string) bool {
 	hash := xxh3.HashString(strings.ToLower(name))
 	s.mu.Lock()
@@ -35,8 +35,8 @@ func (s *nameSet) add(name string) bool {
 	return !found
 }
 
-// publish gives the complete file temp the name to. It replaces a torn copy of the file, but no
-// other file.
+// publish links the finished temporary file temp to its final path. It overwrites an existing file
+// only if that file is a torn copy of temp.
 func (f *Folder) publish(temp, to string) error {
 	unused := f.used.add(to)
 	err := f.place(temp, to)
@@ -46,8 +46,8 @@ func (f *Folder) publish(temp, to string) error {
 	return err
 }
 
-// isTornCopy reports whether the file name has the modification time of the file complete, and
-// differs from it only by a missing end or by bytes that are zero.
+// isTornCopy reports whether name is a partially written copy of the file complete: it has the same
+// modification time, and differs only by truncation or zeroed bytes.
 func (f *Folder) isTornCopy(name, complete string) bool {
 	got, err := f.root.Lstat(name)
 	want, errWant := f.root.Lstat(complete)

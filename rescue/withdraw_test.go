@@ -12,7 +12,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// secondRun is one that finds out what was deleted: of all versions that the first one brought, live are left, newest first.
+// runWithDeletions simulates a later run whose metadata has the given live and deleted versions,
+// newest first.
 func secondRun(t *testing.T, l *list, to Target, live, gone []*version) *Report {
 	t.Helper()
 	r := &run{cfg: Config{Target: to}, list: l, report: &Report{}}
@@ -27,8 +28,8 @@ func secondRun(t *testing.T, l *list, to Target, live, gone []*version) *Report 
 	return r.report
 }
 
-// TestDeletedVersionDoesNotComeBack: the first run had an old replica alone. Later drives know that the newest version was deleted, and which one
-// is current.
+// The first run sees only a stale replica. Later runs learn that the newest version was deleted,
+// and must make the previous version current.
 func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 	on := func(id byte, newer int) *version {
 		m := &metapb.Manifest{VersionId: []byte{id}, ModifiedMs: int64(id) * 1000, Size: 5}
@@ -91,7 +92,7 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 		}
 	}
 
-	// A store keeps it, so somebody has to delete it there.
+	// A store keeps the deleted version, so the report must tell the operator to delete it.
 	sent := func() string {
 		listed := t.TempDir()
 		relist(t, listed, func(l *list) {
@@ -122,7 +123,8 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// TestReplacedNullVersionIsNoDeletion: it has its place below the newer one already, also if that comes in the same run.
+// A replaced null version is already superseded by the newer one, even if that is recovered in the
+// same run.
 func TestReplacedNullVersionIsNoDeletion(t *testing.T) {
 	at := func(seconds int64) *version {
 		m := &metapb.Manifest{VersionId: []byte{byte(seconds)}, NullVersion: true, ModifiedMs: seconds * 1000}
@@ -145,7 +147,7 @@ func TestReplacedNullVersionIsNoDeletion(t *testing.T) {
 			t.Fatal(err)
 		}
 		live := []*version{at(20)}
-		if first == 1 { // comes now
+		if first == 1 { // the newer version is recovered in this run
 			add(l, live)
 			live = nil
 		}

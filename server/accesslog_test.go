@@ -16,7 +16,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// accessLog puts all lines of the log objects in a bucket together, each as its operation, key, status, error and requester.
+// readAccessLog reads all access log objects under prefix. It returns the operation, key, status
+// and error of each line, and the raw text.
 func accessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines []string, text string) {
 	t.Helper()
 	for o := range s.ListObjects(t.Context(), bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
@@ -36,7 +37,7 @@ func accessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines
 		if len(words) < 9 {
 			t.Fatalf("%q", line)
 		}
-		if len(words) > 9 { // parts of a request have no URI
+		if len(words) > 9 { // sub-operations have no request URI
 			lines = append(lines, strings.Join([]string{words[7], words[8], words[10], words[11]}, " "))
 			continue
 		}
@@ -47,7 +48,8 @@ func accessLog(t *testing.T, s *servertest.Server, bucket, prefix string) (lines
 	return lines, text
 }
 
-// TestRequestsAreLoggedIntoABucket as on AWS: with a target that lets the log service write, and each request once.
+// As on AWS, the target bucket must grant write access to the logging service, and each request is
+// logged once.
 func TestRequestsAreLoggedIntoABucket(t *testing.T) {
 	f := servertest.New(t, 3, erasure.Scheme{K: 2, M: 1})
 	s := f.Start(t)

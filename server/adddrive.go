@@ -10,7 +10,8 @@ import (
 	"holdfast/node/drive"
 )
 
-// addDrive takes a directory into service while the node runs. The next start needs it among --data.
+// addDrive adds the directory at path as a drive of the running node. The path must also be listed
+// in --data at the next start.
 func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	st := s.core.storage
 	d, err := st.add(ctx, filepath.Clean(path))
@@ -26,8 +27,9 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	return d.ID(), err
 }
 
-// add opens a drive, which is formatted if its directory is empty, for the groups too. One that is open here is as it should
-// be: it could not be registered the last time.
+// attachDrive opens the drive at path and starts its replicas, formatting the directory first if it
+// is empty. If the drive is already open, it is returned unchanged, so that a failed registration
+// can be retried.
 func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	s.adding.Lock()
 	defer s.adding.Unlock()
@@ -63,7 +65,7 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	s.mu.Unlock()
 	s.unopened.opened(path)
 	if s.cfg.keys != nil {
-		if err := s.cfg.keys.AddDir(path); err != nil { // the next start does it
+		if err := s.cfg.keys.AddDir(path); err != nil { // retried at the next start
 			s.cfg.Logger.Warn("the new drive has no copy of the encrypted root key yet; the next start adds it", "path", path, "error", err)
 		}
 	}
@@ -73,7 +75,7 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 		}
 	}
 	if d.Recoverable() || d.KV().Damage() != nil {
-		s.opener.Suspect(d.ID(), nil) // it said so itself, but was not to be found here yet
+		s.opener.Suspect(d.ID(), nil) // the drive's own report was ignored because it was not yet in s.drives
 	}
 	return d, nil
 }

@@ -19,10 +19,11 @@ import (
 	"holdfast/node/drive"
 )
 
-// patience is the longest that a test waits for one step.
+// testTimeout is the maximum time that a test waits for one step.
 const patience = 2 * time.Minute
 
-// openOne opens the storage of a server with one drive; each drive that is put into service comes out of served.
+// openSingleDriveStorage opens a storage with one drive. Each drive that is later put into service
+// is sent on served.
 func openOne(t *testing.T) (s *storage, served chan *drive.Drive) {
 	t.Helper()
 	dir := t.TempDir()
@@ -52,7 +53,8 @@ func next(t *testing.T, served chan *drive.Drive) *drive.Drive {
 	}
 }
 
-// TestADriveThatCouldNotBeRegisteredIsAddedAgain: the system group had no leader at that moment.
+// Registration fails if the system group has no leader. Adding the same path again must succeed and
+// keep the drive ID.
 func TestADriveThatCouldNotBeRegisteredIsAddedAgain(t *testing.T) {
 	st, served := openOne(t)
 	away, state := errors.New("no leader"), cluster.State{}
@@ -83,7 +85,8 @@ func TestADriveThatCouldNotBeRegisteredIsAddedAgain(t *testing.T) {
 	}
 }
 
-// TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack with its replicas, whose state was in no table yet.
+// A drive whose disk fills up while it is being added must recover with its replicas, even though
+// their state has not been flushed yet.
 func TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack(t *testing.T) {
 	s, served := openOne(t)
 	ready := func() {
@@ -113,8 +116,9 @@ func TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack(t *testing.T) {
 		switch {
 		case c.Op == vfs.OpSpace:
 			return vfs.Fault{Space: &vfs.Space{Total: 1 << 40, Free: free.Load()}}
-		case c.Op == vfs.OpOpen && strings.Contains(c.Path, "/raft/") && free.CompareAndSwap(1<<39, 1<<20): // its replicas are made next
-			time.Sleep(100 * time.Millisecond) // longer than an answer about the room is believed
+		// just before the replicas are created
+		case c.Op == vfs.OpOpen && strings.Contains(c.Path, "/raft/") && free.CompareAndSwap(1<<39, 1<<20):
+			time.Sleep(100 * time.Millisecond) // wait for the cached free space to expire
 		}
 		return vfs.Fault{}
 	})

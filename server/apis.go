@@ -20,7 +20,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// newAccess makes the store of accounts, users, roles and identity providers.
+// newAccessStore creates the store of accounts, users, roles and identity providers.
 func (s *server) newAccess() (*access.Store, error) {
 	tokens, err := oidc.New(oidc.Config{CAFile: s.cfg.OIDCCAFile, Logger: s.cfg.Logger})
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *server) newAccess() (*access.Store, error) {
 	})
 }
 
-// newS3 makes the API of clients, with the part of MinIO's that scripts use.
+// newS3Server creates the S3 API server, including the supported subset of MinIO's admin API.
 func (s *server) newS3(engine *object.Engine, who *access.Store, names kms.Names, operator *operate.Operator, receivers *replicas) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
 		Credentials: who.Lookup, Operates: s.operates, Users: who, Buckets: engine, Cluster: operator, Stores: receivers, Scanner: receivers, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
@@ -46,20 +46,21 @@ func (s *server) newS3(engine *object.Engine, who *access.Store, names kms.Names
 	})
 }
 
-// newConsole makes the web console, or returns nil if it is off.
+// newConsole returns the web console handler, or nil if the console is disabled.
 func (s *server) newConsole() http.Handler {
 	if !s.cfg.Console {
 		return nil
 	}
 	page, err := console.New(console.Config{Region: s.cfg.Region, Version: s.cfg.Version, Provider: s.cfg.SignIn.Origin()})
-	if err != nil { // clients are served without it
+	if err != nil { // not fatal: the APIs work without the console
 		s.cfg.Logger.Error("cannot serve the web console", "error", err)
 		return nil
 	}
 	return page
 }
 
-// newImporter copies buckets of other stores where the system group is led.
+// newImporter creates the importer, which copies buckets from other stores. Imports run on the
+// leader of the system group.
 func (s *server) newImporter(engine *object.Engine, api *s3.Server, who *access.Store) (*importer.Importer, error) {
 	return importer.New(importer.Config{
 		Engine: engine, Metadata: s.core.meta, Groups: s.core.storage.host, S3: api, Users: who, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
@@ -67,17 +68,18 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, who *access.
 	})
 }
 
-// newBootstrap makes what applies the operator's file.
+// newBootstrap creates the applier for the --bootstrap file.
 func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, who *access.Store) *bootstrap.Applier {
 	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.Local(api, s.root(), s.cfg.Region), Users: who, Quotas: engine, Explain: ExplainPermission, Logger: s.cfg.Logger}
 	s.bootstrap.Store(a)
 	return a
 }
 
-// root signs requests of the server to itself.
+// rootCredentials returns the credentials with which the server signs its internal requests.
 func (s *server) root() sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: s.cfg.Root.User, SecretKey: s.cfg.Root.Password()}
 }
 
-// operates reports whether an access key is that of the first account's root: nobody else operates the cluster.
+// isOperator reports whether accessKey is the root key of the first account, which is the only
+// identity allowed to administer the cluster.
 func (s *server) operates(accessKey string) bool { return accessKey == s.cfg.Root.User }

@@ -21,7 +21,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// Nobody can try out which access keys there are, by whatever service of the port.
+// No API may reveal whether an access key exists.
 func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
 	t.Parallel()
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
@@ -41,7 +41,8 @@ func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
 	}
 }
 
-// A key is never a path: whatever it looks like, nothing outside the drives appears or changes.
+// Object keys are never used as file paths, so no key can create or modify files outside the
+// drives.
 func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
@@ -86,7 +87,8 @@ func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
 	}
 }
 
-// A19 with the real engine: who may delete, but not pass over governance, deletes nothing that is held.
+// With the real engine, a user who can delete objects but cannot bypass governance retention must
+// not be able to delete a retained version.
 func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 	t.Parallel()
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
@@ -139,7 +141,8 @@ func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 	}
 }
 
-// Policies decide by the client's address, not by that of a proxy before the server, for IAM as for S3.
+// Both IAM and S3 must evaluate policies against the client's address, not the address of a trusted
+// proxy.
 func TestAttack_A15_AddressesAreThoseOfClients(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})

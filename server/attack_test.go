@@ -17,13 +17,15 @@ import (
 	"holdfast/internal/sim"
 )
 
-// hostInMemory is a network for tests in synctest: there no deadline passes because the machine is busy.
+// newInMemoryHost returns a host on a simulated network for use with synctest, where a busy machine
+// cannot cause timeouts.
 func hostInMemory() *sim.Host { return sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1") }
 
-// A body that does not come holds its connection for a while, whatever it was sent to, and nobody has to sign for that.
+// An unauthenticated client can withhold a request body, so every endpoint must time out and close
+// the connection.
 func TestAttack_A18_ABodyThatDoesNotComeEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		defer time.Sleep(time.Minute) // the clock stops with the test, and net/http lingers on connections that it closes
+		defer time.Sleep(time.Minute) // let net/http finish closing connections before the fake clock stops
 		reads := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if _, err := io.ReadAll(r.Body); err != nil {
 				w.WriteHeader(http.StatusBadRequest)
@@ -59,14 +61,15 @@ func TestAttack_A18_ABodyThatDoesNotComeEndsItsConnection(t *testing.T) {
 	})
 }
 
-// Beginnings are silence, half a handshake, a slow header, an idle connection, a body that does not come, and HTTP/2.
+// StalledRequests lists what a client may send before it stalls: nothing, half a TLS handshake, a
+// partial header, a complete request, a request without its body, and the HTTP/2 preface.
 var Beginnings = []string{"", "\x16\x03\x01\x02\x00\x01", "GET /bucket/key HTTP/1.1\r\nHost: h\r\nX-A: ", "GET /-/live HTTP/1.1\r\nHost: h\r\n\r\n",
 	"PUT /bucket/key HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000000\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"}
 
-// Connections on which nothing comes are ended by the server, however far they got.
+// The server must close a stalled connection at any stage of a request.
 func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		defer time.Sleep(time.Minute) // the clock stops with the test, and net/http lingers on connections that it closes
+		defer time.Sleep(time.Minute) // let net/http finish closing connections before the fake clock stops
 		host := hostInMemory()
 		inner, err := host.Listen("127.0.0.1:9000")
 		if err != nil {
@@ -110,7 +113,8 @@ func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
 		if err := c.Handshake(); err != nil {
 			t.Fatal(err)
 		}
-		if p := c.ConnectionState().NegotiatedProtocol; p != "http/1.1" { // so no streams that are reset as fast as they are opened
+		// without HTTP/2, rapid reset attacks are impossible
+		if p := c.ConnectionState().NegotiatedProtocol; p != "http/1.1" {
 			t.Errorf("the protocol is %q", p)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/audit"
 )
 
-// openAudit begins the audit log of this node, if the operator wants one.
+// openAudit opens this node's audit log if one is configured, and registers the audit metrics.
 func (s *server) openAudit() (err error) {
 	cfg := s.cfg.Audit
 	if cfg.Dir != "" {
@@ -59,7 +59,8 @@ func (s *server) exportAuditRetention() error {
 	)
 }
 
-// shipAudit sends the audit log of this node to the targets that are to have it.
+// auditShippingJobs returns one background job per configured target. Each job sends this node's
+// audit log to its target.
 func (s *server) shipAudit(receivers *targets.Targets) (jobs []func(context.Context)) {
 	if s.audit == nil {
 		return nil
@@ -74,7 +75,7 @@ func (s *server) shipAudit(receivers *targets.Targets) (jobs []func(context.Cont
 	return jobs
 }
 
-// newAccessLogs makes what collects the access logs of buckets.
+// newAccessLogs creates the collector for bucket access logs and registers its metrics.
 func (s *server) newAccessLogs() (*accesslog.Log, error) {
 	l := accesslog.New(s.cfg.Logger)
 	for _, c := range []struct {

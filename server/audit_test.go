@@ -17,7 +17,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestTheAuditLogSaysWhoDidWhat: reads, changes and refusals, each once, and no key of a client.
+// The audit log must record each read, change and denied request once, and must never contain
+// secrets.
 func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 	f := servertest.New(t, 3, erasure.Scheme{K: 2, M: 1})
 	f.Config.Audit = audit.Config{Dir: filepath.Join(f.Dir, "audit")}
@@ -52,7 +53,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 		t.Error("a stranger was let in")
 	}
 
-	// Long version IDs, which no version has, must not push the one that counts out of the log.
+	// Long, invalid version IDs must not push the real deletion out of the audit entry.
 	_, err = s.PutObject(ctx, "other", "victim", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 	check(err)
 	many := make(chan minio.ObjectInfo, 1000)
@@ -61,7 +62,8 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 		many <- minio.ObjectInfo{Key: "x", VersionID: strings.Repeat("v", 1000)}
 	}
 	close(many)
-	for range s.RemoveObjects(ctx, "other", many, minio.RemoveObjectsOptions{}) { // those that are not there
+	// ignore the errors for the invalid versions
+	for range s.RemoveObjects(ctx, "other", many, minio.RemoveObjectsOptions{}) {
 	}
 	victims, err := s.Operator.Audit(ctx, audit.Filter{Bucket: "other", Key: "victim", Operation: "DeleteObjects"})
 	if err != nil || len(victims.Lines) != 1 {
@@ -91,7 +93,8 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 		t.Errorf("the log has\n%s\nwant\n%s", got, want)
 	}
 
-	// Without its delete marker an object is back, which is no deletion for who reads the log.
+	// Removing a delete marker restores the object, so the entry must be distinguishable from a
+	// deletion.
 	for o := range s.ListObjects(ctx, "photos", minio.ListObjectsOptions{WithVersions: true, Prefix: "a<b/1"}) {
 		if o.IsDeleteMarker {
 			check(s.RemoveObject(ctx, "photos", o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID}))

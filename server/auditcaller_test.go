@@ -30,7 +30,7 @@ type auditedServer struct {
 	requests int
 }
 
-// auditLine has the documented names of the fields that identify the caller.
+// auditLine holds the audit entry fields that identify the caller, under their documented names.
 type auditLine struct {
 	AccessKey, ClaimedAccessKey, NewAccessKey string
 	User, Issuer, Subject, Error, UserAgent   string
@@ -82,7 +82,7 @@ func (s *auditedServer) send(t *testing.T, c sigv4.Credentials, service, method,
 	return line, response
 }
 
-// session calls STS, and returns the audit line and the new credentials.
+// createSession calls STS and returns the audit entry and the new credentials.
 func (s *auditedServer) session(t *testing.T, c sigv4.Credentials, form string) (auditLine, sigv4.Credentials) {
 	t.Helper()
 	line, text := s.send(t, c, "sts", http.MethodPost, "/", form, "Content-Type", formType)

@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
-// backgroundLimit is how long the stop waits for each part of the background work: a call into a disk that hangs does not end.
+// backgroundStopTimeout is how long shutdown waits for each background component. The limit is
+// needed because a system call on a hung disk never returns.
 const backgroundLimit = 5 * time.Second
 
-// inBackground runs what ends with its context; stop ends it and waits.
+// startBackground runs each function in its own goroutine. The returned function cancels their
+// context and waits for them to return.
 func inBackground(run ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup

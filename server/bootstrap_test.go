@@ -11,7 +11,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestMissingSecretStopsNoServer: after a reboot, a cluster needs its nodes more than one user needs a key.
+// A missing secret file must not keep a node from starting, because the cluster may need the node
+// for its quorum.
 func TestMissingSecretStopsNoServer(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{K: 1})

@@ -13,20 +13,20 @@ import (
 	"holdfast/internal/pki"
 )
 
-// certificateFiles serves a certificate that the operator keeps in files, and reads them again
-// when they change. If they cannot be read then, the old certificate is served on.
+// certificateFiles serves an operator-provided certificate and reloads it when its files change. If
+// a reload fails, the previous certificate stays in use.
 type certificateFiles struct {
 	cert, key string
-	domains   []string // that clients use
+	domains   []string // domains that the certificate should cover
 	logger    *slog.Logger
 
 	mu      sync.Mutex
 	current *tls.Certificate
-	seen    [2]time.Time // modification times of what is served
-	lookAt  time.Time    // when to look at the files again
+	seen    [2]time.Time // modification times of the loaded files
+	lookAt  time.Time    // when to check the files again
 }
 
-// lookEvery bounds how often handshakes look at the files.
+// certCheckInterval is the minimum time between checks for changed certificate files.
 const lookEvery = 10 * time.Second
 
 func openCertificateFiles(cert, key string, domains []string, logger *slog.Logger) (*certificateFiles, error) {
@@ -59,7 +59,8 @@ func (c *certificateFiles) load(times [2]time.Time) error {
 	return nil
 }
 
-// warnOfNames says which domains a certificate does not cover: clients refuse it for them, and for the buckets below.
+// warnUncoveredDomains logs a warning for each domain, and each bucket wildcard under it, that the
+// certificate does not cover.
 func warnOfNames(leaf *x509.Certificate, domains []string, logger *slog.Logger) {
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
@@ -70,7 +71,7 @@ func warnOfNames(leaf *x509.Certificate, domains []string, logger *slog.Logger) 
 	}
 }
 
-// get is for tls.Config.GetCertificate.
+// getCertificate implements tls.Config.GetCertificate.
 func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -87,11 +88,12 @@ func (c *certificateFiles) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.current, nil
 }
 
-// maxOwnAddresses bounds how many of the machine's addresses a certificate has: one with containers may have hundreds.
+// maxCertAddresses is the maximum number of local IP addresses in a generated certificate. A
+// container host can have hundreds.
 const maxOwnAddresses = 16
 
-// certificateHosts are the names under which clients reach this server: the addresses it listens
-// on, the machine's name and, for buckets as host names, each domain with a wildcard.
+// certificateHosts returns the names that a generated certificate must cover: the listen addresses,
+// the host name, and each domain with its wildcard for virtual-hosted buckets.
 func certificateHosts(cfg *config) []string {
 	var hosts []string
 	host, _, err := net.SplitHostPort(cfg.Address)
@@ -103,7 +105,7 @@ func certificateHosts(cfg *config) []string {
 		if cfg.Network.Enabled() && isHost(cfg.Network.Advertise) {
 			hosts = append(hosts, cfg.Network.Advertise)
 		}
-		all, _ := net.InterfaceAddrs() // without them, clients use the name
+		all, _ := net.InterfaceAddrs() // on error, clients can still use the host name
 		hosts = append(hosts, ownAddresses(all)...)
 	}
 	if name, err := os.Hostname(); err == nil && isHost(name) {
@@ -115,10 +117,11 @@ func certificateHosts(cfg *config) []string {
 	return hosts
 }
 
-// isHost reports whether a certificate can have a name: those of some machines and containers have an underscore.
+// isValidCertHost reports whether name can appear in a certificate. Some machine and container
+// names contain an underscore, which is not allowed.
 func isHost(name string) bool { return name != "" && !strings.Contains(name, "_") }
 
-// ownAddresses are those of a machine's addresses at which others reach it.
+// routableAddresses returns the global unicast addresses in all, up to maxCertAddresses.
 func ownAddresses(all []net.Addr) (own []string) {
 	for _, a := range all {
 		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && len(own) < maxOwnAddresses {

@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-// certificateFor writes a self-signed certificate and its key, and returns their paths.
+// writeSelfSignedCert writes a self-signed certificate and its key, and returns their paths.
 func certificateFor(t *testing.T, from time.Time, names ...string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -46,13 +46,14 @@ func certificateFor(t *testing.T, from time.Time, names ...string) (cert, key st
 	return cert, key
 }
 
-// TestUnusableCertificatesAreLogged: the server starts with them, and every client refuses it.
+// The server starts with an expired or mismatched certificate, but must warn that clients will
+// reject it.
 func TestUnusableCertificatesAreLogged(t *testing.T) {
 	now := time.Now()
 	for name, c := range map[string]struct {
 		from  time.Time
 		names []string
-		want  []string // the warnings
+		want  []string // expected warnings
 	}{
 		"good":     {now.Add(-time.Hour), []string{"s3.test", "*.s3.test"}, nil},
 		"expired":  {now.Add(-48 * time.Hour), []string{"s3.test", "*.s3.test"}, []string{"it expired on"}},
@@ -76,7 +77,7 @@ func TestUnusableCertificatesAreLogged(t *testing.T) {
 	}
 }
 
-// TestTemporaryCertificateNeedsNoPlaceToWrite: the image has no directory but the one of its volume.
+// In the container image, only the data volume is writable.
 func TestTemporaryCertificateNeedsNoPlaceToWrite(t *testing.T) {
 	nowhere := filepath.Join(t.TempDir(), "nowhere")
 	t.Setenv("TMPDIR", nowhere)
@@ -94,7 +95,7 @@ func TestTemporaryCertificateNeedsNoPlaceToWrite(t *testing.T) {
 	}
 }
 
-// TestAFrontKeepsItsCertificateInTheWorkingDirectory, as it has no other.
+// A front node has no data directory to store its certificate next to.
 func TestAFrontKeepsItsCertificateInTheWorkingDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	shared, _, err := secret.LoadOrCreate("cluster.secret", rand.Reader)
@@ -107,7 +108,7 @@ func TestAFrontKeepsItsCertificateInTheWorkingDirectory(t *testing.T) {
 	}
 }
 
-// TestCertificateCoversTheMachinesAddresses: clients and "holdfast admin status" name nodes by address.
+// Clients and "holdfast admin status" may connect to nodes by IP address.
 func TestCertificateCoversTheMachinesAddresses(t *testing.T) {
 	address := func(text string) net.Addr {
 		ip, n, err := net.ParseCIDR(text)

@@ -11,9 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// certsDir is where the server keeps what it makes itself and is not on a drive: without --certs-dir it is beside the first drive,
-// where release 0.1.0 had it. A plain user may own the drives and not the directory above them; then it is below the user's home. What
-// an earlier start has left in either place is found again.
+// certsDir returns the directory for generated certificates and other state that is kept outside
+// the drives.
+//
+// Without --certs-dir, it is next to the first drive, as in release 0.1.0. An unprivileged user may
+// own the drives but not their parent directory, in which case the user's state directory is used.
+// A location that an earlier start has used takes precedence.
 func (c *Config) certsDir() string {
 	switch {
 	case c.CertsDir != "":
@@ -34,7 +37,7 @@ func (c *Config) certsDir() string {
 	return beside
 }
 
-// stateDir is where programs of this user keep what is to last; "" if that is not known.
+// stateDir returns the user's XDG state directory, or "" if it cannot be determined.
 func stateDir() string {
 	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) {
 		return dir
@@ -46,7 +49,8 @@ func stateDir() string {
 	return filepath.Join(home, ".local", "state")
 }
 
-// hasCertificates reports whether a server has used a directory. One that cannot be looked into counts: its files may be the cluster's.
+// hasCertificates reports whether a server has used dir before. An unreadable directory counts as
+// used, because it may hold this cluster's files.
 func hasCertificates(dir string) bool {
 	return slices.ContainsFunc([]string{"ca.pem", "public.crt", clusterFileName}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))
@@ -54,7 +58,8 @@ func hasCertificates(dir string) bool {
 	})
 }
 
-// canWrite reports whether this process may make files in a directory, or make the directory.
+// canWrite reports whether this process can create files in dir, or create dir if it does not
+// exist.
 func canWrite(dir string) bool { return checkWrite(dir) == nil }
 
 func checkWrite(dir string) error {

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// nobody is a user without rights.
+// nobodyUID is the ID of an unprivileged user.
 const nobody = 65534
 
-// asPlainUser calls f on a thread without the rights of root.
+// runUnprivileged calls f on a thread that has dropped root privileges.
 func asPlainUser(t *testing.T, f func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -21,7 +21,7 @@ func asPlainUser(t *testing.T, f func()) {
 	}
 	done := make(chan syscall.Errno)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		_, _, failed := syscall.RawSyscall(syscall.SYS_SETRESUID, nobody, nobody, nobody)
 		if failed == 0 {
 			f()
@@ -33,7 +33,7 @@ func asPlainUser(t *testing.T, f func()) {
 	}
 }
 
-// TestPlainUserKeepsCertificatesAtHome: /mnt/disk1 belongs to root, and /mnt/disk1/holdfast to the user.
+// In a typical setup, root owns /mnt/disk1 and the server's user owns only /mnt/disk1/holdfast.
 func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
 	dir := t.TempDir()
 	disk, home := filepath.Join(dir, "disk1"), filepath.Join(dir, "home")
@@ -43,7 +43,7 @@ func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, d := range []string{filepath.Dir(dir), dir} { // of testing, for this user alone
+	for _, d := range []string{filepath.Dir(dir), dir} { // t.TempDir creates private directories
 		if err := os.Chmod(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +87,7 @@ func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(atHome, clusterFileName), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if got := cfg.certsDir(); got != atHome { // root, who can write anywhere
+	if got := cfg.certsDir(); got != atHome { // as root, which can write anywhere
 		t.Errorf("after a start as a plain user: %s, want %s", got, atHome)
 	}
 }

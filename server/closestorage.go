@@ -14,17 +14,20 @@ import (
 	"holdfast/node/drive"
 )
 
-// A disk that hangs answers nobody, and a process that ends need not wait for it: whatever was acknowledged is in the logs, and
-// the next start replays them.
+// Shutdown does not need to wait for a hung disk. Every acknowledged write is in the logs, which
+// the next start replays.
 const (
-	// replicasLimit bounds the stop of the group replicas, and before it that of a drive's repair.
+	// replicaStopTimeout is how long shutdown waits for the group replicas to stop. It also applies
+	// to a drive repair, which is stopped first.
 	replicasLimit = 5 * time.Second
-	// drivesLimit bounds the closing of all drives, which write their databases' memory out. On a busy machine that takes more than
-	// ten seconds, and the next start would have to replay their logs.
+	// driveCloseTimeout is how long shutdown waits for all drives to flush their memtables and
+	// close. This can take more than ten seconds on a busy machine, and a drive that does not
+	// finish must replay its logs at the next start.
 	drivesLimit = 20 * time.Second
 )
 
-// within reports whether do ended in time. Where it did not, it goes on.
+// runWithTimeout calls do and reports whether it returned within timeout. After a timeout, do keeps
+// running in the background.
 func within(limit time.Duration, do func()) bool {
 	done := make(chan struct{})
 	go func() {
@@ -41,8 +44,9 @@ func within(limit time.Duration, do func()) bool {
 	}
 }
 
-// closeShards waits a little for what drives still hold of requests that have ended. A disk that hangs keeps it for ever, and then
-// the orphan sweep finds what came of it.
+// closeShards closes the fan-out, waiting briefly for drive operations that have outlived their
+// requests. If a disk hangs, it abandons them, and the orphan sweep later removes any shards they
+// wrote.
 func closeShards(f io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
 	if !within(replicasLimit, func() { closed <- f.Close() }) {
@@ -52,8 +56,8 @@ func closeShards(f io.Closer, logger *slog.Logger) error {
 	return <-closed
 }
 
-// close stops the replicas, then the drives under them. It takes bounded time, whatever a drive does. Work that it did not wait
-// for may go on later, and still finds the host, which refuses it.
+// close stops the replicas and then closes the drives. It returns in bounded time even if a drive
+// hangs. Abandoned work may resume later, so s.host stays set and rejects its calls.
 func (s *storage) close() error {
 	if !within(replicasLimit, s.opener.Stop) {
 		s.cfg.Logger.Warn("the repair of a drive does not finish; stopping without it", "after", replicasLimit.String())
@@ -65,15 +69,15 @@ func (s *storage) close() error {
 		defer cancel()
 		stuck, err = s.host.Stop(ctx)
 	}
-	for _, d := range stuck { // it stays open, because its replicas still use it
+	for _, d := range stuck { // these drives stay open because their replicas still use them
 		s.cfg.Logger.Warn("the metadata replicas of a drive did not stop in time; the next start recovers them from its logs",
 			"drive", d, "after", replicasLimit.String())
 	}
 	return errors.Join(err, s.closeDrives(drivesLimit, stuck...))
 }
 
-// closeDrives closes the drives in parallel, because each may have a table to write. It skips those in but, and leaves a drive that is
-// out or hangs as it is.
+// closeDrives closes all drives except those in skip. It closes them in parallel, because each may
+// have to flush a table. A drive that has failed or hangs is logged and does not cause an error.
 func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
 	s.mu.Lock()
 	drives := slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return slices.Contains(but, d.ID()) })

@@ -18,7 +18,7 @@ import (
 	"holdfast/node/drive"
 )
 
-// TestHangingDriveDoesNotHoldUpTheStop: the others are closed well.
+// The other drives must still be closed cleanly.
 func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -64,7 +64,8 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 	})
 }
 
-// TestReplicasOfAHangingDriveLeaveTheOthersClean: the loops of all drives end, and only the one whose disk hangs is left as it is.
+// If the replicas on one drive hang, all other drives must still stop their replicas and close
+// cleanly.
 func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -115,8 +116,8 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 	_ = hung.Close() // before its directory is removed
 }
 
-// TestWorkThatOutlastsTheStopIsRefused: the stop does not wait for the repair of a drive whose disk hangs. When the disk goes on, so
-// does the repair.
+// Shutdown abandons a repair that is blocked on a hung disk. If the disk recovers, the repair
+// resumes and its calls must be rejected.
 func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
 	t.Parallel()
 	s := &storage{cfg: &config{Config: Config{Logger: slog.New(slog.DiscardHandler)}}, cluster: id.Cluster{1}, routes: nodeclient.NewDrives()}
@@ -147,7 +148,7 @@ func TestWorkThatOutlastsTheStopIsRefused(t *testing.T) {
 	}
 }
 
-// TestTheStopWaitsAMomentForRequestsThatItBroke: they may have changed something, which the audit log has to say.
+// An aborted request may have made a change that must still be written to the audit log.
 func TestTheStopWaitsAMomentForRequestsThatItBroke(t *testing.T) {
 	for _, takes := range []time.Duration{time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -172,7 +173,7 @@ func (h hangingCloser) Close() error {
 	return nil
 }
 
-// TestStopWaitsNotForeverForShards: a drive that hangs may hold a request that has ended, and the others are to be closed well.
+// An operation on a hung drive must not keep the other drives from being closed cleanly.
 func TestStopWaitsNotForeverForShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := make(hangingCloser)
@@ -187,7 +188,7 @@ func TestStopWaitsNotForeverForShards(t *testing.T) {
 	})
 }
 
-// TestStopWaitsNotForeverForBackgroundWork: a repair may read from a disk that hangs, and the other drives are to be closed well.
+// A repair that is blocked on a hung disk must not keep the later shutdown stages from running.
 func TestStopWaitsNotForeverForBackgroundWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs, stopped := make(chan struct{}), false

@@ -12,12 +12,15 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// clusterFileName is a file among the certificates, which are not on the drives. Its first line is the ID of the cluster that
-// the drives here belong to; the others are the mount points of --data at the last start, but for the root. An empty
-// directory may be a new drive, or one whose file system is not mounted: what that took would be gone when it is.
+// clusterFileName is the name of a file in the certificate directory, outside the drives. Its first
+// line is the cluster ID. The other lines are the mount points of the --data directories at the
+// last start, except for the root file system.
+//
+// The file distinguishes a new drive from an unmounted one, since both appear as an empty
+// directory. Data written to an unmounted directory would be hidden once the disk is mounted.
 const clusterFileName = "cluster"
 
-// clusterFile is what it says; the zero value if there is none.
+// clusterFile holds the parsed cluster file. Only path is set if the file does not exist.
 type clusterFile struct {
 	path, cluster string
 	mounts        []string
@@ -28,7 +31,7 @@ func readClusterFile(cfg *config) clusterFile {
 	text, err := os.ReadFile(b.path)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			b.cluster = "of unknown ID" // there was one: who has no drives now must not begin another
+			b.cluster = "of unknown ID" // a cluster existed, so a node with empty drives must not form a new one
 			cfg.Logger.Warn("cannot check whether all drives are mounted as at the last start", "error", err)
 		}
 		return b
@@ -38,7 +41,7 @@ func readClusterFile(cfg *config) clusterFile {
 	return b
 }
 
-// writeClusterFile writes it, where that is possible.
+// writeClusterFile updates the cluster file. A failure is only logged.
 func (s *storage) writeClusterFile() {
 	before := readClusterFile(s.cfg)
 	lines := []string{s.cluster.String()}
@@ -60,7 +63,8 @@ func (s *storage) writeClusterFile() {
 	}
 }
 
-// mountOf is where the file system of a drive was mounted at the last start; "" if that is not known.
+// previousMount returns the mount point that contained path at the last start, or "" if it is
+// unknown.
 func (b clusterFile) mountOf(path string) string {
 	for p := filepath.Clean(path); ; p = filepath.Dir(p) {
 		if slices.Contains(b.mounts, p) {
@@ -72,7 +76,7 @@ func (b clusterFile) mountOf(path string) string {
 	}
 }
 
-// mountPoint is where the file system of a directory is mounted; "" for the root.
+// mountPoint returns the mount point that contains path, or "" for the root file system.
 func mountPoint(path string) string {
 	for p := filepath.Clean(path); p != filepath.Dir(p); p = filepath.Dir(p) {
 		if mounted(p) {
@@ -82,7 +86,7 @@ func mountPoint(path string) string {
 	return ""
 }
 
-// mounted reports whether a directory is the root of a file system.
+// isMountPoint reports whether path is the root of a file system.
 func mounted(path string) bool {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {

@@ -28,123 +28,148 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// Config is all that a server is made from. Names of flags stand for the fields in its errors.
+// Config configures a server. Error messages refer to its fields by their flag names.
 type Config struct {
-	// Data are the data directories, one per drive. A node without any is a front: it serves clients and stores nothing.
+	// Data lists the data directories, one per drive. A node without drives is a front node, which
+	// serves clients but stores no data.
 	Data []string
-	// Network joins this node to others. Its zero value is a server without other nodes.
+	// Network configures cluster membership. The zero value runs a standalone server.
 	Network Network
-	// Address to listen on, host:port. HTTPS and HTTP share the port.
+	// Address is the host:port to listen on for clients. HTTPS and HTTP share the port.
 	Address string
-	// TLSCert and TLSKey are PEM files of a certificate that clients trust already. Without them the server issues one under the
-	// cluster's own authority.
+	// TLSCert and TLSKey are the PEM files of a certificate that clients already trust. If they are
+	// empty, the server issues a certificate from the cluster's own CA.
 	TLSCert, TLSKey string
-	// CertsDir keeps what the server issues, outside the drives, so that a lost drive costs no certificate. Default: certs beside
-	// the first data directory.
+	// CertsDir stores the certificates that the server issues. It is outside the drives, so that
+	// the certificates survive the loss of a drive. The default is "certs" next to the first data
+	// directory.
 	CertsDir string
-	// Secret is shared by all nodes of a cluster. It admits this node, and opens the root key that stored data depends on.
+	// Secret is the cluster secret, which all nodes share. It authenticates this node and decrypts
+	// the cluster's root key.
 	Secret secret.Cluster
-	// Root are the credentials of the operator, who may do everything.
+	// Root holds the operator's credentials, which have full access.
 	Root secret.Root
-	// Scheme of new data. The first start decides it for ever; zero derives it from the number of drives.
+	// Scheme is the erasure coding scheme for new data. It is fixed at the first start. If it is
+	// zero, it is derived from the number of drives.
 	Scheme erasure.Scheme
-	// PostSignatureV2 accepts browser uploads with HMAC-SHA1, for old web pages.
+	// PostSignatureV2 allows browser uploads signed with HMAC-SHA1, for legacy web pages.
 	PostSignatureV2 bool
-	// PresignSignatureV2 accepts presigned URLs with HMAC-SHA1, which some SDKs make by default.
+	// PresignSignatureV2 allows presigned URLs signed with HMAC-SHA1, which some SDKs generate by
+	// default.
 	PresignSignatureV2 bool
-	// Vault keeps the master keys of SSE-KMS outside the cluster; nil: the cluster keeps them.
+	// Vault configures an external KMS for SSE-KMS master keys. If it is nil, the keys are stored
+	// in the cluster.
 	Vault *Vault
-	// SignIn is the OpenID Connect provider that people sign in with; its zero value: none.
+	// SignIn is the OpenID Connect provider for interactive sign-in. The zero value disables it.
 	SignIn oidc.SignIn
-	// OIDCCAFile has certificates, as PEM, that are trusted for all identity providers besides the system's; "": none.
+	// OIDCCAFile is an optional PEM file of CA certificates that are trusted for all identity
+	// providers, in addition to the system roots.
 	OIDCCAFile string
-	// BlockSSEC refuses uploads with customer keys, except to buckets whose settings allow them.
+	// BlockSSEC rejects SSE-C uploads, except to buckets that explicitly allow them.
 	BlockSSEC bool
-	// TrustedProxies end TLS for clients: their X-Forwarded-… headers are believed.
+	// TrustedProxies lists the TLS-terminating proxies whose X-Forwarded-* headers are trusted.
 	TrustedProxies []netip.Prefix
-	// SecretsOverHTTP answers new secret keys to clients without TLS, too.
+	// SecretsOverHTTP allows new secret keys to be returned over connections without TLS.
 	SecretsOverHTTP bool
-	// Domains have buckets as subdomains (virtual-host style).
+	// Domains lists the base domains for virtual-hosted-style bucket addressing.
 	Domains []string
-	// Region that clients sign for.
+	// Region is the region name that clients use in signatures.
 	Region string
-	// DefaultOwnership of objects in buckets that are created without one. Default: acl.Enforced, which disables ACLs.
+	// DefaultOwnership is the object ownership of buckets that are created without specifying one.
+	// The default is acl.Enforced, which disables ACLs.
 	DefaultOwnership acl.Ownership
-	// ReclaimAfter is the least time that deleted data stays on the drives, because running reads still need it.
+	// ReclaimAfter is the minimum time that deleted data stays on the drives, so that reads in
+	// progress can finish.
 	ReclaimAfter time.Duration
-	// ScrubInterval is the time in which every shard is verified once; negative: never.
+	// ScrubInterval is the period in which every shard is verified once. A negative value disables
+	// scrubbing.
 	ScrubInterval time.Duration
-	// LifecycleInterval is the time between runs of lifecycle rules. Default 24 h; negative: never.
+	// LifecycleInterval is the time between runs of the lifecycle rules. The default is 24 hours,
+	// and a negative value disables them.
 	LifecycleInterval time.Duration
-	// LifecycleDay is the length of a day in lifecycle rules. Default 24 h; tests shorten it.
+	// LifecycleDay is the length of a day in lifecycle rules. The default is 24 hours; tests
+	// shorten it.
 	LifecycleDay time.Duration
-	// ShutdownDelay is the time between the signal to stop and the end of service, in which load balancers notice.
+	// ShutdownDelay is how long the server keeps serving after it is asked to stop, so that load
+	// balancers can take it out of rotation.
 	ShutdownDelay time.Duration
-	// Drain is how long running requests may take when the server stops; then their connections are closed.
+	// DrainTimeout is how long shutdown waits for in-flight requests before it closes their
+	// connections.
 	Drain time.Duration
-	// ElectionPatience is how long the metadata groups may take to elect leaders at the start. After that, too few of the cluster's
-	// drives are here. Default 30 s, which is several elections.
+	// ElectionTimeout is how long a starting server waits for the metadata groups to elect leaders
+	// before it reports that too few drives are present. The default of 30 seconds allows for
+	// several elections.
 	ElectionPatience time.Duration
-	// MemoryLimit is the soft limit of the heap in bytes. Default: 0, which grows with what is in use.
+	// MemoryLimit is the soft heap limit in bytes. If it is 0, the limit grows with the live heap.
 	MemoryLimit int64
-	// MetricsToken is the bearer token that /-/metrics wants, from this machine, too; "": only this machine may read them.
+	// MetricsToken is the bearer token that /-/metrics requires from all clients, including local
+	// ones. If it is empty, only local clients can read the metrics.
 	MetricsToken string
-	// Audit says where the audit log is, and how much it may hold; without a Dir there is none. The server fills in the rest.
+	// Audit sets the location and size of the audit log. An empty Dir disables the log. The server
+	// fills in the remaining fields.
 	Audit audit.Config
-	// Console serves the web console at /-/console/.
+	// Console enables the web console at /-/console/.
 	Console bool
-	// Bootstrap has buckets, users and policies to create or update at each start. A mistake in it keeps no server from starting.
+	// Bootstrap specifies buckets, users and policies to create or update at each start. Errors in
+	// it do not prevent the server from starting.
 	Bootstrap bootstrap.Source
-	// Added is called with the path of a drive that was added while the server runs, so that the next start has it in Data; nil
-	// where the operator sees to that.
+	// OnDriveAdded is called with the path of each drive that is added at run time, so that the
+	// caller can include it in Data at the next start. It may be nil.
 	Added func(path string) error
-	// OneDisk: all drives are on one disk on purpose, for tests.
+	// OneDisk suppresses the warnings about drives that share a disk. It is intended for testing.
 	OneDisk bool
-	// Version of the program, for other nodes, metrics and the status. Default: that of package release.
+	// Version is the program version reported to peers, in metrics and in the status. It defaults
+	// to the version in package release.
 	Version string
-	// Logger takes what operators should know. Default: none of it.
+	// Logger receives the server's log. If it is nil, the log is discarded.
 	Logger *slog.Logger
-	// Drive is what all drives are opened with, but for what each has of its own. Zero outside tests.
+	// Drive is the base configuration for all drives, to which the server adds per-drive fields.
+	// Only tests set it.
 	Drive drive.Config
-	// Sockets connect the server. Default: those of the machine; a simulation has others.
+	// Sockets replaces the operating system's network, for simulations.
 	Sockets Sockets
-	// Now is the clock of the object engine, the repair and the rebalance. Default: time.Now; a simulation has one that jumps.
+	// Now is the clock for the object engine, repair and rebalancing. It defaults to time.Now;
+	// simulations use it to inject clock jumps.
 	Now func() time.Time
 }
 
-// Sockets are how a server listens, for clients and for other nodes, and how it reaches the nodes. A nil field is TCP, and UDP for gossip.
+// Sockets provides the network that a server uses for clients and peers. Nil fields default to TCP,
+// and to UDP for gossip.
 type Sockets struct {
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	Gossip memberlist.Transport
 }
 
-// Ready is what a server tells once it serves.
+// Ready describes a server that has started and is serving requests.
 type Ready struct {
-	// Address that it listens on, with the port.
+	// Address is the host:port that the server listens on.
 	Address string
-	// CA is the file of the certificate to trust; "" when the operator brought a certificate.
+	// CA is the path of the CA certificate that clients must trust. It is empty if the operator
+	// provided a certificate.
 	CA string
-	// Drives that are in use here.
+	// Drives is the number of drives that are open on this node.
 	Drives int
-	// Scheme of new data.
+	// Scheme is the erasure coding scheme for new data.
 	Scheme erasure.Scheme
-	// Engine and Operator do without HTTP what clients and operators ask for.
+	// Engine, Operator, Reviver and Lost give direct access to client and admin operations,
+	// bypassing HTTP.
 	Engine   *object.Engine
 	Operator *operate.Operator
 	Reviver  *revive.Reviver
 	Lost     admin.Lost
-	// Rights says who may use which route.
+	// Permissions lists the permission that each route requires.
 	Rights []rights.Row
 }
 
-// config is the Config with what the server finds out about the cluster's root key.
+// config extends Config with state that is determined during startup.
 type config struct {
 	Config
-	// keys has the root key, from which all derives that is stored; see openKeyring. root is that key, zero until it is known.
+	// keys manages the root key, from which all other keys are derived; see openKeyring. root is
+	// that key, or zero until it is known.
 	keys       *keyring.Keeper
 	root       secret.Cluster
-	newCluster bool // there was no drive of a cluster here at the start
+	newCluster bool // no formatted drive was found at startup
 	// shardBufferBytes is fanout.Config.BufferLimit, derived from the memory limit of the cgroup.
 	shardBufferBytes int64
 }
@@ -174,34 +199,38 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Network is how a node finds the others, and they it.
+// Network configures how a node communicates with the other nodes of its cluster.
 type Network struct {
-	// Join are the peer addresses (host:port) of nodes to ask for the cluster.
+	// Join lists the peer addresses (host:port) to contact to find the cluster.
 	Join []string
-	// Expect is how many nodes with drives form a new cluster, so that they do not form several; 0 joins an existing one.
+	// Expect is the number of storage nodes that must be present to form a new cluster. It prevents
+	// them from forming several clusters. If it is 0, the node only joins an existing cluster.
 	Expect int
-	// Zone is the failure domain of this node, for example its rack: data is spread over zones.
+	// Zone is this node's failure domain, such as its rack. Data is spread across zones.
 	Zone string
-	// Name of this node for people.
+	// Name is the human-readable name of this node.
 	Name string
-	// Peer and Gossip are the addresses to listen on for other nodes, host:port.
+	// Peer and Gossip are the host:port addresses to listen on for other nodes.
 	Peer, Gossip string
-	// Advertise is the host by which other nodes reach this one.
+	// Advertise is the host name or IP address that other nodes use to reach this node.
 	Advertise string
-	// RepairAfter is how long a drive may be down before its data is rebuilt on others; 0 leaves it to the cluster's settings.
+	// RepairAfter is how long a drive can be down before its data is rebuilt on other drives. If it
+	// is 0, the cluster setting applies.
 	RepairAfter time.Duration
-	// ReadCache is the memory in bytes for blocks that are read from other nodes again and again; 0: none.
+	// ReadCache is the size in bytes of the cache for blocks that are read repeatedly from other
+	// nodes. Zero disables the cache.
 	ReadCache int64
 	// ReadCacheIsDefault allows the server to reduce ReadCache to fit the memory limit of its cgroup.
 	ReadCacheIsDefault bool
 }
 
-// Enabled reports whether this process is one of several.
+// Enabled reports whether the server is configured as a cluster node rather than a standalone
+// server.
 func (n *Network) Enabled() bool { return len(n.Join) > 0 || n.Expect > 0 }
 
-// Vault is a KMS outside the cluster.
+// Vault configures an external KMS.
 type Vault struct {
 	vault.Config
-	// Key is the master key where a request names none.
+	// Key is the master key to use if a request does not specify one.
 	Key string
 }

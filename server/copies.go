@@ -14,20 +14,24 @@ import (
 )
 
 const (
-	// forgivenIn is how long a revival of the metadata may take.
+	// restoreCheckTimeout is how long a token mismatch is retried before it becomes fatal. Revived
+	// metadata may accept a node before it has reset the start tokens.
 	forgivenIn = 15 * time.Second
-	// startLasts is how long a node has run when the system group hears of its start: longer than a disk that lies keeps anything to itself.
+	// recordStartDelay is how long a node runs before it records its start in the system group. It
+	// must exceed the time for which a disk that ignores sync requests can cache a write.
 	startLasts = 30 * time.Second
-	// noteAgain is the time between two attempts to tell it.
+	// recordStartRetryInterval is the time between attempts to record the start.
 	noteAgain = 10 * time.Second
 )
 
-// copies makes what notices data directories that are older or newer than the metadata, because copies of them were mixed.
+// newRestoreGuard creates the checker that detects data directories restored from a different
+// backup than the metadata.
 func (s *server) copies(members *cluster.Membership) *cluster.Copies {
 	return &cluster.Copies{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, Patience: forgivenIn}
 }
 
-// compareCopies refuses to start with such directories.
+// restoreCheck returns a startup step that fails if the drives and the metadata were restored from
+// different backups.
 func (s *server) compareCopies(c *cluster.Copies, members *cluster.Membership) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for {
@@ -37,7 +41,8 @@ func (s *server) compareCopies(c *cluster.Copies, members *cluster.Membership) f
 			}
 			err := c.Compare(ctx, drives)
 			var mixed *cluster.ErrMixedCopies
-			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) { // a node of a cluster tries again by itself
+			// on a cluster node, the caller retries
+			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
 				return err
 			}
 			if beat.Pause(ctx, waitPause) != nil {
@@ -47,7 +52,7 @@ func (s *server) compareCopies(c *cluster.Copies, members *cluster.Membership) f
 	}
 }
 
-// noteStart tells the system group of this start.
+// recordStartJob returns a background job that records this start in the system group.
 func noteStart(c *cluster.Copies) func(context.Context) {
 	return func(ctx context.Context) {
 		for pause := startLasts; beat.Pause(ctx, pause) == nil && c.Note(ctx) != nil; {

@@ -16,7 +16,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// crowd opens connections that each send a little and then nothing.
+// openStalledConns opens n connections that each send one of the prefixes and then stall.
 func crowd(t *testing.T, address string, n int, begin ...string) (leave func()) {
 	t.Helper()
 	var all []net.Conn
@@ -35,14 +35,15 @@ func crowd(t *testing.T, address string, n int, begin ...string) (leave func()) 
 	}
 }
 
-// A thousand and more connections of no use make nobody else wait twice as long, and leave nothing behind.
+// More than a thousand stalled connections must not double the latency of other requests, or leak
+// goroutines or memory.
 func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	body := servertest.Payload(1000)
-	work := func() time.Duration { // the median: a machine that does other things too has its own slow moments
+	work := func() time.Duration { // use the median to filter out noise from other processes
 		var took []time.Duration
 		for range 50 {
 			began := time.Now()
@@ -57,12 +58,12 @@ func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
 	leave := crowd(t, r.Address, 1800, server.Beginnings...)
 	servertest.Eventually(t, "the crowd is there", func() bool { return runtime.NumGoroutine() > before+1000 })
 	crowded := work()
-	for range 4 { // a crowd that slows anybody does so all the time
+	for range 4 { // take the best run, since a real slowdown would affect all of them
 		crowded = min(crowded, work())
 	}
 	leave()
 	servertest.Eventually(t, "the crowd is gone", func() bool { return runtime.NumGoroutine() <= before+20 })
-	alone = max(alone, work()) // the machine may have got busier
+	alone = max(alone, work()) // the machine may have become busier
 	t.Logf("a write takes %v alone, %v in the crowd", alone, crowded)
 	if slowtest.EnforceLimits() && crowded >= 2*alone {
 		t.Errorf("a write takes %v alone, and %v in the crowd", alone, crowded)
@@ -74,7 +75,7 @@ func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
 
 func heapInUse() uint64 {
 	runtime.GC()
-	runtime.GC() // what pools hold goes with the second
+	runtime.GC() // the second collection empties sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc

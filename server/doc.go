@@ -1,10 +1,12 @@
-// Package server runs a Holdfast node: it opens the drives, finds or forms the cluster, and serves clients, other nodes and
-// operators until it is told to stop. It is the one place that wires the other packages together, in serve.go.
+// Package server runs a Holdfast node. It opens the drives, joins or forms the cluster, and serves
+// clients, peers and operators until it is stopped. All other packages are wired together here, in
+// serve.go.
 //
-// Run has these duties, in this order:
+// Run makes the following guarantees:
 //
-//  1. It listens first, so that /-/live and /-/ready answer while the rest starts.
-//  2. It changes nothing on the drives before it has looked at all of them, and refuses what looks like a mistake.
-//  3. It calls ready once all metadata groups have leaders, and not before.
-//  4. It stops from the outside in: requests under way end, then background work, then replicas, then drives.
+//  1. It opens the client port first, so that /-/live and /-/ready respond during startup.
+//  2. It inspects all drives before it modifies any of them, and rejects likely misconfigurations.
+//  3. It calls ready only after all metadata groups have leaders.
+//  4. It shuts down from the outside in: in-flight requests, then background work, then replicas,
+//     then drives.
 package server

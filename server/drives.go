@@ -9,39 +9,39 @@ import (
 	"holdfast/internal/id"
 )
 
-// found is what lies in one --data directory before anything is changed.
+// dirState describes the contents of one --data directory before the server modifies it.
 type found struct {
 	path    string
-	empty   bool       // nothing there, or no directory yet
-	cluster id.Cluster // of a formatted drive
-	drive   id.Drive   // of a formatted drive
-	// otherSecret: it was made under another cluster secret than this process has.
+	empty   bool       // the directory is empty or does not exist
+	cluster id.Cluster // set if the drive is formatted
+	drive   id.Drive   // set if the drive is formatted
+	// secretMismatch is true if the drive was created with a different cluster secret.
 	otherSecret bool
-	err         error // it is neither, or cannot be read
-	failed      bool  // err is of its device
+	err         error // the directory is unreadable, or holds something other than a drive
+	failed      bool  // err affects only this device, so the other drives can still be used
 }
 
 var (
 	errTwoDrives = errors.New("two drives are not supported, because losing one would stop the cluster: use 1, or 3 or more")
-	// errOtherSecret says what to do about it.
+	// errSecretMismatch is returned for a drive that was created with a different cluster secret.
 	errOtherSecret = errors.New("created with another cluster secret; start with that secret, or the data is lost")
 )
 
-// plan says what to do with the directories.
+// drivePlan specifies which data directories to format, open or skip.
 type plan struct {
-	fresh   bool // all are empty: this is the first start of a new cluster
+	fresh   bool // all directories are empty, as at the first start of a cluster
 	cluster id.Cluster
 	format  []string         // empty directories that become new drives
 	open    []string         // formatted drives
-	passed  map[string]error // why others are not opened: their devices fail, or are not there
+	passed  map[string]error // directories on failed or missing devices, with the reason
 }
 
-// planDrives decides between a first start, a later one, and a refusal. It changes nothing.
+// planDrives decides what to do with each data directory, and returns an error if they cannot be
+// used together. It does not modify them.
 //
-// Empty directories beside formatted ones are drives that were lost and replaced: each becomes a
-// new drive with a new ID, for a drive that lost its contents must never vote or answer under the
-// old one. A directory on a device that fails is no reason to keep the others from starting. alone says that there is
-// no other process.
+// An empty directory among formatted drives is treated as the replacement for a lost drive. It gets
+// a new ID, because a drive that has lost its data must never vote or serve under its old ID. A
+// directory on a failed device is skipped, so that the other drives can still start.
 func planDrives(dirs []found, alone bool) (plan, error) {
 	p := plan{passed: map[string]error{}}
 	var problems []string

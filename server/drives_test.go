@@ -52,7 +52,7 @@ func TestDrivesArePlannedBeforeAnythingIsChanged(t *testing.T) {
 	}
 }
 
-// TestTwoDrivesFormNoCluster: they have no majority without both of them.
+// With two drives, losing either one would lose the quorum.
 func TestTwoDrivesFormNoCluster(t *testing.T) {
 	if _, err := design([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
 		t.Error("a cluster was designed")

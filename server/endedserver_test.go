@@ -13,10 +13,12 @@ import (
 	"holdfast/server/servertest"
 )
 
-// waits is the environment variable by which TestEndedServerFailsItsTest runs itself, as a test that waits in the way it names.
+// waitModeEnv is set when TestEndedServerFailsItsTest runs itself as a subprocess. Its value
+// selects how the subprocess waits.
 const waits = "HOLDFAST_TEST_WAITS"
 
-// TestEndedServerFailsItsTest: a test that waits for a server which has ended fails at once, and says why the server ended.
+// A test that waits for a server that has exited must fail immediately and report the server's
+// error.
 func TestEndedServerFailsItsTest(t *testing.T) {
 	if how := os.Getenv(waits); how != "" {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// part is something that the server has begun, and that ends when it stops.
+// shutdownStage identifies a component that must be stopped when the server shuts down.
 type part int
 
-// The parts, in the order in which they end: each still needs those after it.
+// The shutdown stages, in order. Each component may depend on those that are stopped after it.
 const (
-	partClients    part = iota // requests under way finish, and need everything else
-	partAccessLogs             // the last requests have their lines, which are stored as objects
-	partEngine                 // healing outlives its request, and needs shards and records
-	partUpkeep                 // repair, rebalancing and lifecycle rules: likewise
-	partJobs                   // imports, replication and events ask who may do what, and open what is sealed
-	partAccess                 // it asks the metadata
-	partAudit                  // nothing is asked for or changed any more
-	partKeys                   // nobody seals or opens anything any more
-	partWatch                  // of the layout, where there is one process; else it ends with the network
-	partMembership             // others take over this node's groups and forget it while its drives still answer
-	partShards                 // drives may hold requests that have ended
+	partClients    part = iota // in-flight requests need all other components
+	partAccessLogs             // stores the log lines of the last requests as objects
+	partEngine                 // read repair outlives its request and needs shards and metadata
+	partUpkeep                 // repair, rebalancing and lifecycle rules also need shards and metadata
+	partJobs                   // imports, replication and events need authorization and decryption
+	partAccess                 // the IAM store queries the metadata
+	partAudit                  // no further requests or changes can occur
+	partKeys                   // no further encryption or decryption can occur
+	partWatch                  // standalone only; in a cluster, the watch stops with the network
+	partMembership             // transfers leadership and leaves gossip while the drives still serve
+	partShards                 // drive operations may outlive their requests
 	partDrives                 // the replicas, then the drives under them
-	partNetwork                // replicas and shards here were reached by it to the end
+	partNetwork                // peers need it to reach the local replicas and shards until they close
 	parts
 )
 
-// ending is how each part ends that has begun.
+// shutdownHooks holds the stop function for each component that has been started.
 type ending [parts]func() error
 
-// stop ends all parts in their order, whatever one of them says.
+// stop runs all hooks in stage order, even if some fail, and returns their joined errors.
 func (e *ending) stop() error {
 	var errs []error
 	for _, end := range e {
@@ -41,7 +41,8 @@ func (e *ending) stop() error {
 	return errors.Join(errs...)
 }
 
-// endsWithin has a part end by a call that may hang with a disk or another node. The stop does not wait for it for ever.
+// onShutdown registers stop as the hook for stage. Because stop may hang on a disk or a peer,
+// shutdown waits for it for at most backgroundStopTimeout.
 func (s *server) endsWithin(p part, end func()) {
 	s.ending[p] = func() error {
 		if !within(backgroundLimit, end) {
@@ -51,13 +52,15 @@ func (s *server) endsWithin(p part, end func()) {
 	}
 }
 
-// brokenLimit is how long the stop waits for requests whose connections it has closed. They end at once, unless a disk hangs.
+// abortedRequestTimeout is how long shutdown waits for handlers after closing their connections.
+// They return immediately unless a disk hangs.
 const brokenLimit = 2 * time.Second
 
-// endClients lets requests under way finish.
+// drainClients marks the server as not ready, stops accepting requests and waits for in-flight
+// requests to finish.
 func (s *server) endClients() error {
 	s.front.operations.stopping.Store(true)
-	if s.running() != nil { // else nobody was sent here yet
+	if s.running() != nil { // otherwise no load balancer has sent traffic here yet
 		time.Sleep(s.cfg.ShutdownDelay)
 	}
 	err := drain(s.http, s.cfg.Drain, s.cfg.Logger)
@@ -67,7 +70,8 @@ func (s *server) endClients() error {
 	return err
 }
 
-// endMembership tells the other nodes that this one goes, before it is gone.
+// announceShutdown transfers the leadership of this node's groups and notifies the other nodes that
+// it is stopping.
 func (s *server) endMembership() error {
 	if c := s.running(); c != nil {
 		s.network.resign(c.storage.host)
@@ -77,7 +81,8 @@ func (s *server) endMembership() error {
 	return nil
 }
 
-// goodbyePatience is how long a front waits until it is off the list; else the others forget it after a while.
+// deregisterTimeout is how long a stopping front node waits to be removed from the node list. If it
+// times out, the other nodes remove it later.
 const goodbyePatience = 2 * time.Second
 
 func (s *server) sayGoodbye() {

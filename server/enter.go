@@ -19,14 +19,15 @@ import (
 	"holdfast/meta/replica"
 )
 
-// entry is how this node came into its cluster.
+// discovery is the result of finding or forming the cluster.
 type entry struct {
 	agreed
 	former *forming.Former
-	scheme erasure.Scheme // of a cluster that is formed now
+	scheme erasure.Scheme // set only for a newly formed cluster
 }
 
-// enter finds the cluster, or forms it with the others, however long that takes.
+// discoverCluster finds the existing cluster, or forms a new one with the other nodes. It blocks
+// until it succeeds or ctx is done.
 func (s *server) enter(ctx context.Context) (*entry, error) {
 	p, err := planDrives(inspectDrives(&s.cfg), false)
 	if err != nil {
@@ -93,8 +94,9 @@ func (s *server) enter(ctx context.Context) (*entry, error) {
 	return b, n.identity.SetRole(role)
 }
 
-// form finds out what the cluster is. While there is none, this node answers nothing but greetings. One
-// that was interrupted while it formatted its drives goes on with the plan.
+// runFormation determines the cluster ID. If needsCluster is set, the node serves only formation
+// RPCs in the meantime. A node that was interrupted while formatting its drives resumes with the
+// saved plan.
 func (b *entry) form(ctx context.Context, n *network, none bool) (*forming.Plan, error) {
 	if none {
 		if err := n.answer(b.former.Register); err != nil {
@@ -113,7 +115,8 @@ func (b *entry) form(ctx context.Context, n *network, none bool) (*forming.Plan,
 	return result.Plan, nil
 }
 
-// follow takes from the plan what this node begins with.
+// applyPlan takes the scheme, this node's drive IDs and the initial replica placement from the
+// formation plan.
 func (b *entry) follow(p *forming.Plan, self id.Node) {
 	b.scheme, b.drives = p.Scheme, map[string]id.Drive{}
 	for _, d := range p.Drives(self) {
@@ -131,7 +134,8 @@ func (b *entry) follow(p *forming.Plan, self id.Node) {
 	b.beginning.Place = func(group uint32) []id.Drive { return places[group] }
 }
 
-// design is what a cluster of nodes with so many drives each is made of.
+// designCluster chooses the erasure scheme and the numbers of groups and replicas for a new
+// cluster.
 func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err error) {
 	total := 0
 	for _, n := range drivesPerNode {
@@ -157,7 +161,7 @@ func design(drivesPerNode []int, scheme erasure.Scheme) (d forming.Design, err e
 	return forming.Design{Scheme: scheme, Groups: int(meta.DefaultGroups), Replicas: replicas}, nil
 }
 
-// fewestReducedReplicas is the number below which design does not reduce the replicas of a group.
+// minReducedReplicas is the lowest number of replicas to which designCluster reduces a group.
 const fewestReducedReplicas = 5
 
 // quorumOnOneNode reports whether spreading the replicas evenly puts a majority on one node.
@@ -169,10 +173,12 @@ func quorumOnOneNode(drivesPerNode []int, replicas int) bool {
 	return fit < replicas
 }
 
-// resolvePatience bounds a question for the addresses of a name: there is a round of them each second.
+// dnsTimeout is the timeout for one DNS lookup. It is short because lookups are repeated every
+// second.
 const resolvePatience = 2 * time.Second
 
-// resolveHost are the addresses that a name of --join stands for; none if that is not known.
+// resolveHost resolves the host name in a --join address to a list of ip:port addresses. It returns
+// nil if the host is an IP address or the lookup fails.
 func resolveHost(ctx context.Context, address string) (all []string) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || net.ParseIP(host) != nil {
@@ -181,7 +187,7 @@ func resolveHost(ctx context.Context, address string) (all []string) {
 	ctx, cancel := context.WithTimeout(ctx, resolvePatience)
 	defer cancel()
 	found, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil { // calling the name says so
+	if err != nil { // dialing the name will report the error
 		return nil
 	}
 	for _, ip := range found {
@@ -190,7 +196,7 @@ func resolveHost(ctx context.Context, address string) (all []string) {
 	return all
 }
 
-// advertisedAddress is host with the port of the address that is listened on.
+// advertisedAddress combines host with the port of the listen address.
 func advertisedAddress(host, listen string) (string, error) {
 	_, port, err := net.SplitHostPort(listen)
 	if err != nil {

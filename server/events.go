@@ -15,7 +15,8 @@ import (
 	"holdfast/seal/kms"
 )
 
-// newEvents makes the targets of events, and what delivers those of the groups that are led here.
+// newEventDelivery creates the event targets, and a background job that delivers the events of the
+// groups that this node leads.
 func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.Names) (t *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
@@ -39,7 +40,8 @@ func (s *server) newEvents(engine *object.Engine, who *access.Store, names kms.N
 	}, nil
 }
 
-// decrypts tells whether a principal may read objects under a master key, for the replication rules that it has set.
+// newDecryptCheck returns a function that reports whether a principal is allowed to decrypt objects
+// with a master key. It is used to authorize the replication rules that the principal has created.
 func decrypts(who *access.Store, names kms.Names) func(ctx context.Context, principal, key string) (bool, error) {
 	return func(ctx context.Context, principal, key string) (bool, error) {
 		i, err := who.Principal(ctx, principal)
@@ -47,13 +49,14 @@ func decrypts(who *access.Store, names kms.Names) func(ctx context.Context, prin
 	}
 }
 
-// replicas are what clients' replication rules can use.
+// replicationService combines the replication targets with the scanner for existing objects.
 type replicas struct {
 	*targets.Targets
 	*replicator.Scanner
 }
 
-// newReplicas makes what replicates objects that are in buckets already.
+// newReplicationService creates the service that replicates the objects that already exist in a
+// bucket.
 func (s *server) newReplicas(engine *object.Engine, t *targets.Targets) (*replicas, error) {
 	c := s.core
 	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Groups: c.storage.host, Targets: t, Logger: s.cfg.Logger})
@@ -66,21 +69,22 @@ func (s *server) newReplicas(engine *object.Engine, t *targets.Targets) (*replic
 	return &replicas{t, r}, nil
 }
 
-// posted hands the events of replicas here on, once there is somebody who delivers them.
+// forwardEvents passes new events from the local replicas to the outbox runner. It does nothing
+// until the runner has been created.
 func (s *storage) posted(group uint32, events []fsm.Posted) {
 	if d := s.events.Load(); d != nil {
 		d.runner.Posted(group, events)
 	}
 }
 
-// delivery is what sends events, and where to.
+// eventDelivery holds the components that deliver events to their targets.
 type delivery struct {
 	runner  *outbox.Runner
 	targets *targets.Targets
-	scanner *replicator.Scanner // nil until it is made
+	scanner *replicator.Scanner // nil until newReplicationService is called
 }
 
-// replicated is what this node has brought to other stores.
+// replicationStats returns statistics on the objects that this node has replicated to other stores.
 func (s *server) replicated() []telemetry.Replicas {
 	if c := s.running(); c != nil {
 		if d := c.storage.events.Load(); d != nil {

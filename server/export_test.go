@@ -1,13 +1,13 @@
 package server
 
-// What the tests of whole servers know of the inside.
+// Internal constants exported for the tests in package server_test.
 const (
 	ClusterFile = clusterFileName
 	StopLimit   = replicasLimit
 )
 
-// Mounted is mounted.
+// IsMountPoint exports isMountPoint for tests.
 func Mounted(path string) bool { return mounted(path) }
 
-// MountPoint is mountPoint.
+// MountPoint exports mountPoint for tests.
 func MountPoint(path string) string { return mountPoint(path) }

@@ -7,7 +7,7 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// shardFigures adds what the fan-out counts to the metrics.
+// registerShardMetrics exports the fan-out's statistics as metrics.
 func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 	var errs []error
 	for _, c := range []struct {

@@ -7,7 +7,8 @@ import (
 	"holdfast/meta/replica"
 )
 
-// TestFollowersReportTheirLeader: else the alert for groups without one fires when the leader's node cannot be scraped.
+// Followers must report that a leader exists. Otherwise the no-leader alert would fire whenever the
+// leader's node cannot be scraped.
 func TestFollowersReportTheirLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		g      replica.GroupStatus

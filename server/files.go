@@ -7,11 +7,13 @@ import (
 	"holdfast/internal/listen"
 )
 
-// fewFiles is how many files a process should be able to open at the least: a drive holds some hundreds, and each connection is one.
+// recommendedOpenFiles is the open file limit below which the server logs a warning. Each drive
+// needs several hundred descriptors, and each connection needs one.
 const fewFiles = 4096
 
-// clientConns is how many connections clients may have at a time: half of what the process may open. The rest is for
-// its drives, whose databases end the process if they cannot open a file at the wrong moment. Go has raised the soft limit already.
+// maxClientConns returns the maximum number of concurrent client connections, which is half of the
+// open file limit. The other half is reserved for the drives, whose databases can crash the process
+// if they cannot open a file. The Go runtime has already raised the soft limit.
 func clientConns(log *slog.Logger) int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

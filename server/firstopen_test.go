@@ -19,7 +19,7 @@ import (
 	"holdfast/node/drive"
 )
 
-// scarceFS fails to create one directory with EMFILE while failures is positive.
+// emfileFS fails MkdirAll under path with EMFILE while failures is positive.
 type scarceFS struct {
 	vfs.FS
 	path     string

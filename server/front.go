@@ -21,45 +21,49 @@ import (
 	"holdfast/internal/underway"
 )
 
-// Limits of the HTTP server. Bodies have their own clock: api/s3 ends a connection on which no
-// byte moves for a minute, however long the whole may take.
+// HTTP server limits. S3 bodies have no total timeout; instead, api/s3 closes a connection that
+// transfers no data for a minute.
 const (
 	readHeaderTimeout = 10 * time.Second
-	// writeTimeout begins anew with each request on a connection; api/s3 moves it while a body flows.
+	// writeTimeout restarts with each request on a connection. Package api/s3 extends it while a
+	// body is being transferred.
 	writeTimeout   = time.Minute
 	idleTimeout    = 2 * time.Minute
-	maxHeaderBytes = 32 << 10 // S3 has 8 KiB of headers and 1 KiB of key; the rest is for proxies
-	// bodyTimeout is for the bodies of all but S3: a form has 256 KiB at most.
+	maxHeaderBytes = 32 << 10 // S3 allows 8 KiB of headers and a 1 KiB key; the rest is for proxies
+	// bodyTimeout applies to the request bodies of all APIs except S3. They are at most 256 KiB.
 	bodyTimeout = 30 * time.Second
 )
 
-// front is the HTTP side: /-/ for operators, forms for iam and sts for those, everything else S3.
+// frontend routes HTTP requests: paths under /-/ to the operational endpoints and the admin API,
+// form posts to IAM and STS, and everything else to S3.
 type front struct {
 	operations  *operations
-	domains     []string                     // below which a host is a bucket, and all paths are keys; see s3.ParseDomains
-	running     atomic.Pointer[handlers]     // nil until the engine runs
-	revival     atomic.Pointer[admin.Server] // has what works without the metadata; nil until the drives are open
-	bodyTimeout time.Duration                // 0 is the default
-	// audit has all requests but those of S3, which notes its own. Both fields are written before running.
-	audit  *audit.Log // nil: there is none
+	domains     []string                     // base domains of virtual-hosted buckets; see s3.ParseDomains
+	running     atomic.Pointer[handlers]     // nil until the engine has started
+	revival     atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
+	bodyTimeout time.Duration                // 0 means the default
+	// audit records all requests except S3 requests, which api/s3 records itself. Both fields must
+	// be set before apis.
+	audit  *audit.Log // nil if auditing is disabled
 	client func(*http.Request) (address string, secure bool)
-	former atomic.Pointer[forming.Former] // says which nodes a start waits for; nil where there is one process
+	former atomic.Pointer[forming.Former] // reports which nodes startup is waiting for; nil if standalone
 
 	requests underway.Count
 }
 
 type handlers struct {
 	s3, admin, iam http.Handler
-	since          time.Time   // the engine runs
-	settled        atomic.Bool // the cluster was seen to lack nothing since
+	since          time.Time   // when the engine started
+	settled        atomic.Bool // the cluster has been fully healthy at some point since then
 }
 
-// start opens S3, the admin API, and IAM with STS.
+// start begins routing requests to the S3, admin and IAM/STS handlers.
 func (f *front) start(s3, admin, iam http.Handler) {
 	f.running.Store(&handlers{s3: s3, admin: admin, iam: iam, since: time.Now()})
 }
 
-// serveAudited has an API answer that does not write to the audit log itself.
+// serveAudited passes the request to api and records it in the audit log. It is used for APIs that
+// do not write audit entries themselves.
 func (f *front) serveAudited(w http.ResponseWriter, r *http.Request, api http.Handler) {
 	if f.audit == nil {
 		api.ServeHTTP(w, r)
@@ -72,7 +76,8 @@ func (f *front) serveAudited(w http.ResponseWriter, r *http.Request, api http.Ha
 func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests.Add(1)
 	defer f.requests.Done()
-	// Clients and proxies decode it in presigned URLs. It separates nothing (RFC 3986), and net/url would leave the argument out.
+	// Clients and proxies unescape semicolons in presigned URLs. A semicolon is not a separator
+	// (RFC 3986), but net/url would drop the parameter that contains it.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
 	hosted := s3.Hosted(r.Host, f.domains)
 	if !hosted {
@@ -82,7 +87,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	forAdmin := ours && strings.HasPrefix(r.URL.Path, admin.Prefix)
 	h := f.running.Load()
 	forIAM := r.URL.Path == "/" && (iam.Claims(r) || !hosted && iam.ClaimsUnsigned(r))
-	if ours || h == nil || forIAM { // S3 has a clock of its own
+	if ours || h == nil || forIAM { // api/s3 manages its own deadlines
 		f.limitBody(w, r)
 	}
 	switch {
@@ -103,21 +108,24 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// opensAddress reports whether somebody typed the address of the server into a browser. S3 would answer that with an error.
+// isBrowserRootRequest reports whether r comes from a user who typed the server's address into a
+// browser. S3 would respond to it with an error.
 func opensAddress(r *http.Request) bool {
 	return r.URL.Path == "/" && r.URL.RawQuery == "" && r.Method == http.MethodGet && r.Header.Get("Authorization") == "" &&
 		strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// limitBody bounds how long a body may take, also one that nobody reads: net/http waits for some of it before it lets go of
-// the connection. net/http lifts the deadline when the body has ended, and sets none where there is no body.
+// setBodyDeadline limits the time to receive the request body. This is needed even if the handler
+// ignores the body, because net/http drains part of it before releasing the connection. net/http
+// clears the deadline at the end of the body, so requests without a body must not get one.
 func (f *front) limitBody(w http.ResponseWriter, r *http.Request) {
 	if r.Body != nil && r.Body != http.NoBody {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(cmp.Or(f.bodyTimeout, bodyTimeout)))
 	}
 }
 
-// refuseForNow answers while the engine does not run; clients of S3 know the code and try again.
+// respondStarting responds with ServiceUnavailable while the server is starting. S3 clients retry
+// on this error code.
 func refuseForNow(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.Header().Set("Retry-After", "1")
@@ -128,8 +136,8 @@ func refuseForNow(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// httpServer makes the server around a front. HTTP/1.1 only: for bodies of megabytes over few
-// connections HTTP/2 in Go costs more and gives nothing.
+// newHTTPServer returns an HTTP server for f. It supports only HTTP/1.1, because Go's HTTP/2 adds
+// overhead without any benefit for large bodies on few connections.
 func httpServer(f *front, logger *slog.Logger) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -144,7 +152,8 @@ func httpServer(f *front, logger *slog.Logger) *http.Server {
 	}
 }
 
-// drain stops taking requests, lets those under way finish until the deadline, then breaks them.
+// drainServer stops accepting requests, waits up to timeout for in-flight requests, and then closes
+// their connections.
 func drain(srv *http.Server, deadline time.Duration, logger *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
@@ -156,7 +165,8 @@ func drain(srv *http.Server, deadline time.Duration, logger *slog.Logger) error 
 	return err
 }
 
-// serveOn runs the server on its listeners until one of them fails or the server is shut down.
+// serveListeners serves srv on each listener in the background. The returned channel receives the
+// error of any listener that fails before shutdown.
 func serveOn(srv *http.Server, listeners ...net.Listener) <-chan error {
 	failed := make(chan error, len(listeners))
 	for _, l := range listeners {

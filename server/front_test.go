@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestAllPathsBelowABucketsHostAreKeys: what operators ask has a prefix that keys may have, too.
+// On a bucket's host name, a path that starts with /-/ is an object key and not an operational
+// endpoint.
 func TestAllPathsBelowABucketsHostAreKeys(t *testing.T) {
 	f := &front{operations: newOperations(), domains: []string{"s3.example.org"}}
 	answer := func(status int) http.Handler {
@@ -25,7 +26,8 @@ func TestAllPathsBelowABucketsHostAreKeys(t *testing.T) {
 	}
 }
 
-// TestSemicolonsSeparateNothing: net/url would leave out an argument that has one, and S3 would refuse it.
+// net/url drops a query parameter that contains a semicolon, which would make S3 reject the
+// request.
 func TestSemicolonsSeparateNothing(t *testing.T) {
 	f, got := &front{operations: newOperations()}, ""
 	read := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.URL.Query().Get("X-Amz-SignedHeaders") })
@@ -52,7 +54,7 @@ func TestHealthChecksOfMinIO(t *testing.T) {
 			{"GET", "https://h/minio/health/live", "", 200}, {"HEAD", "https://h/minio/health/live", "", 200},
 			{"GET", "https://h/minio/health/ready", "", 503}, {"GET", "https://h/minio/health/cluster", "", 503},
 			{"GET", "https://h/minio/health/cluster/read?maintenance=true", "", 503},
-			// Objects of a bucket called minio.
+			// These requests refer to objects in a bucket named "minio".
 			{"GET", "https://h/minio/health/live", "AWS4-HMAC-SHA256 Credential=a", s3}, {"GET", "https://h/minio/health/live?X-Amz-Signature=0", "", s3},
 			{"PUT", "https://h/minio/health/live", "", s3}, {"GET", "https://h/minio/health/other", "", s3},
 			{"GET", "https://photos.s3.example.org/minio/health/live", "", s3},
@@ -75,7 +77,8 @@ func TestHealthChecksOfMinIO(t *testing.T) {
 	}
 }
 
-// Somebody who types the address of the server into a browser sees the console, if it is on. S3 clients notice nothing of it.
+// A browser that opens the server's root URL is redirected to the console if it is enabled. S3
+// clients are not affected.
 func TestBrowsersFindTheConsole(t *testing.T) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
 	objects := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(201) })

@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	// maxBucketMetrics bounds the buckets that metrics name: the largest.
+	// maxBucketMetrics is the number of buckets, largest first, that get their own metrics.
 	maxBucketMetrics = 100
-	// otherBuckets is the label of all others together. No bucket can have that name.
+	// otherBuckets is the label for the total of all remaining buckets. It is not a valid bucket
+	// name.
 	otherBuckets = "(others)"
 )
 
-// newGrowth makes what notes how the cluster grows.
+// newGrowthRecorder creates the recorder that tracks the cluster's usage over time.
 func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*growth.Recorder, error) {
 	return growth.New(growth.Config{
 		Metadata: s.core.meta, Groups: s.core.storage.host, Now: time.Now, Logger: s.cfg.Logger,
@@ -39,7 +40,7 @@ func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*
 	})
 }
 
-// capacityMetrics registers the cluster's usable capacity.
+// registerCapacityMetrics exports the cluster's usable capacity as metrics.
 func capacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
 	return errors.Join(
 		m.Gauge("holdfast_cluster_usable_bytes", "Estimated bytes of objects that the cluster can hold in total.",

@@ -9,24 +9,27 @@ import (
 	"time"
 )
 
-// serverLog takes what net/http has to say, which is mostly about broken handshakes. A client that refuses the server's
-// certificate is the commonest mistake at set-up, so that is a warning; all else is of interest for debugging only.
+// httpLogHandler receives the error log of net/http, which mostly reports failed handshakes. It
+// logs a client's rejection of the server certificate as a warning, because that is the most common
+// setup mistake, and everything else at debug level.
 type serverLog struct {
 	slog.Handler
 	now func() time.Time
 
 	mu    sync.Mutex
-	quiet time.Time // no warning before
+	quiet time.Time // warnings are suppressed until this time
 }
 
-// refusalPause is the least time between two warnings: a client that refuses a certificate tries again and again.
+// certWarningInterval is the minimum time between two warnings, because a client that rejects the
+// certificate usually keeps retrying.
 const refusalPause = time.Minute
 
 func newServerLog(logger *slog.Logger) *serverLog {
 	return &serverLog{Handler: logger.Handler(), now: time.Now}
 }
 
-// Enabled implements slog.Handler: the level follows from the text.
+// Enabled implements slog.Handler. It always returns true, because Handle derives the level from
+// the message.
 func (s *serverLog) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements slog.Handler.
@@ -53,7 +56,7 @@ func (s *serverLog) due() bool {
 	return true
 }
 
-// refusedCertificate finds the client and its reason in a line such as
+// parseCertRejection extracts the client address and the reason from a line such as
 //
 //	http: TLS handshake error from 10.0.0.7:51122: remote error: tls: unknown certificate authority
 func refusedCertificate(line string) (client, why string, ok bool) {

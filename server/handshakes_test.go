@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestRefusedCertificateIsAWarning: a client without the cluster's CA shows in the log, once a minute.
+// Handshakes from a client that does not trust the cluster's CA are logged as a warning at most
+// once per minute.
 func TestRefusedCertificateIsAWarning(t *testing.T) {
 	out := &lines{come: make(chan struct{}, 4)}
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
@@ -29,7 +30,7 @@ func TestRefusedCertificateIsAWarning(t *testing.T) {
 	}
 }
 
-// lines keeps what is logged, and tells of each line.
+// logRecorder stores log output and signals each write.
 type lines struct {
 	text bytes.Buffer
 	come chan struct{}

@@ -22,7 +22,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// callAdmin calls the admin API.
+// callAdmin sends a signed request to the admin API and returns the response body.
 func callAdmin(t *testing.T, r *servertest.Server, method, what string) []byte {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "https://"+r.Address+"/-/admin/v1/"+what, http.NoBody)
@@ -52,7 +52,7 @@ func healedDrives(t *testing.T, r *servertest.Server) (n int64) {
 	return status.Healed
 }
 
-// scrub runs a whole scrub.
+// runScrub starts a scrub and waits for it to complete.
 func scrub(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	done := func() (n int) {
@@ -70,7 +70,8 @@ func scrub(t *testing.T, r *servertest.Server) {
 	}
 }
 
-// flipIn flips a bit of the first file that matches, where it is certain to matter.
+// flipBit flips one bit in the first file that matches pattern, at an offset that is covered by a
+// checksum.
 func flipIn(t *testing.T, pattern string) {
 	t.Helper()
 	names, err := filepath.Glob(pattern)
@@ -92,7 +93,8 @@ func flipIn(t *testing.T, pattern string) {
 	}
 }
 
-// load writes and reads back until the returned function is called.
+// startLoad writes and reads objects in the background. The returned function stops it and returns
+// the number of iterations.
 func load(t *testing.T, r *servertest.Server) (stop func() int64) {
 	t.Helper()
 	var requests atomic.Int64
@@ -116,12 +118,13 @@ func load(t *testing.T, r *servertest.Server) (stop func() int64) {
 	return sync.OnceValue(func() int64 { close(ended); wg.Wait(); return requests.Load() })
 }
 
-// TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns, under a load of which no request fails.
+// The repairs run under load, and no request may fail.
 func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
-	f.Config.Logger = slog.New(slog.NewTextHandler(t.Output(), nil)) // which drive waits for which, if it fails
+	// on failure, shows which drive was waiting for which
+	f.Config.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 	r := f.Start(t)
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -131,7 +134,7 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 		r.Put(t, fmt.Sprint("small", n), servertest.Payload(1000), nil)
 	}
 	r.Put(t, "large", large, nil)
-	if err := r.End(); err != nil { // so that there are tables
+	if err := r.End(); err != nil { // flush the tables to disk
 		t.Fatal(err)
 	}
 	r = f.Start(t)
@@ -141,7 +144,8 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 		defer stop()
 		flipIn(t, filepath.Join(f.Dir, damage))
 		scrub(t, r)
-		for end := time.Now().Add(servertest.Patience); healedDrives(t, r) != int64(n+1); time.Sleep(20 * time.Millisecond) { // it is begun by the scrub
+		// the scrub triggers the repair
+		for end := time.Now().Add(servertest.Patience); healedDrives(t, r) != int64(n+1); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%s was flipped, and %d drives healed", damage, healedDrives(t, r))
 			}
@@ -160,7 +164,8 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 	if err := r.End(); err != nil {
 		t.Fatal(err)
 	}
-	// What was healed counts: one that was not may go.
+	// The repaired drives must provide real redundancy, so remove the only drive that was never
+	// corrupted.
 	if err := os.RemoveAll(f.Config.Data[3]); err != nil {
 		t.Fatal(err)
 	}

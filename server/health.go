@@ -13,29 +13,32 @@ import (
 	"holdfast/internal/loopback"
 )
 
-// operations serves /-/: what operators and their machines ask. No bucket can have that name.
+// opsHandler serves the operational endpoints under /-/, such as health checks and metrics. The
+// prefix cannot collide with a bucket name.
 type operations struct {
 	metrics http.Handler
-	// console serves the web console; nil where it is off.
+	// console serves the web console. It is nil if the console is disabled.
 	console http.Handler
-	// token opens /-/metrics to others than loopback peers; "" does so to nobody.
+	// token is the bearer token for /-/metrics. If it is empty, only loopback clients have access.
 	token string
-	// signIn is shown to everybody: a page needs it before a person has signed in.
+	// signIn is served without authentication, because the console needs it before the user has
+	// signed in.
 	signIn oidc.SignIn
-	// notReadyFor returns why this server is not ready (nil: it is), and what the whole cluster lacks.
+	// checkReadiness returns the reasons why this server is not ready, if any, and the problems
+	// that affect the whole cluster.
 	notReadyFor func(r *http.Request) (reasons, degraded []string)
 	// stopping is set when the server begins to drain.
 	stopping atomic.Bool
 }
 
-// OperationsPrefix begins the paths of what operators ask.
+// OperationsPrefix is the path prefix of the operational endpoints.
 const OperationsPrefix = "/-/"
 
-// Readiness is the answer of /-/ready.
+// Readiness is the response body of /-/ready.
 type Readiness struct {
 	Ready    bool     `json:"ready"`
-	Reasons  []string `json:"reasons,omitempty"`  // why not
-	Degraded []string `json:"degraded,omitempty"` // what is amiss in the whole cluster, which no other node does better
+	Reasons  []string `json:"reasons,omitempty"`  // why the node is not ready
+	Degraded []string `json:"degraded,omitempty"` // cluster-wide problems that affect every node equally
 }
 
 func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -55,9 +58,9 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusNotFound, map[string]string{"error": "there is live, ready, oidc and metrics"})
 }
 
-// page is one of the paths below OperationsPrefix.
+// endpoint is a route under OperationsPrefix.
 type page struct {
-	right string // who may read it
+	right string // describes which clients have access
 	serve http.HandlerFunc
 }
 
@@ -80,7 +83,8 @@ func (o *operations) figures(w http.ResponseWriter, r *http.Request) {
 	o.metrics.ServeHTTP(w, r)
 }
 
-// noSlash sends a browser on to the console, or says that it is off.
+// redirectToConsole redirects /-/console to /-/console/, or responds with 404 if the console is
+// disabled.
 func (o *operations) noSlash(w http.ResponseWriter, r *http.Request) {
 	if o.console == nil {
 		reply(w, http.StatusNotFound, map[string]string{"error": "the console is off: start the server with --console"})
@@ -101,11 +105,12 @@ func (o *operations) ready(w http.ResponseWriter, r *http.Request) {
 	reply(w, status, Readiness{Ready: len(reasons) == 0, Reasons: reasons, Degraded: degraded})
 }
 
-// mayReadMetrics lets in those who know the token. Without a token it lets in peers on this machine; what a proxy passes on is not from this machine.
+// canReadMetrics reports whether r has the metrics token. If no token is set, it allows loopback
+// clients, except for requests that were forwarded by a proxy.
 func (o *operations) mayReadMetrics(r *http.Request) bool {
 	if o.token != "" {
 		given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-		// Hashes have one length, so that the time tells nothing of the token's.
+		// Compare fixed-length hashes, so that timing does not reveal the length of the token.
 		a, b := sha256.Sum256([]byte(given)), sha256.Sum256([]byte(o.token))
 		return ok && subtle.ConstantTimeCompare(a[:], b[:]) == 1
 	}
@@ -121,5 +126,5 @@ func reply(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // the peer may be gone; there is nobody else to tell
+	_ = json.NewEncoder(w).Encode(body) // the client may have disconnected
 }

@@ -43,8 +43,9 @@ func TestReadySaysWhyNot(t *testing.T) {
 	}
 }
 
-// TestWhatTheWholeClusterLacksTakesNoNodeOutOfService: a load balancer that heeds /-/ready would have none left, and
-// nobody could read, or delete what fills the drives. A node that starts is not ready until it has seen all well.
+// If cluster-wide problems made nodes unready, a load balancer would remove all of them, and
+// clients could neither read data nor delete it to free space. A starting node, however, is not
+// ready until it has seen a healthy cluster.
 func TestWhatTheWholeClusterLacksTakesNoNodeOutOfService(t *testing.T) {
 	began := time.Now()
 	full := []string{"4 drives take writes, 5 are needed"}
@@ -70,7 +71,8 @@ func TestWhatTheWholeClusterLacksTakesNoNodeOutOfService(t *testing.T) {
 	}
 }
 
-// TestMetricsTokenClosesLoopback: other users and containers of the machine are peers on loopback, too. Without a token, these alone may read.
+// Other users and containers on the machine also connect over loopback, so a configured token
+// applies to them too. Without a token, only loopback clients have access.
 func TestMetricsTokenClosesLoopback(t *testing.T) {
 	for _, c := range []struct {
 		name, token, peer, header, value string
@@ -116,8 +118,8 @@ func TestOperationsAnswerReadsOnly(t *testing.T) {
 	}
 }
 
-// What operators may ask is this and no more: no profile, environment or variable of the process,
-// under whatever name other servers have them.
+// The server must not expose profiles, the environment or process variables under any of the paths
+// that other servers use for them.
 func TestAttack_A12_NothingOfTheProcessIsServed(t *testing.T) {
 	t.Setenv("HOLDFAST_ROOT_PASSWORD", "canary-of-the-environment")
 	for _, name := range []string{"debug", "debug/pprof", "debug/pprof/heap", "debug/vars", "pprof", "env", "config", "bootstrap", "bootstrap/verify",
@@ -132,7 +134,7 @@ func TestAttack_A12_NothingOfTheProcessIsServed(t *testing.T) {
 	}
 }
 
-// A page reads how people sign in before anybody has signed in.
+// The console must be able to read the sign-in settings without authentication.
 func TestSignInSettingsAreOpen(t *testing.T) {
 	o := newOperations()
 	for want, s := range map[string]oidc.SignIn{

@@ -12,8 +12,9 @@ import (
 	"holdfast/seal/kms/vault"
 )
 
-// openKeys makes the KMS whose master keys lie in the metadata, wrapped under the cluster's root key, and what
-// administers them; with --vault-address the keys of SSE-KMS are in a Vault.
+// openKMS creates the built-in KMS and its admin interface. Its master keys are stored in the
+// metadata, wrapped with the cluster's root key. If --vault-address is set, new SSE-KMS objects use
+// master keys in Vault instead.
 func (s *server) openKeys(metadata object.Metadata) (*kms.Envelopes, admin.MasterKeys, error) {
 	guarded := seal.Guard(rand.Reader)
 	builtin, err := kms.NewBuiltin(kms.Config{Secret: s.cfg.root, Store: object.KeyStore{Metadata: metadata}, Rand: guarded, Now: time.Now})
@@ -37,7 +38,8 @@ func (s *server) openKeys(metadata object.Metadata) (*kms.Envelopes, admin.Maste
 	return &kms.Envelopes{S3: builtin, KMS: named, Buckets: buckets, Rand: guarded}, masterKeys{builtin, buckets}, nil
 }
 
-// masterKeys has the bucket keys under a changed master key forgotten here at once.
+// masterKeys wraps the built-in KMS so that rotating or disabling a master key immediately evicts
+// its bucket keys from this node's cache.
 type masterKeys struct {
 	*kms.Builtin
 	buckets *kms.BucketKeys
@@ -57,7 +59,8 @@ func (m masterKeys) Disable(ctx context.Context, name string) error {
 	return err
 }
 
-// keyNames are the names of master keys as clients see them: all belong to the first account.
+// kmsNames returns the naming scheme under which clients see master keys. All master keys belong to
+// the first account.
 func (c *Config) keyNames(account string) kms.Names {
 	n := kms.Names{Region: c.Region, Account: account}
 	if c.Vault != nil {

@@ -29,7 +29,7 @@ func TestARotatedKeySealsTheNextObjectAlsoWithBucketKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer key.Zero()
-	version := func() []byte { // of the master key, with the format in front
+	version := func() []byte { // returns the format byte and the master key version
 		t.Helper()
 		m, err := envelopes.Wrap(t.Context(), key, seal.SSE{Method: seal.SSEKMS, KeyID: "payroll", BucketKey: true}, kms.Place{BucketName: "bucket"})
 		if err != nil {

@@ -8,12 +8,13 @@ import (
 	"holdfast/internal/beat"
 )
 
-// mountPoll is the time between looks for drives that were not there when the server started.
+// mountPollInterval is the time between checks for drives that were missing at startup.
 const mountPoll = 5 * time.Second
 
-// awaitMounts takes the drives into service whose disks appear after the start: at boot, systemd does not wait for file systems
-// with "nofail", and one that is checked first takes minutes. An empty disk is left alone, for somebody may be about to mount or copy
-// something there: the next start takes it.
+// awaitMounts puts drives into service when their disks appear after startup. This happens at boot
+// because systemd does not wait for "nofail" file systems, and a file system check can take
+// minutes. An empty directory is not formatted until the next start, because the operator may be
+// about to mount or copy something there.
 func (s *server) awaitMounts(ctx context.Context) {
 	missing, before := slices.Clone(s.core.storage.absent), readClusterFile(&s.cfg)
 	for len(missing) > 0 {
@@ -24,7 +25,8 @@ func (s *server) awaitMounts(ctx context.Context) {
 	}
 }
 
-// mountedLate reports whether a directory needs no further look.
+// tryAttachLateDrive tries to put the drive at path into service. It returns false if the attempt
+// should be repeated later.
 func (s *server) mountedLate(ctx context.Context, path string, before clusterFile) bool {
 	st := s.core.storage
 	if d := inspectMounted(path, rootMark(s.cfg.root), before); d.err != nil || d.empty {

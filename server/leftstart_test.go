@@ -11,8 +11,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// A server may note its start in a directory whose drive was just taken out. That directory is empty: it becomes a new drive, and the
-// note of the old one does not make it a copy of another age.
+// A server can write start.json to a directory whose drive was just removed. That directory must
+// still count as empty and become a new drive, and the old token must not be mistaken for a
+// restored backup.
 func TestDirectoryWithStartNoteIsEmpty(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})

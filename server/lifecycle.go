@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// newLifecycle makes what carries out lifecycle rules in the groups that are led here; nil where that is off.
+// newLifecycleRunner creates the runner that applies lifecycle rules in the groups that this node
+// leads. It returns nil if lifecycle rules are disabled.
 func (s *server) newLifecycle(c *core) (*lifecycle.Runner, error) {
 	if s.cfg.LifecycleInterval < 0 {
 		return nil, nil

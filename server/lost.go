@@ -9,10 +9,10 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// lost finds versions of which too few shards are here.
+// lostObjects finds the versions that have too few available shards to be read.
 type lost struct{ s *server }
 
-// serving is what is known of the drives now.
+// driveAvailability returns a snapshot of which drives are serving now and which may serve again.
 func (l lost) serving() object.Serving {
 	view := l.s.directory.View()
 	removed := map[id.Node]bool{}
@@ -28,7 +28,7 @@ func (l lost) serving() object.Serving {
 	}
 	return func(d id.Drive) (now, again bool) {
 		s, known := all[d]
-		return s.now, s.again || !known // metadata that was revived may have forgotten one
+		return s.now, s.again || !known // revived metadata may be missing a drive
 	}
 }
 

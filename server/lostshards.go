@@ -11,26 +11,30 @@ import (
 )
 
 const (
-	// lostPoll is how often the drives are asked whether they have lost shards, also those that were reopened.
+	// lostShardsPollInterval is how often all local drives, including reopened ones, are checked
+	// for lost shards.
 	lostPoll = 10 * time.Second
-	// lostPause is the longest pause between two attempts to have all nodes scrub.
+	// maxScrubBackoff is the maximum time between attempts to start a cluster-wide scrub.
 	lostPause = time.Hour
 )
 
-// lostShards are the drives here that have lost shards and cannot say which, until a scrub of all groups has found that out.
+// drivesWithLostShards returns the local drives that have lost an unknown set of shards. Only a
+// scrub of all groups can identify those shards.
 func (s *storage) lostShards() []*drive.Drive {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.LostShards() })
 }
 
-// lacksShards reports whether redundancy is not full because of that. During an upgrade it says no: nodes of older versions cannot complete such a
-// scrub, and the upgrade must go on.
+// hasLostShards reports whether lost shards on a local drive reduce redundancy. It returns false
+// during an upgrade, because older nodes cannot complete the required scrub and the upgrade must
+// not be blocked.
 func (s *server) lacksShards(st *storage) bool {
 	return s.directory.View().Level >= release.Levels().Max && len(st.lostShards()) > 0
 }
 
-// findLostShards has all nodes scrub when drives here have lost shards, until each node has completed one.
+// findLostShards starts a cluster-wide scrub when a local drive has lost shards, and retries until
+// every node has completed one.
 func (s *server) findLostShards(ctx context.Context) {
 	st := s.running().storage
 	s.operator.UseLosses(func() bool { return s.lacksShards(st) })
@@ -63,15 +67,15 @@ func (s *server) findLostShards(ctx context.Context) {
 	}
 }
 
-// lossSearch is how far the search for lost shards is.
+// lossSearch tracks the progress of a search for lost shards.
 type lossSearch struct {
-	drives []*drive.Drive       // those that had lost some when the scrubs were ordered
-	before map[string]time.Time // when each node had completed its last one then; nil: none was ordered
-	again  time.Time            // no earlier are they ordered again
+	drives []*drive.Drive       // drives that had lost shards when the scrub was requested
+	before map[string]time.Time // each node's last completed scrub at that time; nil before the first request
+	again  time.Time            // earliest time for another scrub request
 	pause  time.Duration
 }
 
-// searchStep is what a search has to do.
+// searchStep is the next action of a lossSearch.
 type searchStep int
 
 const (
@@ -80,15 +84,17 @@ const (
 	searchEnds
 )
 
-// next is what to do now. Each node scrubs a part of the groups, so the search takes a scrub of every one since it was ordered.
+// nextStep returns the action to take. Each node scrubs only some of the groups, so the search ends
+// only when every node has completed a scrub since the request.
 func (l *lossSearch) next(st *operate.Status, now time.Time) searchStep {
 	silent := slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return n.Drives > 0 && !n.Answered })
-	// A resumed scrub may be an older one, of a node that has missed the order.
+	// A resumed scrub does not count, because it may be an older scrub on a node that missed the
+	// request.
 	owes := func(n operate.NodeScrub) bool { return n.Resumed || !n.Last.After(l.before[n.Node]) }
 	switch {
-	case st.Scrub.Running: // it may have begun before the shards were lost
+	case st.Scrub.Running: // it may have started before the shards were lost
 		return searchWaits
-	case l.before != nil && silent: // its part waits for it
+	case l.before != nil && silent: // wait for unreachable nodes to scrub their groups
 		return searchWaits
 	case l.before != nil && !slices.ContainsFunc(st.Scrub.Nodes, owes):
 		return searchEnds
@@ -99,7 +105,8 @@ func (l *lossSearch) next(st *operate.Status, now time.Time) searchStep {
 	return searchBegins
 }
 
-// completed is when each node completed its last scrub, by its own clock.
+// lastScrubTimes returns the time at which each node last completed a scrub, according to that
+// node's clock.
 func completed(st *operate.Status) map[string]time.Time {
 	all := map[string]time.Time{}
 	for _, n := range st.Scrub.Nodes {

@@ -7,7 +7,8 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// TestTheSearchForLostShardsWaitsForEveryNode: each scrubs a part of the groups, also the one that is still starting after a power cut.
+// Each node scrubs only some of the groups, so the search must also wait for a node that is still
+// starting after a power failure.
 func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
 	start := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
@@ -41,7 +42,8 @@ func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
 	}
 }
 
-// A node that missed the order may go on with an older scrub. The lost shards may lie in the part that it had read before.
+// A node that missed the request may resume an older scrub, which may already have passed the lost
+// shards.
 func TestSearchIgnoresResumedScrub(t *testing.T) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	search := lossSearch{pause: lostPoll, before: map[string]time.Time{"a": {}}}

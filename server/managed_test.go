@@ -12,7 +12,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestKeysOfTheServerOutliveARestart also asks for all versions of a key, by a real client.
+// TestServerManagedKeysSurviveRestart also checks that a real client can list and read all versions
+// of a key.
 func TestKeysOfTheServerOutliveARestart(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})

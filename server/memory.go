@@ -9,11 +9,13 @@ import (
 	"holdfast/node/cache"
 )
 
-// baseMemory and driveMemory are the bytes that a node and each of its drives need under load.
+// baseMemory and driveMemory are the memory in bytes that a node and each of its drives need under
+// load.
 const baseMemory, driveMemory = 150 << 20, 150 << 20
 
-// fitMemory adapts the defaults to limit, the cgroup's memory limit in bytes (0: none), and warns
-// about settings that do not fit. It returns the maximum for the default heap limit.
+// fitMemory adapts the memory defaults to limit, the cgroup's memory limit in bytes (0 if
+// unlimited), and warns about settings that exceed it. It returns the upper bound for the default
+// heap limit.
 func (c *config) fitMemory(limit int64) (maxHeap int64) {
 	if limit == 0 {
 		return math.MaxInt64
@@ -24,7 +26,8 @@ func (c *config) fitMemory(limit int64) (maxHeap int64) {
 			n.ReadCache = 0
 		}
 	}
-	// The read cache is outside the heap. A quarter of the rest is left for mapped files and the kernel.
+	// The read cache is outside the heap. A quarter of the rest is left for mapped files and the
+	// kernel.
 	maxHeap = max(limit-n.ReadCache, limit/4) / 4 * 3
 	c.shardBufferBytes = maxHeap / 4
 	heap := c.MemoryLimit

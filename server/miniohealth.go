@@ -5,7 +5,8 @@ import (
 	"net/url"
 )
 
-// minioHealth are the health checks of MinIO, which mc and charts made for it ask for, and ours that mean the same.
+// minioHealthPaths maps MinIO's health check paths, which mc and MinIO's Helm charts use, to their
+// Holdfast equivalents.
 var minioHealth = map[string]string{
 	"/minio/health/live":         OperationsPrefix + "live",
 	"/minio/health/ready":        OperationsPrefix + "ready",
@@ -13,8 +14,9 @@ var minioHealth = map[string]string{
 	"/minio/health/cluster/read": OperationsPrefix + "ready",
 }
 
-// translateHealth makes our health check of one of MinIO's, and returns all other requests as they are. A health check has
-// no signature: with one it is a request for an object in a bucket called minio.
+// rewriteMinIOHealthCheck rewrites a MinIO health check to the equivalent Holdfast endpoint, and
+// returns other requests unchanged. A signed request is not a health check; it refers to an object
+// in a bucket named "minio".
 func translateHealth(r *http.Request) *http.Request {
 	path := minioHealth[r.URL.Path]
 	if path == "" || r.Method != http.MethodGet && r.Method != http.MethodHead || signed(r) {

@@ -10,7 +10,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestDriveMissingAtStartIsAlerted: once its data is rebuilt elsewhere, no other metric shows that a disk is to be replaced.
+// Once the drive's data has been rebuilt elsewhere, holdfast_drive_up is the only metric that shows
+// that the disk must be replaced.
 func TestDriveMissingAtStartIsAlerted(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 2})
@@ -19,7 +20,8 @@ func TestDriveMissingAtStartIsAlerted(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost := f.Config.Data[2]
-	for _, dir := range []string{"badger", "raft", "shards"} { // none of them opens
+	// replace each directory with a file, so that the drive cannot open
+	for _, dir := range []string{"badger", "raft", "shards"} {
 		if err := os.RemoveAll(filepath.Join(lost, dir)); err != nil {
 			t.Fatal(err)
 		}

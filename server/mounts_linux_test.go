@@ -14,7 +14,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestUnmountedDiskGetsNoDrive: what a drive below its mount point took while the disk is not mounted would be gone when it is.
+// Data written under the mount point of an unmounted disk would be hidden once the disk is mounted.
 func TestUnmountedDiskGetsNoDrive(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -27,7 +27,8 @@ func TestUnmountedDiskGetsNoDrive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(file, []byte(string(before)+disk+"\n"), 0o600); err != nil { // as if it had been mounted
+	// pretend that it was mounted at the last start
+	if err := os.WriteFile(file, []byte(string(before)+disk+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Mkdir(disk, 0o700); err != nil {
@@ -44,7 +45,8 @@ func TestUnmountedDiskGetsNoDrive(t *testing.T) {
 	if after, err := os.ReadFile(file); err != nil || !strings.Contains(string(after), disk+"\n") {
 		t.Errorf("the next start does not know it: %q, %v", after, err)
 	}
-	// The disk is mounted while the server runs: its drive needs no restart.
+	// Simulate mounting the disk while the server is running. The drive must come online without a
+	// restart.
 	if err := os.Mkdir(filepath.Join(disk, "holdfast"), 0o700); err != nil {
 		t.Fatal(err)
 	}

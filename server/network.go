@@ -28,43 +28,47 @@ import (
 	nodeserver "holdfast/node/server"
 )
 
-// network is this node's way to the others, and theirs to it. It is nil where there is one process.
+// network holds this node's connections to and from its peers. It is nil on a standalone server.
 type network struct {
 	cfg       *config
 	self      gossip.Node
 	identity  *rpc.Identity
 	pool      *rpc.Pool
-	listener  net.Listener // until peers serve on it
+	listener  net.Listener // nil once the RPC server has taken it over
 	peers     *rpc.Server
 	serving   chan error
-	secrets   []secret.Cluster // that the gossip begins with
+	secrets   []secret.Cluster // initial gossip secrets
 	gossip    *gossip.Gossip
 	directory *cluster.Directory
 	transport *wire.Transport
 	router    *wire.Router
 	notices   *notice.Board
 	operators operate.Service
-	lender    *nodeserver.Server // of the drives here
+	lender    *nodeserver.Server // serves the local drives to peers
 	stopWatch func()
 
-	stopNameWatch func() // nil before meet
+	stopNameWatch func() // nil before startGossip
 
 	asking sync.Mutex
-	asked  time.Time // when the groups were asked last
-	silent int       // of them did not answer then
+	asked  time.Time // time of the last countLeaderless query
+	silent int       // groups that did not respond to that query
 	whySo  error
 }
 
-// writesPatience is how long a node that stops waits for shards that others write to it: a block or two of a slow client.
+// finishWritesTimeout is how long a stopping node waits for incoming shard writes. It allows a slow
+// client to send a block or two.
 const writesPatience = 5 * time.Second
 
-// stopPeers is how long calls of peers may take when the server stops: they go elsewhere.
+// peerStopTimeout is how long shutdown waits for RPCs from peers. It is short because peers can
+// retry on another node.
 const stopPeers = 2 * time.Second
 
-// resignPatience is how long handing groups over may take: two elections would not take longer.
+// resignTimeout limits the time spent on leadership transfers. Two ordinary elections would take no
+// longer.
 const resignPatience = 3 * time.Second
 
-// newNetwork makes this node's certificate and listens for peers, but answers nothing yet.
+// newNetwork creates this node's peer certificate and opens the peer port, but does not start
+// serving it.
 func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc.Role, s3Address string, replaced func(error)) (_ *network, err error) {
 	n := &network{cfg: cfg, self: gossip.Node{
 		ID: self, Name: cfg.Network.Name, Zone: cfg.Network.Zone, S3Address: s3Address, Storage: len(cfg.Data) > 0, Version: cfg.Version, Levels: release.Levels(),
@@ -89,7 +93,7 @@ func newNetwork(cfg *config, self id.Node, clusterOf func() id.Cluster, role rpc
 	return n, nil
 }
 
-// trust goes by the secrets that the cluster accepts now.
+// updateTrust applies the currently accepted cluster secrets to RPC and gossip.
 func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
 	err := n.identity.SetTrust(peers)
 	if n.gossip == nil {
@@ -99,8 +103,8 @@ func (n *network) trust(peers rpc.Trust, secrets []secret.Cluster) error {
 	return errors.Join(err, n.gossip.SetSecrets(secrets))
 }
 
-// meet begins to gossip, and to know who is there. local are the drives of this process, routes the
-// ways to all drives. abort is called if the advertised address turns out to be outdated.
+// startGossip joins the gossip and creates the cluster directory, which keeps the drive clients in
+// routes up to date. abort is called if the advertised address turns out to be outdated.
 func (n *network) meet(ctx context.Context, clusterID id.Cluster, routes *nodeclient.Drives, seeds func(context.Context) []string, abort func(error)) (err error) {
 	n.self.Cluster = clusterID
 	_, port, err := net.SplitHostPort(n.cfg.Network.Gossip)
@@ -141,17 +145,17 @@ func (n *network) wireConfig() wire.Config {
 	return wire.Config{Dialer: n.pool, Peers: n.directory, Logger: n.cfg.Logger}
 }
 
-// remote is a drive of another node.
+// newRemoteDrive returns a client for a drive on another node.
 func (n *network) remote(address string, drive id.Drive) cluster.RemoteDrive {
 	r, err := nodeclient.NewRemote(nodeclient.Config{Pool: n.pool, Address: address, Drive: drive})
-	if err != nil { // an address and a drive there are: the directory does not ask without
+	if err != nil { // unreachable: the directory always passes an address and a drive ID
 		panic(err)
 	}
 	return r
 }
 
-// serve answers peers: with local drives, and for the groups that have replicas on them. more adds
-// further services.
+// serve starts serving the local drives and metadata replicas to peers. Each function in more
+// registers an additional service.
 func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...func(*rpc.Server) error) error {
 	drives, err := nodeserver.New(nodeserver.Config{Node: n.self.ID, Drives: local, Logger: n.cfg.Logger})
 	if err != nil {
@@ -174,10 +178,10 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, more ...fu
 	})
 }
 
-// answer begins to answer peers with the services that register adds.
+// startRPCServer starts serving the services that register adds on the peer port.
 func (n *network) answer(register func(*rpc.Server) error) (err error) {
 	l := n.listener
-	if l == nil { // an earlier server had it
+	if l == nil { // a previous RPC server closed the listener
 		if l, err = n.cfg.Sockets.Listen(n.cfg.Network.Peer); err != nil {
 			return fmt.Errorf("--peer-address: %w", err)
 		}
@@ -194,12 +198,13 @@ func (n *network) answer(register func(*rpc.Server) error) (err error) {
 	return nil
 }
 
-// watch keeps the directory until the network stops.
+// startLayoutWatch keeps the directory and the keyring up to date until the network is stopped.
 func (n *network) watch(metadata cluster.Metadata) {
 	n.stopWatch = inBackground(func(ctx context.Context) { n.directory.Run(ctx, metadata) }, n.cfg.keys.Run)
 }
 
-// followLevel refuses nodes that do not speak the level at which the cluster works.
+// trackFeatureLevel passes the cluster's active feature level to the RPC layer, which rejects peers
+// that do not support it.
 func (n *network) followLevel(ctx context.Context) {
 	for {
 		changed := n.directory.Changed()
@@ -214,8 +219,8 @@ func (n *network) followLevel(ctx context.Context) {
 	}
 }
 
-// suspect tells the groups of drives whose node does not answer, so that they look for new leaders
-// before raft would.
+// reportUnreachableDrives notifies the replicas when a drive's node stops responding, so that they
+// elect new leaders without waiting for the Raft timeout.
 func (n *network) suspect(ctx context.Context, host *replica.Host) {
 	silent := map[id.Drive]bool{}
 	for {
@@ -240,14 +245,15 @@ func (n *network) suspect(ctx context.Context, host *replica.Host) {
 	}
 }
 
-// full reports whether a drive has reached its reserve, as far as is known here.
+// isDriveFull reports whether the drive is known to have reached its free space reserve.
 func (n *network) full(d id.Drive) bool {
 	drives := n.directory.View().Drives
 	i := slices.IndexFunc(drives, func(v cluster.DriveView) bool { return v.ID == d })
 	return i >= 0 && drives[i].Status.ReadOnly
 }
 
-// leaderless is how many groups do not answer, and why one does not. It asks once a second at most.
+// countLeaderless returns the number of groups that do not respond, and the error from one of them.
+// The result is cached for one second.
 func (n *network) leaderless(ctx context.Context) (int, error) {
 	n.asking.Lock()
 	defer n.asking.Unlock()
@@ -258,7 +264,7 @@ func (n *network) leaderless(ctx context.Context) (int, error) {
 	return n.silent, n.whySo
 }
 
-// fleet is how all drives of the cluster are, as far as is known here.
+// driveStatuses returns the last known status of every drive in the cluster.
 func (n *network) fleet() []node.Status {
 	var all []node.Status
 	v := n.directory.View()
@@ -270,12 +276,13 @@ func (n *network) fleet() []node.Status {
 	return withoutGivenUp(all, v)
 }
 
-// members are the drives with a replica of each group, wherever it is led.
+// groupMembers returns the drives that hold a replica of each group, including groups led by other
+// nodes.
 func (n *network) members(ctx context.Context) map[uint32][]id.Drive {
 	return upkeep.MembersOf(n.router.Status(ctx).Groups)
 }
 
-// summary lists the nodes that answer and those that do not, for a log line.
+// nodeSummary lists the reachable and unreachable nodes for a log message.
 func (n *network) summary() string {
 	var here, away []string
 	for _, node := range n.directory.View().Nodes {
@@ -289,14 +296,15 @@ func (n *network) summary() string {
 	return fmt.Sprintf("here: %s; away: %s", strings.Join(here, ", "), cmp.Or(strings.Join(away, ", "), "none known"))
 }
 
-// resign hands the groups that are led here over.
+// resign transfers the leadership of this node's groups to other nodes.
 func (n *network) resign(host *replica.Host) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignPatience)
 	defer cancel()
 	host.Resign(ctx)
 }
 
-// finishWrites lets other nodes finish the shards that they are writing here: an upload that loses several drives at once fails.
+// finishWrites waits for other nodes to finish writing shards to the local drives. An upload would
+// fail if it lost several drives at the same time.
 func (n *network) finishWrites() {
 	if n != nil && n.lender != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), writesPatience)
@@ -305,7 +313,7 @@ func (n *network) finishWrites() {
 	}
 }
 
-// leave tells the others that this node goes, before it is gone.
+// leaveGossip announces to the other nodes that this node is stopping.
 func (n *network) leave() {
 	if n.gossip != nil {
 		if err := n.gossip.Leave(); err != nil {
@@ -314,7 +322,7 @@ func (n *network) leave() {
 	}
 }
 
-// stopServing ends what peers ask of this node; its own way to them stays.
+// stopServing stops the RPC server. Outgoing connections stay open.
 func (n *network) stopServing() {
 	if n.peers == nil {
 		return
@@ -328,7 +336,7 @@ func (n *network) stopServing() {
 	n.peers = nil
 }
 
-// stop ends everything that is left.
+// stop shuts down all network components that are still running.
 func (n *network) stop() error {
 	var errs []error
 	n.stopServing()

@@ -16,8 +16,8 @@ import (
 	"holdfast/object"
 )
 
-// openNode is open for a node of a cluster: it finds the cluster, or forms it with the others, opens
-// its own drives, and serves them to the others.
+// openNode implements open for a cluster node. It finds or forms the cluster, opens the local
+// drives, and serves them to peers.
 func (s *server) openNode(ctx context.Context) error {
 	entry, err := s.enter(ctx)
 	if err != nil {
@@ -58,15 +58,16 @@ func (s *server) openNode(ctx context.Context) error {
 	return nil
 }
 
-// waitLine is the time between log lines about what a start waits for, waitPause that between attempts.
+// waitLogInterval is the time between log messages about what startup is waiting for.
+// startupRetryInterval is the time between attempts.
 const (
 	waitLine  = 10 * time.Second
-	firstLine = 3 * time.Second // the first attempt: an operator looks at the log at once
+	firstLine = 3 * time.Second // short, because operators check the log right after starting
 	waitPause = 200 * time.Millisecond
 )
 
-// joinNode is join for a node of a cluster: it waits for the system group as long as it takes, for the
-// other nodes may be about to start.
+// joinNode implements join for a cluster node. It waits indefinitely for the system group, because
+// the other nodes may still be starting.
 func (s *server) joinNode(ctx context.Context) error {
 	c, n := s.core, s.network
 	return s.enroll(ctx, &cluster.Membership{
@@ -74,7 +75,8 @@ func (s *server) joinNode(ctx context.Context) error {
 	}, s.retryUntilReady, func(ctx context.Context) { n.suspect(ctx, c.storage.host) }, n.followLevel)
 }
 
-// retryUntilReady tries until it works or cannot, and says now and then what it waits for.
+// retryUntilReady calls try until it succeeds or fails with a permanent error. It periodically logs
+// what it is waiting for.
 func (s *server) retryUntilReady(ctx context.Context, what string, try func(context.Context) error) error {
 	told, patience := time.Now().Add(firstLine-waitLine), firstLine
 	for {
@@ -102,16 +104,17 @@ func (s *server) retryUntilReady(ctx context.Context, what string, try func(cont
 	}
 }
 
-// missing describes what a starting node waits for, or returns "" if that is unknown.
+// describeWait describes what a starting node is waiting for, or returns "" if that is unknown.
 func (s *server) missing() string {
 	return withReviveHint(s.missingMembers(), s.network != nil, time.Since(s.began))
 }
 
-// missingMembers names the nodes of --join that do not answer a node which starts, or the drives that are missing if all do; "" if none are known.
-// How many of the nodes have the metadata that is missing is not known yet.
+// describeMissingMembers describes the --join nodes that are not responding or, if all of them
+// respond, the missing drives. It returns "" if nothing is known to be missing. At this stage the
+// node cannot know how many of them are needed for a quorum.
 func (s *server) missingMembers() string {
 	f := s.front.former.Load()
-	if f == nil { // there is one process
+	if f == nil { // standalone server
 		return s.reviver.Missing()
 	}
 	switch silent := f.Silent(); len(silent) {
@@ -124,14 +127,15 @@ func (s *server) missingMembers() string {
 	}
 }
 
-// forgetBucket is called when another node has deleted a bucket.
+// invalidateBucket evicts a bucket from the cache. It is called when another node deletes the
+// bucket.
 func (s *server) forgetBucket(name string) {
 	if e := s.engine.Load(); e != nil {
 		e.ForgetBucket(name)
 	}
 }
 
-// reading returns those of the data IDs that requests of this process read.
+// dataBeingRead returns the IDs in data that requests on this node are currently reading.
 func (s *server) reading(data []id.Data) []id.Data {
 	if e := s.engine.Load(); e != nil {
 		return e.Reading(data)

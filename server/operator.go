@@ -6,14 +6,15 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// newOperator makes what the admin API shows and does. Groups, repair and rebalancing run by now.
+// newOperator creates the backend of the admin API. The groups, repair and rebalancing must already
+// be running.
 func (s *server) newOperator() (*operate.Operator, error) {
 	c, n := s.core, s.network
 	cfg := operate.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.Healed,
 		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, Secrets: s.cfg.keys, History: s.metrics.History, Replicas: s.replicated, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 	}
-	if len(s.cfg.Data) > 0 { // a drive of a front would be counted on, and be away after each of its starts
+	if len(s.cfg.Data) > 0 { // front nodes cannot add drives, which would go missing at every restart
 		cfg.AddDrive, cfg.Place = s.addDrive, s.place
 	}
 	if n == nil {

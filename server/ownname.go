@@ -17,11 +17,11 @@ import (
 // the 30 s for which Kubernetes caches the address of a replaced pod.
 const staleDNSTimeout = 45 * time.Second
 
-// nameCheckInterval is how often a node that assumed NAT resolves its name again.
+// nameCheckInterval is how often a node that assumed it is behind NAT resolves its name again.
 const nameCheckInterval = 10 * time.Second
 
-// errStaleAddress stops a node that advertises the wrong address. A member of the gossip cannot
-// change its address, so the node has to start again.
+// errStaleAddress stops a node that advertises the wrong address. A gossip member cannot change its
+// address, so the node must be restarted.
 var errStaleAddress = errors.New("this node advertises an outdated address and must be restarted")
 
 // nameResolver resolves the name that this node advertises.
@@ -32,7 +32,8 @@ type nameResolver struct {
 }
 
 // resolve returns the IP address of host, preferring IPv4. It retries failed lookups until ctx is
-// done. It accepts an address of another machine only after staleDNSTimeout, assuming NAT.
+// done. It accepts a non-local address only after staleDNSTimeout, assuming that the node is behind
+// NAT.
 func (r nameResolver) resolve(ctx context.Context, host string) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host, nil
@@ -74,9 +75,9 @@ func (r nameResolver) addresses(ctx context.Context, host string) (all []net.IP,
 	return all, local, err
 }
 
-// watch checks the assumption of NAT that resolve made when it returned advertised. It returns
+// watch detects whether resolve wrongly assumed NAT when it returned advertised. It returns
 // errStaleAddress once host resolves to a local address instead. It returns nil when ctx is done,
-// or immediately if resolve assumed nothing.
+// or immediately if advertised is local or was configured explicitly.
 func (r nameResolver) watch(ctx context.Context, host, advertised string) error {
 	ip := net.ParseIP(advertised)
 	if host == advertised || r.isLocal(ip) {

@@ -32,8 +32,9 @@ func TestOwnNameIsRetriedUntilLocal(t *testing.T) {
 	}
 }
 
-// A replaced pod's name resolves to the old address for a while. The node must either advertise
-// the new address, or stop soon after DNS has it, so that its next start does.
+// The name of a replaced pod resolves to its old address for a while. The node must either
+// advertise the new address, or stop soon after DNS is updated so that it can advertise it after a
+// restart.
 func TestReplacedPodDoesNotKeepOldAddress(t *testing.T) {
 	local, old := net.IPv4(192, 0, 2, 1), net.IPv4(192, 0, 2, 2)
 	for _, c := range []struct {

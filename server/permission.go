@@ -13,10 +13,11 @@ import (
 	"holdfast/internal/shell"
 )
 
-// hiddenFromService are the directories that the packages' systemd unit hides (ProtectHome).
+// hiddenFromService lists the directories that ProtectHome hides in the packaged systemd unit.
 var hiddenFromService = []string{"/home", "/root", "/run/user"}
 
-// ExplainPermission adds to a denied access to a file which user was denied it, and a command that helps. Other errors stay as they are.
+// ExplainPermission extends a file permission error with the name of the current user and a command
+// that fixes the problem. It returns other errors unchanged.
 func ExplainPermission(err error) error {
 	var at *fs.PathError
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &at) {
@@ -25,7 +26,7 @@ func ExplainPermission(err error) error {
 	return fmt.Errorf("%w; %s", err, permissionHelp(at.Path))
 }
 
-// permissionHelp says how this process gets access to a path.
+// permissionHelp returns advice on how to give this process access to path.
 func permissionHelp(path string) string {
 	who := strconv.Itoa(os.Geteuid())
 	if u, err := user.LookupId(who); err == nil {

@@ -7,11 +7,12 @@ import (
 	"testing"
 )
 
-// TestDirectoryOfRootIsExplained: the file system of a new disk belongs to root, and the server runs as another user. One error names
-// all such directories, with a command for each. Where there are other drives, they serve.
+// A new file system is owned by root, while the server runs as another user. The error must list
+// every such directory with a command that fixes it. If there are other drives, the server must
+// start with them.
 func TestDirectoryOfRootIsExplained(t *testing.T) {
 	dir := t.TempDir()
-	for _, d := range []string{filepath.Dir(dir), dir} { // of testing, for this user alone
+	for _, d := range []string{filepath.Dir(dir), dir} { // t.TempDir creates private directories
 		if err := os.Chmod(d, 0o755); err != nil {
 			t.Fatal(err)
 		}

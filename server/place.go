@@ -14,16 +14,18 @@ import (
 	"holdfast/node"
 )
 
-// mountsFile lists the mounted file systems on Linux. Elsewhere their types are not shown.
+// mountsFile lists the mounted file systems on Linux. On other systems, the file system type is not
+// reported.
 const mountsFile = "/proc/self/mountinfo"
 
-// place says where a directory lies that is to become a drive.
+// checkNewDrivePath describes the file system on which a new drive at path would be created.
 func (s *server) place(path string) (operate.Place, error) {
 	return placeOf(path, s.core.storage.localFleet(), s.cfg.OneDisk)
 }
 
-// placeOf doubts a directory on the system disk, which is where one lands whose name is mistyped, and one on the file system of
-// another drive. oneDisk: the operator has said that all drives are on one.
+// describeLocation describes the file system that contains path. It adds a warning if that is the
+// system disk, which often indicates a mistyped path, or if another drive uses it. oneDisk
+// suppresses both warnings.
 func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, error) {
 	at := path
 	for !there(at) && at != filepath.Dir(at) {
@@ -38,7 +40,7 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 		p.FileSystem = fileSystemAt(string(mounts), p.Mount)
 	}
 	if oneDisk {
-		if parent := filepath.Dir(path); !there(parent) { // a new directory beside others is what one expects there
+		if parent := filepath.Dir(path); !there(parent) { // with oneDisk, the parent directory is expected to exist
 			p.Doubts = []string{fmt.Sprintf("%s does not exist, and would be created: is the name right?", parent)}
 		}
 		return p, nil
@@ -47,7 +49,7 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 	location := disks.Locate(at)
 	for i := range drives {
 		switch d := &drives[i]; {
-		case filepath.Clean(d.Path) == path: // it is one already
+		case filepath.Clean(d.Path) == path: // already a drive
 			return p, nil
 		case d.FileSystem == cmp.Or(location.Pool, room.Device) && room.Device != 0:
 			beside = append(beside, d.Path)
@@ -63,13 +65,14 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 	return p, nil
 }
 
-// fileSystemAt finds a mount in the table of Linux: its type and its device, such as "xfs on /dev/sdb1".
+// describeMount looks up a mount point in the contents of mountsFile, and returns its type and
+// device, such as "xfs on /dev/sdb1".
 func fileSystemAt(mounts, point string) (found string) {
 	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(point)
 	for line := range strings.Lines(mounts) {
 		mount, system, _ := strings.Cut(line, " - ")
 		if f, s := strings.Fields(mount), strings.Fields(system); len(f) > 4 && f[4] == escaped && len(s) > 1 {
-			found = s[0] + " on " + s[1] // the last one lies on top
+			found = s[0] + " on " + s[1] // later mounts hide earlier ones
 		}
 	}
 	return found

@@ -9,7 +9,8 @@ import (
 	"holdfast/node"
 )
 
-// A mistyped path lies on the file system of the nearest directory that is there, and that is said before it is filled.
+// A mistyped path ends up on the file system of its nearest existing parent. The operator must be
+// warned before it fills up.
 func TestPlaceDoubtsSharedFileSystems(t *testing.T) {
 	dir := t.TempDir()
 	room, err := vfs.OS{}.Space(dir)

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/pki"
 )
 
-// condition reports this node to operators.
+// condition returns this node's problems for the cluster status.
 func (s *server) condition() operate.Condition {
 	now := time.Now()
 	c := operate.Condition{Started: s.began, Unopened: append(s.core.storage.unopened.list(), s.core.storage.withoutRoom()...), Corrupt: s.core.storage.corrupt()}
@@ -31,7 +31,8 @@ func (s *server) condition() operate.Condition {
 	return c
 }
 
-// withoutRoom are the drives that went out because others filled their file systems.
+// outOfSpaceDrives returns the drives that were taken offline because other programs filled their
+// file systems.
 func (s *storage) withoutRoom() (all []operate.Unopened) {
 	s.mu.Lock()
 	drives := slices.Clone(s.drives)
@@ -45,7 +46,7 @@ func (s *storage) withoutRoom() (all []operate.Unopened) {
 	return all
 }
 
-// corrupt are the drives that wait for the repair of their metadata.
+// corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired.
 func (s *storage) corrupt() (all []operate.Corrupt) {
 	for d, why := range s.opener.Waiting() {
 		if open := s.Find(d); open != nil {
@@ -56,10 +57,12 @@ func (s *storage) corrupt() (all []operate.Corrupt) {
 	return all
 }
 
-// maxClockError is how far a clock may be off before an operator reads of it. Signatures fail at a quarter of an hour.
+// maxClockSkew is the clock difference above which the status reports a problem. Signature
+// verification fails at 15 minutes.
 const maxClockError = time.Minute
 
-// clockProblem says that the clock here differs from most others'.
+// clockProblem returns a warning if the local clock differs from most other nodes by more than
+// maxClockSkew, and "" otherwise.
 func clockProblem(now time.Time, others []time.Time) string {
 	if len(others) == 0 {
 		return ""
@@ -80,10 +83,12 @@ func clockProblem(now time.Time, others []time.Time) string {
 	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronise it, for example with chrony: at 15 minutes, clients are refused", most.Abs(), side)
 }
 
-// maxRenewalNotice is the longest time before its end at which a certificate is named. One that lives shorter is renewed later.
+// maxExpiryWarning is how long before a certificate expires the status starts to warn. Short-lived
+// certificates get a shorter period, because they are renewed closer to expiry.
 const maxRenewalNotice = 14 * 24 * time.Hour
 
-// certificateProblem says that clients refuse a certificate, or soon will.
+// certificateProblem returns a warning if the certificate is not currently valid or expires soon,
+// and "" otherwise.
 func certificateProblem(c *x509.Certificate, path string, now time.Time) string {
 	if fault := pki.OutOfTime(c, now); fault != "" {
 		return fmt.Sprintf("clients refuse its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
@@ -94,7 +99,8 @@ func certificateProblem(c *x509.Certificate, path string, now time.Time) string 
 	return ""
 }
 
-// certificateEnds is when the certificate for clients expires, in Unix time.
+// certificateExpiry returns the Unix time at which the client-facing certificate expires, or 0 if
+// it is unknown.
 func (s *server) certificateEnds() float64 {
 	shown, err := s.certificate.get(nil)
 	if err != nil || shown.Leaf == nil {
@@ -103,10 +109,11 @@ func (s *server) certificateEnds() float64 {
 	return float64(shown.Leaf.NotAfter.Unix())
 }
 
-// maxBootstrapProblems is how many a status shows: the log has all.
+// maxBootstrapProblems is the maximum number of bootstrap errors shown in the status. All of them
+// are logged.
 const maxBootstrapProblems = 5
 
-// bootstrapProblems are the parts of the operator's file that are not applied.
+// bootstrapProblems describes the entries of the --bootstrap file that could not be applied.
 func (s *server) bootstrapProblems() (lines []string) {
 	a := s.bootstrap.Load()
 	if a == nil {

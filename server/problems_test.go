@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestClockThatIsWrongIsNamed by its own node, and not by those that are right.
+// Only the node with the wrong clock reports the problem.
 func TestClockThatIsWrongIsNamed(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	for _, c := range []struct {
@@ -30,7 +30,7 @@ func TestClockThatIsWrongIsNamed(t *testing.T) {
 	}
 }
 
-// TestCertificateIsNamedBeforeItExpires, but not while an ACME client would still renew it in time.
+// There must be no warning while an ACME client would still renew the certificate in time.
 func TestCertificateIsNamedBeforeItExpires(t *testing.T) {
 	day := 24 * time.Hour
 	began := time.Unix(1_000_000, 0)

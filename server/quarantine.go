@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// quarantinePoll is how long status may take to notice that a directory appeared or was deleted.
+	// quarantinePollInterval is the time between scans for quarantined directories.
 	quarantinePoll = 10 * time.Second
-	// quarantineAdvice states when corrupt metadata that was moved aside is no longer needed.
+	// quarantineAdvice tells the operator when it is safe to delete quarantined metadata.
 	quarantineAdvice = "delete it once status shows full redundancy and no objects are missing; until then it may be the last copy of some metadata"
 )
 
-// watchQuarantine tracks the corrupt metadata that drives have moved aside. It polls in the
-// background, so that a status request never waits for a disk.
+// watchQuarantine tracks the directories of corrupt metadata that drives have quarantined. It polls
+// in the background, so that a status request never waits for a disk.
 func (s *storage) watchQuarantine(ctx context.Context) {
 	for {
 		s.scanQuarantine()
@@ -43,7 +43,7 @@ func (s *storage) scanQuarantine() {
 	}
 }
 
-// quarantineNotes returns one line of status for each path that the last scan found.
+// quarantineNotes returns one status line for each path that the last scan found.
 func (s *storage) quarantineNotes() (notes []string) {
 	if paths := s.quarantined.Load(); paths != nil {
 		for _, path := range *paths {

@@ -18,8 +18,9 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// startReopening lets drives be repaired: the replicas run. serve puts a drive into service, fleet has the state of all drives of
-// the cluster.
+// startReopener enables the automatic recovery of full and corrupt drives. The replicas must
+// already be running. serve puts a drive into service, and driveStatuses returns the status of all
+// drives in the cluster.
 func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.Status) {
 	s.serve = serve
 	s.opener.Start(reopen.Config{Drives: s, Groups: s.host, Fleet: fleet, Serve: serve, Logger: s.cfg.Logger})
@@ -34,7 +35,8 @@ func (s *storage) startReopening(serve func(*drive.Drive), fleet func() []node.S
 	}
 }
 
-// localFleet is the state of the drives here, which are all where there is one process.
+// localDriveStatuses returns the status of this node's drives. On a standalone server, these are
+// all the drives.
 func (s *storage) localFleet() (all []node.Status) {
 	for _, d := range s.routes.All() {
 		all = append(all, d.Status())
@@ -45,7 +47,8 @@ func (s *storage) localFleet() (all []node.Status) {
 	return all
 }
 
-// withoutGivenUp leaves out the drives that are away for good: a corrupt drive must not wait for them.
+// withoutLostDrives removes the drives that are permanently offline, so that the repair of a
+// corrupt drive does not wait for them.
 func withoutGivenUp(all []node.Status, v *cluster.View) []node.Status {
 	givenUp := map[id.Drive]bool{}
 	for i := range v.Drives {
@@ -70,18 +73,20 @@ func (s *storage) Reopen(ctx context.Context, old *drive.Drive) (*drive.Drive, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.Index(s.drives, old)
-	if i < 0 { // the server has stopped meanwhile; the next start recovers the drive
+	if i < 0 { // the server has stopped in the meantime; the next start recovers the drive
 		return nil, replica.ErrClosed
 	}
 	s.drives[i] = fresh
 	return fresh, nil
 }
 
-// openAnother opens a drive while the node runs, and starts its replicas. Unless want is zero, the drive must have that ID.
-// After an error of kind.Full, try again when there is room.
+// openAndStartReplicas opens a drive on a running node and starts its replicas. Unless want is
+// zero, the drive must have that ID. After a kind.Full error, the caller should retry once space is
+// available.
 func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.Drive) (*drive.Drive, error) {
 	path := filepath.Clean(config.Path)
-	if before, ok := s.unclosed.LoadAndDelete(path); ok { // if it closes badly, Open recovers it or says why not
+	// if closing fails, Open either recovers the drive or reports the error
+	if before, ok := s.unclosed.LoadAndDelete(path); ok {
 		if err := s.discard(path, before.(*drive.Drive)); errors.Is(err, drive.ErrStillOpen) {
 			return nil, err
 		}
@@ -101,7 +106,8 @@ func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.
 	return d, nil
 }
 
-// discard closes a drive that never served. If it stays open and locked, as without room, the next openAnother closes it.
+// closeUnusedDrive closes a drive that was never put into service. If the drive stays open and
+// locked, for example because its disk is full, the next openAndStartReplicas call closes it.
 func (s *storage) discard(path string, d *drive.Drive) error {
 	err := d.Close()
 	if errors.Is(err, drive.ErrStillOpen) {

@@ -18,7 +18,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestNobodyWaitsForGivenUpDrives: they are not in the fleet that a corrupt drive goes by. One that may come back is.
+// The repair of a corrupt drive waits for offline drives that may return, but not for drives that
+// are permanently lost.
 func TestNobodyWaitsForGivenUpDrives(t *testing.T) {
 	var v cluster.View
 	var all []node.Status
@@ -31,11 +32,11 @@ func TestNobodyWaitsForGivenUpDrives(t *testing.T) {
 	}
 }
 
-// TestADriveThatCanNeitherServeNorCloseIsOpenedLater: its file system ran full between its database and its raft log. It kept its
-// lock, which then kept this process out.
+// If the disk fills up between opening the database and the Raft log, the drive can neither start
+// nor close. Its lock must not prevent a later attempt from opening it.
 func TestADriveThatCanNeitherServeNorCloseIsOpenedLater(t *testing.T) {
 	s, _ := openOne(t)
-	var room, tight atomic.Bool // tight: the room goes when the raft log is opened
+	var room, tight atomic.Bool // if tight is set, the disk fills up when the Raft log is opened
 	s.cfg.Drive.FS = vfs.NewFaulty(vfs.OS{}, func(c vfs.Call) vfs.Fault {
 		switch {
 		case c.Op == vfs.OpSpace && !room.Load():

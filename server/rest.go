@@ -14,25 +14,30 @@ import (
 	"holdfast/internal/beat"
 )
 
-// Timers wake up an idle server hundreds of times a second. Most are Badger's: two per drive look every 50 ms for something to
-// compact. To wake up costs more than what is done then. So an idle server rests: Linux lets its timers be late, and many run
-// with one wake-up. A busy one must not: the runtime sleeps for microseconds where threads share work, and a small PUT takes twice as long.
+// Timers wake an idle server hundreds of times per second. Most belong to Badger, which runs two
+// per drive that poll for compaction work every 50 ms. The wake-ups cost more than the work itself,
+// so an idle server increases its timer slack, which lets Linux coalesce them.
+//
+// A busy server must use the default slack. The Go scheduler sleeps for microseconds when threads
+// share work, and a large slack doubles the latency of a small PUT.
 
 const (
-	// restSlack is how late timers may be at rest, in nanoseconds: half a tick of the metadata groups.
+	// idleSlack is the timer slack of an idle server, in nanoseconds. It is half a Raft tick.
 	restSlack = 50_000_000
-	// usualSlack is Linux's default, in nanoseconds.
+	// defaultSlack is Linux's default timer slack, in nanoseconds.
 	usualSlack = 50_000
-	// restLook is how often the server looks whether it is idle.
+	// idleCheckInterval is how often the server checks whether it is idle.
 	restLook = 250 * time.Millisecond
-	// restLooks is how many times in a row it must have been idle: ten seconds.
+	// minIdleChecks is the number of consecutive idle checks (ten seconds) after which the slack is
+	// increased.
 	restLooks = 40
-	// restBytes is what an idle server writes at most between two looks, to drives and connections: heartbeats and other
-	// background traffic.
+	// maxIdleBytes is the most that an idle server writes to drives and connections between two
+	// checks. It allows for heartbeats and other background traffic.
 	restBytes = 64 << 10
 )
 
-// restWhenIdle lets the process rest while it is idle, until ctx ends.
+// coalesceTimersWhenIdle increases the timer slack whenever the process is idle. It runs until ctx
+// is done.
 func restWhenIdle(ctx context.Context, logger *slog.Logger) {
 	var idle idleness
 	defer func() {
@@ -56,15 +61,16 @@ func restWhenIdle(ctx context.Context, logger *slog.Logger) {
 	}
 }
 
-// idleness finds out whether the server is idle.
+// idleDetector determines from the process's write volume whether the server is idle.
 type idleness struct {
-	written uint64 // by the process, at the last look
-	looks   int    // at which it was idle, in a row
+	written uint64 // total bytes written at the last check
+	looks   int    // number of consecutive idle checks
 }
 
 func (i *idleness) rests() bool { return i.looks >= restLooks }
 
-// look takes how many bytes the process has written since it began, and reports whether it should rest.
+// observe records the total number of bytes that the process has written, and reports whether the
+// server is idle.
 func (i *idleness) look(written uint64) bool {
 	if i.looks++; written-i.written > restBytes {
 		i.looks = 0
@@ -73,7 +79,8 @@ func (i *idleness) look(written uint64) bool {
 	return i.rests()
 }
 
-// writtenBytes is how many bytes the process has written to files and connections.
+// writtenBytes returns the total number of bytes that the process has written to files and
+// connections.
 func writtenBytes() (uint64, error) {
 	const path, field = "/proc/self/io", "wchar: "
 	text, err := os.ReadFile(path)
@@ -88,8 +95,9 @@ func writtenBytes() (uint64, error) {
 	return 0, fmt.Errorf("%s has no %q", path, field)
 }
 
-// setSlack says how late timers may wake up the threads of the process, in nanoseconds. A thread that begins meanwhile has
-// the slack of the one that started it, so the threads are listed until there is no new one.
+// setTimerSlack sets the timer slack, in nanoseconds, of the runtime's monitor thread and of all
+// other threads. New threads inherit their parent's slack, so it repeats until it finds no new
+// thread.
 func setSlack(others, monitor int) error {
 	first, err := monitorThread()
 	if err != nil {
@@ -110,7 +118,8 @@ func setSlack(others, monitor int) error {
 			if thread == first {
 				slack = monitor
 			}
-			if err := writeSlack(thread, slack); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have ended
+			// the thread may have exited
+			if err := writeSlack(thread, slack); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 func TestOnlyAnIdleServerRests(t *testing.T) {
 	var idle idleness
-	written := uint64(1 << 40) // a process may have written anything before
+	written := uint64(1 << 40) // the counter can start at any value
 	look := func(looks int, bytes uint64) (rests bool) {
 		for range looks {
 			written += bytes
@@ -46,7 +46,8 @@ func TestWrittenBytesAreCounted(t *testing.T) {
 	}
 }
 
-// Each thread that is left out wakes the process up for each timer, or is slow when it is busy again.
+// A thread that is missed would keep waking the idle process, or would be slow once the process is
+// busy again.
 func TestAllThreadsRestAndWakeUp(t *testing.T) {
 	if err := setSlack(restSlack, restSlack); errors.Is(err, os.ErrPermission) {
 		t.Skip("only root may:", err)
@@ -73,7 +74,7 @@ func checkSlack(t *testing.T, others, monitor int) {
 		}
 		text, err := os.ReadFile(slackFile(thread))
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if got := strings.TrimSpace(string(text)); got != strconv.Itoa(want) {
 			t.Errorf("thread %d has a slack of %s ns, want %d", i, got, want)

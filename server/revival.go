@@ -10,8 +10,9 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// offerRevival lets the operator decide about metadata groups that have lost most of their replicas, also before there is any metadata: then
-// the root credentials of this node's configuration alone count.
+// enableRevival enables the admin calls that recover metadata groups after a loss of quorum. They
+// must work without any metadata, so until the engine starts they accept only the root credentials
+// in this node's configuration.
 func (s *server) offerRevival(c *core) error {
 	groups := revive.Groups(c.storage.host)
 	if s.network != nil {
@@ -36,8 +37,9 @@ func (s *server) offerRevival(c *core) error {
 // then the other nodes are probably still opening their drives.
 const reviveHintDelay = 10 * time.Minute
 
-// withReviveHint adds a pointer to revive to the description of missing nodes or drives, unless a
-// slow start can explain them. A standalone server has opened all its drives before it waits.
+// withReviveHint appends a reference to the revive command to missing, unless a slow start could
+// explain the missing nodes or drives. A standalone server gets the hint immediately, because it
+// has already opened all its drives.
 func withReviveHint(missing string, clustered bool, waited time.Duration) string {
 	if missing == "" || clustered && waited < reviveHintDelay {
 		return missing

@@ -22,8 +22,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestTheMetadataGoesOnWithoutMostOfTheDrives: three of five are lost for good, so there is no majority and no server. The operator gives them
-// up. Small objects are in the records; of larger ones with 3+2 too few shards are left, and they have names.
+// Three of five drives are permanently lost, so the server has no quorum until the operator revives
+// the metadata. Small objects survive because they are stored inline. A larger object with 3+2
+// coding has too few shards left and must be listed as lost.
 func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -41,7 +42,7 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := f.Start(t)
-	second.WaitWhole(t) // a new leader has seen that all replicas have the objects
+	second.WaitWhole(t) // ensures that all replicas have the objects
 	if err := second.End(); err != nil {
 		t.Fatal(err)
 	}

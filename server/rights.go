@@ -8,13 +8,13 @@ import (
 	"holdfast/api/rights"
 )
 
-// authority is an API that knows who may use its routes.
+// permissionLister is an API handler that can list the permissions its routes require.
 type authority interface {
 	http.Handler
 	Rights() []rights.Row
 }
 
-// rights is the table of who may do what on the clients' port, from the handlers that answer there.
+// routePermissions returns the permission required by each route on the client port.
 func (f *front) rights() (rows []rights.Row) {
 	pages := f.operations.pages()
 	for _, name := range slices.Sorted(maps.Keys(pages)) {

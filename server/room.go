@@ -9,15 +9,15 @@ import (
 	"holdfast/node/drive"
 )
 
-// awaitRoom retries the drives that are full or failed with a transient error until at least one
-// drive is open. A server without drives is useless, and exiting would only cause a restart loop.
-// The remaining retryable drives are opened later, in the background.
+// awaitFirstDrive retries the drives that are full or failed with a transient error until at least
+// one drive is open. A server without drives is useless, and exiting would only cause a restart
+// loop. The remaining retryable drives are opened later, in the background.
 func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives []*drive.Drive, errs []error) error {
 	var pending []int
 	opened := false
 	for i, err := range errs {
 		opened = opened || err == nil
-		if configs[i].Path == "" || !retryable(err) { // without a path it is left to awaitMounts
+		if configs[i].Path == "" || !retryable(err) { // drives without a path are handled by awaitMounts
 			continue
 		}
 		pending = append(pending, i)
@@ -37,7 +37,7 @@ func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives 
 			}
 			drives[i], errs[i] = drive.Open(ctx, configs[i])
 			if opened = opened || errs[i] == nil; !retryable(errs[i]) && !opened {
-				return nil // something else is wrong with it, which judge decides
+				return nil // a permanent error, which checkOpenErrors handles
 			}
 		}
 	}
@@ -49,8 +49,9 @@ func (s *storage) awaitRoom(ctx context.Context, configs []drive.Config, drives 
 	return nil
 }
 
-// retryable reports whether a drive that did not open with err is opened again without a restart.
+// isRetryable reports whether a drive that failed to open with err can be retried without a
+// restart.
 func retryable(err error) bool { return kind.Is(err, kind.Full) || drive.Temporary(err) }
 
-// roomPoll is how often a server that has no drive looks for room.
+// openRetryInterval is how often a server without any open drive retries.
 const roomPoll = time.Second

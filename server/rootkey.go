@@ -13,10 +13,11 @@ import (
 	"holdfast/node/drive"
 )
 
-// openKeyring finds the root key in the data directories. Where it is not, a new cluster makes one, and a node asks the others.
+// openKeyring loads the root key from the data directories. If none of them has it, a later step
+// generates it for a new cluster or fetches it from the other nodes.
 func openKeyring(cfg *config) (err error) {
 	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
-		if drive.Broken(err) && cfg.Network.Enabled() { // somebody has replaced the wrong disk
+		if drive.Broken(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
 			err = fmt.Errorf("%w; the disk fails, and the other drives of this node are empty: replace it too, and the cluster rebuilds the data", err)
 		}
 		return err
@@ -24,11 +25,12 @@ func openKeyring(cfg *config) (err error) {
 	cfg.newCluster = true
 	for _, path := range cfg.Data {
 		d, err := drive.ReadIdentity(vfs.OS{}, path)
-		if err != nil { // others say what is wrong
+		if err != nil { // reported later, when the drives are inspected
 			continue
 		}
 		cfg.newCluster = false
-		// A drive of release 0.1.0, before its first start with this one. Peers may know better why the mark differs.
+		// A drive from release 0.1.0 has no keyring, and its root key is the cluster secret. If the
+		// mark does not match on a cluster node, ask the peers instead.
 		if cfg.keys.Record() == nil && (!cfg.Network.Enabled() || d.Mark == "" || d.Mark == rootMark(cfg.Secret)) {
 			cfg.keys.Assume()
 		}
@@ -40,7 +42,8 @@ func openKeyring(cfg *config) (err error) {
 	return err
 }
 
-// awaitRootKey has the root key of a node's cluster known: from the plan of a new one, else from the others.
+// awaitRootKey obtains the root key for a cluster node. It uses the formation plan of a new
+// cluster, and otherwise fetches the key from the other nodes.
 func (s *server) awaitRootKey(ctx context.Context, former *forming.Former, cluster id.Cluster, plan *forming.Plan) error {
 	k := s.cfg.keys
 	if plan != nil && k.Root().IsZero() {
@@ -63,14 +66,16 @@ func (s *server) awaitRootKey(ctx context.Context, former *forming.Former, clust
 	return err
 }
 
-// secretReplaced ends the start of a node that has the former cluster secret. One that runs says so in its log.
+// onSecretReplaced aborts the startup of a node whose cluster secret has been rotated out. It does
+// nothing once the node is ready; a running node only logs the problem.
 func (s *server) secretReplaced(err error) {
 	if giveUp := s.giveUp.Load(); giveUp != nil {
 		(*giveUp)(err)
 	}
 }
 
-// unlessStopped is err, unless it came of the server's being told to stop: that is a clean stop.
+// ignoreCancellation returns nil if startup failed because the server was asked to stop, and err
+// otherwise. If startup was aborted because the cluster secret was replaced, it returns that cause.
 func unlessStopped(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); errors.Is(cause, rpc.ErrReplaced) {
 		return cause

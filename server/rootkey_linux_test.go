@@ -10,10 +10,11 @@ import (
 	"holdfast/internal/secret"
 )
 
-// TestFailingDiskBesideEmptyOnesIsExplained: of two disks somebody has replaced the one that worked.
+// The test simulates an operator who replaced the healthy disk instead of the failing one.
 func TestFailingDiskBesideEmptyOnesIsExplained(t *testing.T) {
 	fails, empty := t.TempDir(), t.TempDir()
-	if err := os.Symlink("/proc/self/mem", filepath.Join(fails, "keyring.json")); err != nil { // its first page is an I/O error
+	// reading its first page returns an I/O error
+	if err := os.Symlink("/proc/self/mem", filepath.Join(fails, "keyring.json")); err != nil {
 		t.Fatal(err)
 	}
 	shared, err := secret.Generate(rand.Reader)

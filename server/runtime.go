@@ -14,22 +14,23 @@ import (
 )
 
 const (
-	// gcPercent trades memory for time: the live heap is small beside what requests allocate, so
-	// the collector may wait until it is five times as large. Measured: over four processes this
-	// helped small writes more than anything else.
+	// gcPercent trades memory for CPU time. The live heap is small compared with what requests
+	// allocate, so it can grow fivefold between collections. In benchmarks with four processes,
+	// this improved small writes more than any other setting.
 	gcPercent = 400
-	// defaultMemoryLimit (bytes) is where the collector stops waiting, so that a burst of uploads
-	// does not make the process five times its size. It is soft: nothing fails above it.
+	// defaultMemoryLimit is the initial soft heap limit, in bytes. It keeps a burst of uploads from
+	// growing the process fivefold. Allocations above it do not fail.
 	defaultMemoryLimit = 512 << 20
-	// limitEvery is how often the default limit is looked at again.
+	// memoryLimitInterval is how often the default memory limit is recalculated.
 	limitEvery = time.Second
-	// monitorSlack is how late the kernel may wake the runtime's monitor thread, in nanoseconds.
+	// monitorSlack is the timer slack of the Go runtime's monitor thread (sysmon), in nanoseconds.
 	monitorSlack = 1_000_000
 )
 
-// slowMonitorThread has the runtime's monitor thread sleep longer. While system calls block, as writes to disks and sockets
-// do, it wakes up every 70 µs, which costs a quarter of the CPU of a large Put where four nodes share two cores; to look every
-// millisecond for a processor that waits is enough. Linux lets only root say so of another thread.
+// throttleMonitorThread makes the Go runtime's monitor thread wake up less often. While disk and
+// socket writes block, that thread wakes every 70 µs, which accounts for a quarter of the CPU time
+// of a large PUT when four nodes share two cores. Once per millisecond is sufficient. Linux allows
+// only root to set the slack of another thread.
 func slowMonitorThread() error {
 	monitor, err := monitorThread()
 	if err != nil {
@@ -38,8 +39,9 @@ func slowMonitorThread() error {
 	return writeSlack(monitor, monitorSlack)
 }
 
-// monitorThread is the thread that the runtime starts first, after the one that it was started on. Just when the system's
-// thread IDs begin anew it is another one, which then wakes up a little late.
+// monitorThreadID returns the ID of the runtime's monitor thread, which is the first thread created
+// after the main thread. If thread IDs have wrapped around, it may return another thread, which
+// then merely wakes up slightly late.
 func monitorThread() (int, error) {
 	all, err := threads()
 	if err != nil {
@@ -51,7 +53,7 @@ func monitorThread() (int, error) {
 	return all[1], nil
 }
 
-// threads are those of the process, in order.
+// listThreadIDs returns the IDs of this process's threads in ascending order.
 func threads() ([]int, error) {
 	entries, err := os.ReadDir("/proc/self/task")
 	if err != nil {
@@ -73,8 +75,9 @@ func writeSlack(thread, slack int) error {
 
 func slackFile(thread int) string { return fmt.Sprintf("/proc/%d/timerslack_ns", thread) }
 
-// tuneMemory sets the collector up until ctx ends, unless GOGC or GOMEMLIMIT say how. limit is Config.MemoryLimit.
-// The default limit never exceeds maxHeap.
+// tuneMemory configures the garbage collector, except for settings made through GOGC or GOMEMLIMIT.
+// limit is Config.MemoryLimit. If it is 0, a default limit of at most maxHeap is adjusted in the
+// background until ctx is done.
 func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -88,8 +91,9 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	}
 }
 
-// raiseLimit keeps the default limit half above what is in use: many drives under small writes need more than it
-// (tables in the making), and a collector that can free nothing runs all the time: a third of the CPU, measured.
+// adjustMemoryLimit keeps the default memory limit at least 50% above the live heap. With many
+// drives and small writes, the tables being built exceed a fixed limit. The collector would then
+// run continuously, which was measured to use a third of the CPU.
 func raiseLimit(ctx context.Context, maxHeap int64) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := min(defaultMemoryLimit, maxHeap); ; {
@@ -106,7 +110,7 @@ func raiseLimit(ctx context.Context, maxHeap int64) {
 	}
 }
 
-// memoryLimit is the limit for a heap of which the last collection left live bytes.
+// memoryLimitFor returns the memory limit for a live heap of the given size in bytes.
 func memoryLimit(live uint64) int64 {
 	return max(defaultMemoryLimit, int64(min(live, 1<<40))*3/2)
 }

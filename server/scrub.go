@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// examine reads the objects of a group for a deep scrub.
+// verifyGroupObjects reads and verifies all objects in a group for a deep scrub.
 func (s *server) examine(ctx context.Context, group uint32, sink io.Writer, report func(part float64)) (repair.Objects, error) {
 	e := s.engine.Load()
 	if e == nil {
@@ -19,7 +19,8 @@ func (s *server) examine(ctx context.Context, group uint32, sink io.Writer, repo
 	return repair.Objects{Read: x.Read, Damaged: x.Damaged, Closed: x.Customer, Unread: x.Unread}, err
 }
 
-// forgetData is called when shards were rebuilt that had been stored with wrong bytes.
+// onDataRebuilt evicts cached blocks and clears the suspect mark after silently corrupted shards
+// have been rebuilt.
 func (s *server) forgetData(data []id.Data) {
 	s.mu.Lock()
 	c := s.core
@@ -35,14 +36,16 @@ func (s *server) forgetData(data []id.Data) {
 	}
 }
 
-// doubtData is called when shards contradict each other while it is undecided which are wrong.
+// markDataSuspect marks data whose shards are inconsistent when the corrupt shard cannot be
+// identified.
 func (s *server) doubtData(data []id.Data) {
 	if e := s.engine.Load(); e != nil {
 		e.Doubt(data)
 	}
 }
 
-// changed passes on to this node and all others that shards with wrong bytes were rebuilt.
+// broadcastRebuilt notifies all nodes, including this one, that corrupt shards of data have been
+// rebuilt.
 func (s *server) changed(data id.Data) {
 	s.forgetData([]id.Data{data})
 	if s.network != nil {
@@ -50,7 +53,8 @@ func (s *server) changed(data id.Data) {
 	}
 }
 
-// doubted passes on to this node and all others that shards contradict each other.
+// broadcastSuspect notifies all nodes, including this one, that the shards of data are
+// inconsistent.
 func (s *server) doubted(data id.Data) {
 	s.doubtData([]id.Data{data})
 	if s.network != nil {

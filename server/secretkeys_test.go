@@ -15,7 +15,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// plainly sends a signed request without TLS, as a proxy says that its client did.
+// postWithoutTLS sends a signed POST over plain HTTP. If proto is not empty, it is sent as
+// X-Forwarded-Proto to simulate a proxy.
 func plainly(t *testing.T, r *servertest.Server, proto, service, target, form string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+r.Address+target, strings.NewReader(form))
@@ -42,8 +43,8 @@ func plainly(t *testing.T, r *servertest.Server, proto, service, target, form st
 	return resp.StatusCode, string(text)
 }
 
-// TestSecretKeysNeedTLS: no answer over plain HTTP has a new secret key, and what would have made it is not done. Clients on this machine, and those of a
-// proxy that ends TLS, get theirs.
+// A request that would return a new secret key over plain HTTP must be rejected without creating
+// the key. Local clients and clients behind a TLS-terminating proxy are allowed.
 func TestSecretKeysNeedTLS(t *testing.T) {
 	t.Parallel()
 	for _, allowed := range []bool{false, true} {
@@ -59,12 +60,12 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 		} {
 			for _, proto := range []string{"http", "https", ""} {
 				if strings.Contains(row.target, "name=other") && proto == "" {
-					continue // it was made
+					continue // the account already exists
 				}
 				code, text := plainly(t, r, proto, row.service, row.target, row.form)
 				has := strings.Contains(text, "SecretAccessKey") || strings.Contains(text, "secret_key")
 				if want := allowed || proto != "http"; has != want || !has && (code != http.StatusBadRequest || !strings.Contains(text, "--trusted-proxy")) {
-					if !strings.Contains(text, "EntityAlreadyExists") { // allowed twice
+					if !strings.Contains(text, "EntityAlreadyExists") { // expected when creation is allowed twice
 						t.Errorf("allowed %v, client %q, %s %s: %d %s", allowed, proto, row.target, row.form, code, text)
 					}
 				}

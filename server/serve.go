@@ -41,7 +41,7 @@ import (
 	"holdfast/object"
 )
 
-// server is a running Holdfast: every package, wired.
+// server holds all components of a running node.
 type server struct {
 	cfg     config
 	began   time.Time
@@ -50,46 +50,47 @@ type server struct {
 
 	http      *http.Server
 	directory *cluster.Directory
-	network   *network       // nil where there is one process
-	first     erasure.Scheme // of a cluster that is formed now
-	settle    func() error   // forgets the plan that the cluster was formed by; nil where there was none
-	address   string         // that is listened on
+	network   *network       // nil if standalone
+	first     erasure.Scheme // set only for a newly formed cluster
+	settle    func() error   // nil if standalone
+	address   string         // the actual listen address
 	engine    atomic.Pointer[object.Engine]
 	api       atomic.Pointer[s3.Server]
-	operator  *operate.Operator                            // nil until the engine runs
-	reviver   *revive.Reviver                              // of metadata groups that have lost their majority
-	peers     atomic.Pointer[rpc.Identity]                 // nil where there is one process, and before the network is there
-	register  func(context.Context) (cluster.State, error) // tells the layout of the drives here
-	leave     func(context.Context) error                  // takes a front off the layout's list
-	bootstrap atomic.Pointer[bootstrap.Applier]            // nil without a file
-	audit     *audit.Log                                   // nil: there is none
-	logs      *accesslog.Log                               // of buckets
-	growth    atomic.Pointer[growth.Recorder]              // nil until the engine runs
+	operator  *operate.Operator                            // nil until the engine has started
+	reviver   *revive.Reviver                              // recovers metadata groups that have lost their quorum
+	peers     atomic.Pointer[rpc.Identity]                 // nil if standalone, or until the network is created
+	register  func(context.Context) (cluster.State, error) // adds the local drives to the layout
+	leave     func(context.Context) error                  // removes a front node from the layout
+	bootstrap atomic.Pointer[bootstrap.Applier]            // nil without --bootstrap
+	audit     *audit.Log                                   // nil if auditing is disabled
+	logs      *accesslog.Log
+	growth    atomic.Pointer[growth.Recorder] // nil until the engine has started
 	ending    ending
 
 	certificate shownCertificate
-	giveUp      atomic.Pointer[context.CancelCauseFunc] // ends the start; nil once the server is ready
+	giveUp      atomic.Pointer[context.CancelCauseFunc] // nil once the server is ready
 	abort       context.CancelCauseFunc                 // stops the server at any time
 
 	mu   sync.Mutex
 	core *core // nil until the drives are open
 }
 
-// core is what lies behind HTTP.
+// core holds the storage and metadata components below the HTTP layer.
 type core struct {
 	storage   *storage
-	drives    *nodeclient.Drives // all that are reached
+	drives    *nodeclient.Drives // all reachable drives, local and remote
 	placer    cluster.Placer
 	meta      *client.Client
 	fanout    *fanout.Fanout
-	repair    *repair.Repairer      // nil until the system group has answered
-	rebalance *rebalance.Rebalancer // likewise
-	lifecycle *lifecycle.Runner     // likewise; nil where rules are not carried out
+	repair    *repair.Repairer      // nil until the system group has responded
+	rebalance *rebalance.Rebalancer // nil until the system group has responded
+	lifecycle *lifecycle.Runner     // as above, and nil if lifecycle rules are disabled
 	scheme    erasure.Scheme
 }
 
-// Run runs a server until ctx ends, and then stops it in order: requests under way finish, repair
-// ends, replicas and drives close. ready, if not nil, is called once all groups have leaders.
+// Run runs a server until ctx is done, and then shuts it down gracefully: it drains in-flight
+// requests, stops background work, and closes the replicas and drives. If ready is not nil, it is
+// called once all groups have leaders.
 func Run(ctx context.Context, given Config, ready func(Ready) error) (err error) {
 	cfg := config{Config: given}
 	if err := cfg.validate(); err != nil {
@@ -158,7 +159,8 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	}
 }
 
-// listen opens the port first, so that /-/live and /-/ready answer while drives are opened.
+// listen opens the client port. It runs first, so that /-/live and /-/ready respond while the
+// drives are being opened.
 func (s *server) listen() (failed <-chan error, say Ready, err error) {
 	if s.metrics, err = telemetry.New(telemetry.Config{
 		Version: s.cfg.Version, Logger: s.cfg.Logger, Drives: s.driveFigures, Groups: s.groupFigures, Repair: s.repairFigures, Lifecycle: s.lifecycleFigures, Events: s.eventFigures, Buckets: s.bucketFigures,
@@ -190,7 +192,7 @@ func (s *server) listen() (failed <-chan error, say Ready, err error) {
 	return serveOn(s.http, l), Ready{Address: s.address}, nil
 }
 
-// open opens drives and groups.
+// open opens the drives and starts their metadata replicas.
 func (s *server) open(ctx context.Context) error {
 	if s.cfg.Network.Enabled() {
 		return s.openNode(ctx)
@@ -202,7 +204,8 @@ func (s *server) open(ctx context.Context) error {
 	return s.openStandalone(st)
 }
 
-// begin puts what needs no other node on top of the drives.
+// initCore creates the metadata client and the shard fan-out, and publishes c as the server's core.
+// It does not need other nodes to be reachable.
 func (s *server) begin(c *core, host client.Host) (err error) {
 	st := c.storage
 	if c.meta, err = client.New(client.Config{Host: host}); err != nil {
@@ -242,28 +245,29 @@ func (s *server) begin(c *core, host client.Host) (err error) {
 	return nil
 }
 
-// damage passes a bad shard on to repair, once there is one.
+// reportCorruptShard passes a corrupt or missing shard to the repairer, if it has been started.
 func (s *server) damage(shard node.Shard, d id.Drive, err error) {
 	if c := s.running(); c != nil && c.repair != nil {
 		c.repair.Damage(shard, d, err)
 	}
 }
 
-// relieveMemory is called while uploads wait for memory.
+// abortSlowUploads frees memory by aborting uploads that are too slow. It is called while other
+// uploads are waiting for buffers.
 func (s *server) relieveMemory() {
 	if api := s.api.Load(); api != nil {
 		api.EndSlowest()
 	}
 }
 
-// running is the core, or nil.
+// currentCore returns the core, or nil if the drives are not open yet.
 func (s *server) running() *core {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.core
 }
 
-// join waits for the system group, registers cluster and drives with it, and starts the engine.
+// join waits for the system group, registers the cluster and its drives, and starts the engine.
 func (s *server) join(ctx context.Context) error {
 	c := s.core
 	if s.network != nil {
@@ -273,14 +277,15 @@ func (s *server) join(ctx context.Context) error {
 		return err
 	}
 	scheme, err := c.storage.firstScheme()
-	if err != nil { // drives are missing; the cluster's record has it
+	if err != nil { // drives are missing; the scheme is read from the cluster record instead
 		scheme = erasure.Scheme{}
 	}
 	return s.joinStandalone(ctx, scheme)
 }
 
-// enroll registers the drives, and starts what works on them when the layout that has them is here. retry
-// does something that needs the system group; more runs as long as repair does.
+// registerAndStart registers the local drives, waits for a layout that includes them, and starts
+// maintenance and the engine. retry runs the steps that need the system group. The jobs in more run
+// for as long as maintenance does.
 func (s *server) enroll(
 	ctx context.Context, members *cluster.Membership,
 	retry func(ctx context.Context, what string, try func(context.Context) error) error, more ...func(context.Context),
@@ -300,7 +305,7 @@ func (s *server) enroll(
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
 		return fmt.Errorf("--scheme %s: the cluster has scheme %s, which cannot change; remove --scheme", s.cfg.Scheme, state.Scheme)
 	}
-	if s.settle != nil { // not before: until the cluster's record is there, only the plan knows the scheme
+	if s.settle != nil { // only now: until the cluster record exists, only the plan has the scheme
 		if err := s.settle(); err != nil {
 			return err
 		}
@@ -315,8 +320,8 @@ func (s *server) enroll(
 	return s.startEngine(state.Scheme)
 }
 
-// startUpkeep begins to repair, to rebalance and to carry out lifecycle rules, as the system group says, and to keep
-// the drives of this node registered. more runs as long.
+// startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
+// registration, along with the jobs in more.
 func (s *server) startUpkeep(state cluster.State, members *cluster.Membership, more ...func(context.Context)) error {
 	if err := s.openAudit(); err != nil {
 		return err
@@ -324,7 +329,7 @@ func (s *server) startUpkeep(state cluster.State, members *cluster.Membership, m
 	c := s.core
 	of := func(ctx context.Context) map[uint32][]id.Drive {
 		return upkeep.MembersOf(c.storage.host.Status(ctx).Groups)
-	} // all groups are led here
+	} // a standalone server leads all groups
 	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.reading(data), nil }
 	if s.network != nil {
 		of, reading = s.network.members, s.network.notices.Reading

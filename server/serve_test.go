@@ -32,7 +32,7 @@ func customerKey(t *testing.T) encrypt.ServerSide {
 	return k
 }
 
-// TestASecondStartFindsEverythingAgain, and a drive that was wiped in between is rebuilt.
+// TestRestartPreservesData also checks that a drive that was wiped between starts is rebuilt.
 func TestASecondStartFindsEverythingAgain(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -69,17 +69,19 @@ func TestASecondStartFindsEverythingAgain(t *testing.T) {
 	}
 }
 
-// TestAServerThatStopsSaysSoFirst: load balancers look every few seconds, and send requests until they have.
+// Load balancers poll every few seconds, so the server must keep serving for a while after it
+// reports that it is stopping.
 func TestAServerThatStopsSaysSoFirst(t *testing.T) {
 	t.Parallel()
-	for delay := time.Second; !servesUntilItStops(t, delay); delay *= 4 { // a busy machine needs longer to ask
+	for delay := time.Second; !servesUntilItStops(t, delay); delay *= 4 { // a busy machine needs a longer delay
 		if delay > 10*time.Second {
 			t.Fatal("it does not say that it stops")
 		}
 	}
 }
 
-// servesUntilItStops stops a server, and asks it as soon as it says so. It returns false if that was too late.
+// checkServesDuringShutdownDelay stops a server and sends a request as soon as /-/ready reports the
+// shutdown. It returns false if the delay expired before the check could finish.
 func servesUntilItStops(t *testing.T, delay time.Duration) bool {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.ShutdownDelay = delay
@@ -134,7 +136,7 @@ func TestHTTPAndHTTPSShareThePort(t *testing.T) {
 	}
 }
 
-// TestAnotherClusterSecretIsRefused: with it the cluster would begin, without its accounts and master keys.
+// With the wrong secret, the cluster would start without its accounts and master keys.
 func TestAnotherClusterSecretIsRefused(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 1, erasure.Scheme{})
@@ -148,7 +150,7 @@ func TestAnotherClusterSecretIsRefused(t *testing.T) {
 	f.Start(t)
 }
 
-// TestDrivesThatAreNotMountedAreNoNewCluster: the directories below them are empty, and on another disk.
+// Unmounted drives appear as empty directories, which must not be mistaken for a first start.
 func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{})
@@ -165,14 +167,14 @@ func TestDrivesThatAreNotMountedAreNoNewCluster(t *testing.T) {
 	if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	f.Refused(t, "check that their file systems are mounted") // also where the file cannot be read
+	f.Refused(t, "check that their file systems are mounted") // even if the cluster file is unreadable
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
 	f.Start(t)
 }
 
-// TestANodeWithoutItsDrivesFormsNoOtherCluster: after a power cut no machine may have its drives at first.
+// After a power failure, all nodes may start before their drives are mounted.
 func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -184,7 +186,7 @@ func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(f.Config.Data[0]), os.Mkdir(f.Config.Data[0], 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // a cluster of one is formed in two
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // forming a single-node cluster takes two seconds
 	defer cancel()
 	if err := server.Run(ctx, f.Config, func(server.Ready) error { return errors.New("it formed another cluster") }); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
@@ -195,7 +197,7 @@ func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
 	f.Start(t)
 }
 
-// TestADriveThatIsNotMountedIsNotMadeAnew: the others go on without it, as if it were taken out.
+// The server must start without the unmounted drive and leave its directory untouched.
 func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
@@ -210,7 +212,7 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := file.WriteString(away + "\n"); err != nil { // as if it had been a file system of its own
+	if _, err := file.WriteString(away + "\n"); err != nil { // pretend that it was a mount point
 		t.Fatal(err)
 	}
 	file.Close()
@@ -238,7 +240,7 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 	}
 }
 
-// TestAServerAloneStartsWithFewerDrives, as long as they are a majority.
+// A standalone server starts as long as a majority of its drives is present.
 func TestAServerAloneStartsWithFewerDrives(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 1, M: 2})
@@ -295,12 +297,12 @@ func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
 	put := make(chan error, 1)
 	go func() { put <- upload(r, url.String(), body, 100_000) }()
 	data := servertest.Payload(100_000)
-	if _, err := feed.Write(data[:50_000]); err != nil { // nothing is read before the server asks for it
+	if _, err := feed.Write(data[:50_000]); err != nil { // blocks until the server sends 100 Continue
 		t.Fatal(err)
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- r.End() }()
-	waitRefused(t, r.Address) // the drain has begun
+	waitRefused(t, r.Address) // draining has started
 	if _, err := feed.Write(data[50_000:]); err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +316,8 @@ func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
 	f.Start(t).Wants(t, "slow", data, nil)
 }
 
-// upload sends a body once the server has said that it waits for it.
+// putWithExpectContinue uploads body, but starts sending it only after the server responds with 100
+// Continue.
 func upload(r *servertest.Server, url string, body io.Reader, length int64) error {
 	transport := r.HTTP.Transport.(*http.Transport).Clone()
 	transport.ExpectContinueTimeout = servertest.Patience
@@ -337,7 +340,7 @@ func upload(r *servertest.Server, url string, body io.Reader, length int64) erro
 	return nil
 }
 
-// waitRefused waits until the port takes no new connection.
+// waitForPortClosed waits until the server stops accepting connections.
 func waitRefused(t *testing.T, address string) {
 	t.Helper()
 	for end := time.Now().Add(servertest.Patience); ; time.Sleep(10 * time.Millisecond) {
@@ -352,7 +355,7 @@ func waitRefused(t *testing.T, address string) {
 	}
 }
 
-// TestAFrontTakesNoDrives: it starts without them, and each would be given up, and come back, for ever.
+// A front node starts without drives, so an added drive would go missing at every restart.
 func TestAFrontTakesNoDrives(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -14,22 +14,24 @@ import (
 	"holdfast/internal/pki"
 )
 
-// purposePKI separates the key of the certificate authority from other keys that derive from the root key.
+// purposePKI is the label for deriving the CA key from the root key.
 const purposePKI = "pki"
 
-// shownCertificate is what clients are shown. It is replaced once the root key is known.
+// servingCertificate is the TLS certificate presented to clients. A temporary certificate is
+// replaced once the root key is known.
 type shownCertificate struct {
 	current atomic.Pointer[func(*tls.ClientHelloInfo) (*tls.Certificate, error)]
 	final   bool
-	ca      string // file of the authority's certificate; "" where the operator brought one
+	ca      string // path of the CA certificate; empty for an operator-provided certificate
 }
 
 func (c *shownCertificate) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return (*c.current.Load())(hello)
 }
 
-// certify chooses the certificate: the operator's, or one under the cluster's own authority; then ca is the file that clients
-// are to trust. While the root key is not known, a temporary one lets /-/live and /-/ready answer.
+// selectCertificate installs the operator's certificate, or else one issued by the cluster's CA. In
+// the latter case, it returns the path of the CA file that clients must trust. Until the root key
+// is known, it installs a temporary certificate so that /-/live and /-/ready can respond.
 func (s *server) certify() (ca string, err error) {
 	c := &s.certificate
 	if c.final {
@@ -56,7 +58,8 @@ func (s *server) certify() (ca string, err error) {
 	return c.ca, nil
 }
 
-// ownCertificate is issued under the cluster's authority, whose key derives from the root key.
+// issueCertificate loads or issues a certificate signed by the cluster's CA, whose key is derived
+// from the root key.
 func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certificate, error), ca string, err error) {
 	key, err := cfg.root.Derive(purposePKI, 32)
 	if err != nil {
@@ -85,7 +88,8 @@ func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certifica
 	return server.GetCertificate, server.CAPath(), nil
 }
 
-// setAside renames files that an earlier cluster left in --certs-dir: its root key was another one.
+// renameStaleCerts renames files in --certs-dir that belong to an earlier cluster with a different
+// root key.
 func setAside(cfg *config, files []string) error {
 	for _, name := range files {
 		path := filepath.Join(cfg.certsDir(), name)
@@ -97,7 +101,8 @@ func setAside(cfg *config, files []string) error {
 	return nil
 }
 
-// temporaryCertificate is that of an earlier start, or one that lives in memory alone.
+// temporaryCertificate returns the certificate from an earlier start if there is one, and otherwise
+// generates one in memory.
 func temporaryCertificate(cfg *config) (func(*tls.ClientHelloInfo) (*tls.Certificate, error), error) {
 	dir := cfg.certsDir()
 	if pair, err := pki.LoadKeyPair(filepath.Join(dir, "public.crt"), filepath.Join(dir, "private.key")); err == nil {

@@ -7,21 +7,23 @@ import (
 	"strings"
 )
 
-// Patterns of names that were meant as several directories. A path behind a separator is no part of a name. Braces, wildcards,
-// quotes and spaces may be, and a drive with such a name may be away: they count until there are drives.
+// Patterns that match a list of directories passed as a single path. pathListPattern always
+// applies. Braces, wildcards, quotes and spaces can be part of the real name of a missing drive, so
+// suspiciousPathPattern applies only before any drives exist.
 const (
 	severalPattern  = `,|[\s;:]+[/~]`
 	doubtfulPattern = `[\s{}*?"']`
 )
 
-// SeveralPaths reports whether a path that is not there looks like more than one: a single drive would take the place of all. first
-// says that there are no drives yet.
+// LooksLikePathList reports whether a nonexistent path appears to be a list of several paths. Using
+// it would create one drive where several were intended. firstStart indicates that no drives exist
+// yet.
 func SeveralPaths(path string, first bool) bool {
 	parent := filepath.Dir(path)
 	for !there(parent) && parent != filepath.Dir(parent) {
 		parent = filepath.Dir(parent)
 	}
-	missing := strings.TrimPrefix(path, parent) // what would be made
+	missing := strings.TrimPrefix(path, parent) // the part that would be created
 	return regexp.MustCompile(severalPattern).MatchString(missing) || first && regexp.MustCompile(doubtfulPattern).MatchString(missing)
 }
 

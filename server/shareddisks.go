@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/disks"
 )
 
-// warnOfSharedDisks says once that drives are on one file system: they fail together, so the redundancy is less than it looks.
+// warnSharedFileSystems logs a single warning if several drives share a file system. Such drives
+// fail together, so the actual redundancy is lower than it appears.
 func (s *storage) warnOfSharedDisks() {
 	if s.cfg.OneDisk {
 		return
@@ -31,8 +32,8 @@ func (s *storage) warnOfSharedDisks() {
 	}
 }
 
-// warnOfSharedHardware warns about file systems on one disk, such as partitions or logical volumes.
-// paths lists the drives of each file system.
+// warnSharedDisks warns about file systems that share a physical disk, such as partitions or
+// logical volumes. paths lists the drives on each file system.
 func (s *storage) warnOfSharedHardware(paths map[uint64][]string) {
 	onDisk := map[string][]string{}
 	for _, drives := range paths {

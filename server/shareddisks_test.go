@@ -10,7 +10,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestSharedDiskIsNamedOnce: one line for all drives, and none where they share a disk on purpose.
+// One warning covers all drives, and OneDisk suppresses it.
 func TestSharedDiskIsNamedOnce(t *testing.T) {
 	t.Parallel()
 	for _, meant := range []bool{false, true} {

@@ -19,12 +19,13 @@ import (
 	"holdfast/server/servertest"
 )
 
-// ssecObjects returns an object that is stored in its metadata record and one that has shards.
+// ssecObjects returns one object that is stored inline in the metadata and one that is stored in
+// shards.
 func ssecObjects() map[string][]byte {
 	return map[string][]byte{"inline": servertest.Payload(1000), "sharded": servertest.Payload(1_000_000)}
 }
 
-// retrying returns r with a client that retries, as SDKs do by default.
+// withRetries gives r a client that retries failed requests, as SDKs do by default.
 func retrying(t *testing.T, r *servertest.Server) *servertest.Server {
 	t.Helper()
 	client, err := minio.New(r.Address, &minio.Options{
@@ -99,7 +100,7 @@ func TestSSECOnOneServer(t *testing.T) {
 	}
 }
 
-// The node shuts down in order. internal/sim and scripts/faults cover crashes.
+// This test stops the node gracefully. Crashes are covered by internal/sim and scripts/faults.
 func TestSSECOnClusterThatLosesNode(t *testing.T) {
 	t.Parallel()
 	const size = 4

@@ -22,28 +22,31 @@ import (
 )
 
 const (
-	// stalledClients of each kind send as much as they may, but for the end. Without a budget, those with the smallest bodies would hold
-	// 200 MiB.
+	// stalledClients is the number of clients per request type. Each sends all but the last byte of
+	// its body. Without a memory budget, even the smallest bodies would use 200 MiB.
 	stalledClients = 800
-	// stalledMemory is what all of them may take, in bytes: the largest budget for bodies is 64 MiB, and each connection has buffers.
+	// maxStalledMemory is the limit for all clients together, in bytes. It covers the largest body
+	// budget, 64 MiB, plus connection buffers.
 	stalledMemory = 112 << 20
-	// stalledWrites is the same for objects, whose budget is 512 MiB.
+	// maxStalledUploadMemory is the corresponding limit for object uploads, whose budget is 512
+	// MiB.
 	stalledWrites = 600 << 20
-	// stalledFor is how long no client gets rid of anything when the server takes no more.
+	// stallDetectInterval is how long the clients must make no progress before the test assumes
+	// that the server has stopped reading.
 	stalledFor = 300 * time.Millisecond
 )
 
 // stalledBody is a request whose body never ends.
 type stalledBody struct {
 	method, target string
-	service        string // that it is signed for; "" for an unsigned one
+	service        string // service to sign for; empty for an unsigned request
 	contentType    string
-	announced      int    // bytes
-	begin          string // of the body, before anything
-	limit          int64  // bytes; 0 is stalledMemory
+	announced      int
+	begin          string // start of the body, before the filler
+	limit          int64  // in bytes; 0 means maxStalledMemory
 }
 
-// stalledBodies has one request for each way on which a body is read.
+// stalledBodies returns one request for each code path that reads a body.
 func stalledBodies(address, upload string) map[string]stalledBody {
 	const boundary = "multipart/form-data; boundary=b"
 	field := func(name, value string) string {
@@ -65,7 +68,7 @@ func stalledBodies(address, upload string) map[string]stalledBody {
 	}
 }
 
-// head is the request's head, signed for now.
+// requestHead returns the request line and headers, signed with the current time.
 func (b *stalledBody) head(t *testing.T, address string) string {
 	r, err := http.NewRequestWithContext(t.Context(), b.method, "http://"+address+b.target, http.NoBody)
 	if err != nil {
@@ -86,7 +89,8 @@ func (b *stalledBody) head(t *testing.T, address string) string {
 	return s.String() + "\r\n"
 }
 
-// TestStalledBodiesShareMemory: clients that stop within a body take no more memory than there is for bodies, on whatever way.
+// On every code path, clients that stall in the middle of a body must not use more memory than the
+// body budget allows.
 func TestStalledBodiesShareMemory(t *testing.T) {
 	if !slowtest.EnforceLimits() {
 		t.Skip("measures memory: run with TEST_LIMITS=1")
@@ -119,7 +123,7 @@ func TestStalledBodiesShareMemory(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer c.Close()
-				go func() { // until the connection is closed: the server reads no more than it has memory for
+				go func() { // blocks until the connection is closed once the server's budget is exhausted
 					for rest := text; rest != ""; {
 						n, err := io.WriteString(c, rest[:min(len(rest), 64<<10)])
 						if sent.Add(int64(n)); err != nil {

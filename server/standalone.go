@@ -16,15 +16,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// A process that is alone is a cluster of one node that nobody else sees: the same layout, the same
-// repair and rebalancing, but no way to others. Its drives are registered without a node.
+// A standalone server is a single-node cluster without a peer network. It uses the same layout,
+// repair and rebalancing as a cluster. Its drives are registered without a node.
 
-// standaloneNode names the process.
+// standaloneNodeID returns the node ID of a standalone server, which equals its cluster ID.
 func standaloneNode(c id.Cluster) id.Node { return id.Node(c) }
 
-// openStandalone puts on top of the drives what a node of a cluster has.
+// openStandalone creates the directory and the core of a standalone server on top of its open
+// drives.
 func (s *server) openStandalone(st *storage) (err error) {
-	name, _ := os.Hostname() // without one it is shown by its ID
+	name, _ := os.Hostname() // on error, the node is displayed by its ID
 	s.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: gossip.Node{
 			ID: standaloneNode(st.cluster), Name: name, S3Address: s.address, Storage: true, Cluster: st.cluster, Version: s.cfg.Version, Levels: release.Levels(),
@@ -46,7 +47,8 @@ func (s *server) openStandalone(st *storage) (err error) {
 	return nil
 }
 
-// joinStandalone is join for a process that is alone: whoever could answer is here, and has a majority already.
+// joinStandalone implements join for a standalone server. It does not retry, because all replicas
+// are local and the system group already has a leader.
 func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) error {
 	once := func(ctx context.Context, _ string, try func(context.Context) error) error { return try(ctx) }
 	return s.enroll(ctx, &cluster.Membership{
@@ -54,8 +56,8 @@ func (s *server) joinStandalone(ctx context.Context, scheme erasure.Scheme) erro
 	}, once)
 }
 
-// leaves reports whether a drive is to be emptied, or its node, as far as the directory knows; it may
-// be nil yet.
+// isDriveLeaving reports whether the drive or its node is being drained or removed. It returns
+// false if d is nil.
 func leaves(d *cluster.Directory, name id.Drive) bool {
 	if d == nil {
 		return false

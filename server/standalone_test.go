@@ -21,7 +21,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// operateInto makes a call of the admin API and takes in what it answers.
+// callAdminJSON calls the admin API and decodes the JSON response into result.
 func operateInto(t *testing.T, r *servertest.Server, method, what string, into any) {
 	t.Helper()
 	if err := json.Unmarshal(callAdmin(t, r, method, what), into); err != nil {
@@ -29,7 +29,7 @@ func operateInto(t *testing.T, r *servertest.Server, method, what string, into a
 	}
 }
 
-// waitStatus waits until the status is as it should be.
+// waitForStatus polls the cluster status until cond returns true.
 func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s operate.Status) bool) (s operate.Status) {
 	t.Helper()
 	for end := time.Now().Add(10 * servertest.Patience); ; time.Sleep(200 * time.Millisecond) {
@@ -43,7 +43,7 @@ func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s opera
 	}
 }
 
-// TestAProcessAloneTakesDrivesInAndOut while it is read from: as a cluster does.
+// Like a cluster, a standalone server can add and drain drives while it serves reads.
 func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -110,7 +110,7 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 	r.Wants(t, "after", body, nil)
 }
 
-// TestServerGoesOnWithoutADeletedDrive: the status says what is wrong with it, writes pass it by, and the server stops as ever.
+// The status must report the missing drive, writes must avoid it, and shutdown must work normally.
 func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -15,23 +15,27 @@ import (
 	"holdfast/node"
 )
 
-// statusTimeout bounds how long a scrape waits for the replicas.
+// statusTimeout is how long a metrics scrape waits for the replicas.
 const statusTimeout = 2 * time.Second
 
 const (
-	// readyTimeout bounds how long a look at /-/ready waits for the groups: who looks waits a second, mostly.
+	// readyTimeout is how long /-/ready waits for the groups. Most health probes time out after one
+	// second.
 	readyTimeout = 800 * time.Millisecond
-	// settlePatience is how long a node that starts is not ready for what the whole cluster lacks: who restarts one
-	// node after the other goes on when it is.
+	// startupGracePeriod is how long cluster-wide problems keep a newly started node from being
+	// ready. This makes a rolling restart wait for the cluster to recover before it moves to the
+	// next node.
 	settlePatience = 2 * time.Minute
 )
 
-// notReadyFor returns why this node cannot serve, and what the whole cluster lacks. Once the node has settled, the second is
-// no reason to send requests elsewhere, as long as most reads work: they would find the same there.
+// checkReadiness returns the reasons why this node is not ready, and the problems that affect the
+// whole cluster. After startup, cluster-wide problems do not make the node unready as long as most
+// reads succeed, because other nodes would do no better.
 func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
 	c := s.running()
 	if peers := s.peers.Load(); peers != nil {
-		if h := s.front.running.Load(); h == nil || !h.settled.Load() { // else it is the others that must go
+		// once this node has been healthy, conflicting peers are assumed to be at fault
+		if h := s.front.running.Load(); h == nil || !h.settled.Load() {
 			reasons = peers.Strangers()
 		}
 	}
@@ -73,8 +77,8 @@ func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
 	return nil, degraded
 }
 
-// notReady reports whether what is amiss makes this node not ready: most reads fail here, or it has just started and not seen
-// the cluster whole since.
+// isUnready reports whether the cluster-wide problems make this node unready. They do if most reads
+// fail, or if the node started recently and has not yet seen a healthy cluster.
 func (h *handlers) notReady(amiss []string, failing bool, now time.Time) bool {
 	if len(amiss) == 0 {
 		h.settled.Store(true)
@@ -82,7 +86,7 @@ func (h *handlers) notReady(amiss []string, failing bool, now time.Time) bool {
 	return failing || !h.settled.Load() && now.Sub(h.since) < settlePatience
 }
 
-// leaderless is how many groups do not answer, and why one does not.
+// countLeaderless returns the number of groups that do not respond, and the error from one of them.
 func (s *server) leaderless(ctx context.Context, c *core) (n int, err error) {
 	if s.network != nil {
 		return s.network.leaderless(ctx)
@@ -97,7 +101,7 @@ func (s *server) leaderless(ctx context.Context, c *core) (n int, err error) {
 
 func (s *server) engineRuns() bool { return s.front.running.Load() != nil }
 
-// servingDrives is how many drives can be read from.
+// countReadableDrives returns the number of drives that can serve reads.
 func (c *core) servingDrives() (n int) {
 	for _, d := range c.drives.All() {
 		if !d.Status().Out {
@@ -116,7 +120,8 @@ func (c *core) healthyDrives() (n int) {
 	return n
 }
 
-// driveFigures are of the drives here: whoever adds up what all nodes say counts each once.
+// driveStats returns metrics for the local drives only, so that a sum over all nodes counts each
+// drive once.
 func (s *server) driveFigures() []telemetry.Drive {
 	c := s.running()
 	if c == nil {
@@ -129,8 +134,9 @@ func (s *server) driveFigures() []telemetry.Drive {
 	return append(all, unopened(s.cfg.Data, all)...)
 }
 
-// unopened are the data directories without an open drive, such as those whose disk was missing at the start: they count as down, or
-// nobody would be alerted once the data is rebuilt elsewhere. Nothing but their path is known.
+// unopenedDriveStats returns an offline entry for each data directory without an open drive, such
+// as one whose disk was missing at startup. Without it, no alert would fire once the data has been
+// rebuilt elsewhere. Only the path is set.
 func unopened(dirs []string, open []telemetry.Drive) (down []telemetry.Drive) {
 	for _, path := range dirs {
 		if !slices.ContainsFunc(open, func(d telemetry.Drive) bool { return filepath.Clean(d.Path) == filepath.Clean(path) }) {
@@ -165,7 +171,8 @@ func (s *server) groupFigures() []telemetry.Group {
 	return all
 }
 
-// figuresOf is what a node knows of a group. Followers know their leader, too: its own node may be out of the monitoring's reach.
+// toGroupStats converts a group's status to metrics. Followers also report whether there is a
+// leader, because the monitoring system may be unable to reach the leader's node.
 func figuresOf(g *replica.GroupStatus) telemetry.Group {
 	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
 	for _, r := range g.Replicas {
@@ -189,22 +196,24 @@ func (s *server) repairFigures() telemetry.Repair {
 	}
 }
 
-// drivesServe reports whether no drive is down: its data is not rebuilt yet, because it may come back.
+// allDrivesUp reports whether no drive is down. A down drive reduces redundancy, because its data
+// is not rebuilt while it may still return.
 func (s *server) drivesServe() bool {
 	drives := s.directory.View().Drives
 	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.StateOf(&d, false) == cluster.DriveDown })
 }
 
-// replicasWhole reports whether, as far as this process can tell, every group has a leader and all its
-// voters. The move of a healthy replica does not reduce redundancy.
+// allGroupsRedundant reports whether, as far as this node knows, every group has a leader and all
+// its voters. Moving a healthy replica does not reduce redundancy.
 func (s *server) replicasWhole(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	return !slices.ContainsFunc(c.storage.host.Troubles(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
 }
 
-// majorities waits until every group has a leader, and goes on without those that find none, if the system group does. Drives that are
-// missing may still come, or an operator lets the groups go on without them.
+// waitForLeaders waits until every group has a leader. After ElectionTimeout, it logs an error and
+// waits only for the system group. The other groups can recover later, when missing drives return
+// or an operator revives them.
 func (s *storage) majorities(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, s.cfg.ElectionPatience)
 	defer cancel()
@@ -222,7 +231,7 @@ func (s *storage) majorities(ctx context.Context) error {
 		changed := s.host.Changed()
 		select {
 		case <-changed:
-		case <-time.After(waitLine): // what changed before that
+		case <-time.After(waitLine): // in case a change was missed
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -230,6 +239,6 @@ func (s *storage) majorities(ctx context.Context) error {
 	return nil
 }
 
-// lostMajority says what to do where drives are missing.
+// noQuorumMessage is logged when too many drives are missing to elect a leader.
 const lostMajority = "too few drives of this cluster are here: its metadata finds no majority. Check that all drives are mounted and in --data. " +
 	"If they are lost for good, see \"holdfast admin revive\""

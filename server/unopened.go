@@ -12,24 +12,26 @@ import (
 	"holdfast/internal/kind"
 )
 
-// unopenedDrives are the data directories whose drives did not open, by path, with the newest reason.
+// unopenedDrives records the most recent error for each data directory whose drive could not be
+// opened.
 type unopenedDrives struct {
 	mu  sync.Mutex
 	all map[string]operate.Unopened
 }
 
 const (
-	// adviceLater is for what this process takes in without a restart.
+	// adviceAutomatic is for a drive that the node picks up without a restart.
 	adviceLater = "The node takes the drive in by itself once that is done"
-	// adviceRoom is for a drive that waits for free space.
+	// adviceFreeSpace is for a drive that is waiting for free space.
 	adviceRoom = "Make room on its file system: the node takes the drive in by itself then"
 	// adviceRetry is for a drive that failed with a transient error.
 	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
-	// adviceRestart is for a drive that this process does not try again.
+	// adviceRestart is for a drive that is not retried until the next start.
 	adviceRestart = "Restart the node to try again"
 )
 
-// retryAdvice returns the advice for a drive that did not open with err, or "" if it is not retried.
+// retryAdvice returns the advice for a drive that failed to open with err, or "" if it is not
+// retried.
 func retryAdvice(err error) string {
 	switch {
 	case kind.Is(err, kind.Full):
@@ -40,7 +42,7 @@ func retryAdvice(err error) string {
 	return ""
 }
 
-// set notes why the drive at a path is not open.
+// set records why the drive at path is not open.
 func (u *unopenedDrives) set(path string, reason error, advice string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -51,21 +53,21 @@ func (u *unopenedDrives) set(path string, reason error, advice string) {
 	u.all[path] = operate.Unopened{Path: path, Reason: reason.Error(), Advice: advice}
 }
 
-// opened forgets a path: its drive says itself how it is.
+// remove deletes the entry for path. Once a drive is open, it reports its own status.
 func (u *unopenedDrives) opened(path string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.all, filepath.Clean(path))
 }
 
-// list has them in the order of their paths.
+// list returns all entries, sorted by path.
 func (u *unopenedDrives) list() []operate.Unopened {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.SortedFunc(maps.Values(u.all), func(a, b operate.Unopened) int { return cmp.Compare(a.Path, b.Path) })
 }
 
-// awaited is why a drive is waited for whose disk was not there at the start.
+// recordMissingDrive records why a drive that was missing at startup is still unavailable.
 func (s *storage) awaited(d found) {
 	if d.empty {
 		s.unopened.set(d.path, errEmptyNow, "If its disk was replaced, restart the node: it makes a new drive there. Else mount the disk or restore the directory")

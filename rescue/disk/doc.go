@@ -1,18 +1,20 @@
-// Package disk reads the drives of a cluster that does not run, and never writes to them.
+// Package disk provides read-only access to the drives of a stopped cluster.
 //
-// It is written from FORMATS.md and shares nothing with the packages that keep a drive in use (node/drive, meta/replica): what it
-// reads, any other program can read that follows the page. Only Badger's tables are left to Badger.
+// It is implemented from FORMATS.md and shares no code with the packages that operate a live drive
+// (node/drive, meta/replica). This shows that the documented formats are sufficient to read the
+// data. Only Badger's tables are read with the Badger library.
 //
-// # Nouns
+// # Terms
 //
-//	drive     a data directory                                       Drive
-//	replica   what a drive has of a metadata group                   Replica
-//	record    a key of a group's state machine and its value         Replica.Walk, Replica.Get
-//	command   what has changed a group since its records             Replica.Commands
-//	shard     one of the pieces of a data ID                         Drive.Shards, Shard.ReadBlock
+//	drive     a data directory                                  Drive
+//	replica   a drive's copy of a metadata group                Replica
+//	record    a key-value pair in a group's state machine       Replica.Walk, Replica.Get
+//	command   a Raft log entry not yet applied to the records   Replica.Commands
+//	shard     an erasure-coded piece of a data ID               Drive.Shards, Shard.ReadBlock
 //
-// # A drive that was not stopped cleanly
+// # Unclean shutdown
 //
-// The tables of the database hold a prefix of what was written. What follows is in the drive's own logs, which are synced: shards are found
-// there by Open, and commands by Replica.Commands. Package history knows what these do.
+// After a crash, the database tables hold only a prefix of the writes. The remaining writes are in
+// the drive's own logs, which are synced. Open recovers shards from the shard log, and
+// Replica.Commands reads commands from the Raft log. Package history interprets the commands.
 package disk

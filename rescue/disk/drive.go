@@ -14,35 +14,37 @@ import (
 	"holdfast/internal/id"
 )
 
-// newestFormat is the newest drive.json that this program reads.
+// maxFormatVersion is the newest drive.json format that this package can read.
 const newestFormat = 1
 
-// ErrNoDrive: the directory is not a data directory of Holdfast.
+// ErrNoDrive is returned if a directory is not a Holdfast data directory.
 var ErrNoDrive = errors.New("not a data directory of Holdfast (it has no drive.json)")
 
-// ErrInUse: a server runs on the drive.
+// ErrInUse is returned if a running server has locked the drive.
 var ErrInUse = errors.New("a server uses this drive: stop it first, or its changes are missed")
 
-// Drive is a data directory, open for reading.
+// Drive is a data directory that is open for reading.
 type Drive struct {
 	Path    string
 	ID      id.Drive
 	Cluster id.Cluster
-	// Mark tells root keys apart; "" on older drives.
+	// Mark is the fingerprint of the root key. It is empty on drives written by older releases.
 	Mark string
-	// Damage says what is wrong with the metadata on the drive, nil if nothing is. What is missing there may be on others.
+	// Corruption describes any corruption found in the drive's metadata, or is nil. Other drives
+	// may have the missing metadata.
 	Damage error
 
-	db      *badger.DB // nil if it does not open
+	db      *badger.DB // nil if the database could not be opened
 	txn     *badger.Txn
 	scratch string
 	lock    *os.File
 	shards  *logReader
 	raft    *logReader
-	late    map[id.Data][]piece // what the database does not have
+	late    map[id.Data][]piece // shards found in the log or in blob files rather than in the index
 }
 
-// Open reads what a drive has. Files that are made for it are in a new directory below scratch, until Close.
+// Open opens the drive at path for reading. It creates temporary files in a new subdirectory of
+// scratch, which Close removes.
 func Open(path, scratch string) (d *Drive, err error) {
 	d = &Drive{Path: path, late: map[id.Data][]piece{}}
 	defer func() {
@@ -69,7 +71,8 @@ func Open(path, scratch string) (d *Drive, err error) {
 	return d, nil
 }
 
-// Name reads no more than whose drive a directory is.
+// ReadIdentity reads only the drive ID, cluster ID and root key fingerprint of the drive at path.
+// It does not open or lock the drive.
 func Name(path string) (*Drive, error) {
 	d := &Drive{Path: path}
 	if err := d.identify(); err != nil {
@@ -104,7 +107,8 @@ func (d *Drive) identify() error {
 	return err
 }
 
-// hold sees to it that no server begins on the drive meanwhile, and that none is there.
+// lockShared takes a shared lock on the drive so that no server can start on it. It returns
+// ErrInUse if a server is running.
 func (d *Drive) hold() error {
 	f, err := os.Open(filepath.Join(d.Path, "lock"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +121,7 @@ func (d *Drive) hold() error {
 	if errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return ErrInUse
 	}
-	return nil // a file system without locks has nobody who holds one
+	return nil // ignore other errors: some file systems do not support locks
 }
 
 func (d *Drive) openDatabase() {
@@ -131,23 +135,24 @@ func (d *Drive) openDatabase() {
 	d.Damage = errors.Join(d.Damage, verifyTables(db))
 }
 
-// verifyTables reads all tables. Badger leaves out blocks that do not check out, and says nothing.
+// verifyTables verifies the checksums of all tables. This is necessary because Badger silently
+// skips corrupt blocks when iterating.
 func verifyTables(db *badger.DB) (err error) {
 	defer func() {
-		if v := recover(); v != nil { // while it words the error
+		if v := recover(); v != nil { // Badger can panic while formatting the error
 			err = errors.New("a table of the database is damaged")
 		}
 	}()
 	return db.VerifyChecksum()
 }
 
-// Close removes what Open has made.
+// Close closes the drive and removes its temporary files.
 func (d *Drive) Close() {
 	if d.txn != nil {
 		d.txn.Discard()
 	}
 	if d.db != nil {
-		_ = d.db.Close() // nothing was written
+		_ = d.db.Close() // the database is read-only
 	}
 	if d.scratch != "" {
 		os.RemoveAll(d.scratch)

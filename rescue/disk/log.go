@@ -20,28 +20,29 @@ const (
 	logMagic     = "HFL1"
 	logHeader    = 40
 	logAlign     = 8
-	logPayload   = 8 << 20 // the most that a record has
+	logPayload   = 8 << 20 // maximum payload size of a record
 	formData     = 0
 	formEnd      = 2
 	logSuffix    = ".log"
 	segmentDigit = 6
 )
 
-// place is where a record is in a log.
+// logPosition is the location of a record in a log.
 type place struct{ segment, offset uint64 }
 
 func (p place) less(q place) bool {
 	return p.segment < q.segment || p.segment == q.segment && p.offset < q.offset
 }
 
-// logReader reads the log in a directory of a drive.
+// logReader reads one of a drive's logs.
 type logReader struct {
 	dir  string
 	seed uint64
-	bad  int // places that did not check out, with records behind them
+	bad  int // number of unreadable segments and corrupt regions followed by valid records
 }
 
-// newLogReader needs the drive's ID as text: with the log's name it is the log's identity.
+// newLogReader returns a reader for the named log of the drive at path. The drive ID, in string
+// form, and the log name together seed the record checksums.
 func newLogReader(drive, path, name string) *logReader {
 	return &logReader{dir: filepath.Join(path, name), seed: xxh3.HashString(drive + "/" + name)}
 }
@@ -50,7 +51,7 @@ func (l *logReader) path(segment uint64) string {
 	return filepath.Join(l.dir, fmt.Sprintf("%0*d%s", segmentDigit, segment, logSuffix))
 }
 
-// segments are the numbers of the log's files.
+// listSegments returns the numbers of the log's segment files in ascending order.
 func (l *logReader) segments() ([]uint64, error) {
 	names, err := os.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +68,7 @@ func (l *logReader) segments() ([]uint64, error) {
 	return all, err
 }
 
-// walk visits the records from a segment on. It skips damaged places.
+// walk calls visit for each record, starting at segment from. It skips corrupt regions.
 func (l *logReader) walk(from uint64, visit func(p place, kind uint8, payload []byte)) error {
 	all, err := l.segments()
 	if err != nil {
@@ -113,8 +114,9 @@ func (l *logReader) segment(number uint64, b []byte, visit func(p place, kind ui
 	}
 }
 
-// record takes the record at p from the beginning of b. Its checksum covers its place, so what was copied here or is left
-// of another file is none.
+// parseRecord parses the record at the start of b, which is at position p in the log. The checksum
+// covers the position, so a record that was copied from elsewhere or left over from another file is
+// rejected.
 func (l *logReader) record(b []byte, p place) (kind, form uint8, payload []byte, ok bool) {
 	if !bytes.HasPrefix(b, []byte(logMagic)) {
 		return 0, 0, nil, false

@@ -29,29 +29,29 @@ const (
 	entryLen      = 64
 )
 
-// Spec is a shard's name and geometry.
+// Spec identifies a shard and describes its geometry.
 type Spec struct {
 	Data     id.Data
 	Index    int
 	K, M     int
-	BlockLen int   // bytes of a full block
-	Length   int64 // bytes of the shard
+	BlockLen int   // size of a full block, in bytes
+	Length   int64 // size of the shard, in bytes
 }
 
-// piece is a shard and its place on the drive.
+// shardLocation records where a shard is stored on the drive.
 type piece struct {
 	Spec
-	blob   uint64 // number of its file; 0: it is in the log
-	at     place  // of its record
-	origin place  // of its first record: the highest counts
+	blob   uint64 // blob file number, or 0 if the data is in the log
+	at     place  // position of the shard's log record
+	origin place  // position of the original record; the copy with the highest origin wins
 }
 
-// BlockSize is the length of block n in bytes.
+// BlockSize returns the length of block n in bytes.
 func (s Spec) BlockSize(n int) int {
 	return int(min(int64(s.BlockLen), s.Length-int64(n)*int64(s.BlockLen)))
 }
 
-// readSpec takes what headers, trailers and entries have in common.
+// parseSpec decodes the fields that shard headers and block trailers have in common.
 func readSpec(b []byte) Spec {
 	return Spec{
 		Index: int(b[4]), K: int(b[5]), M: int(b[6]), Data: id.Data(b[8:24]),
@@ -67,7 +67,8 @@ func readPlace(b []byte) place {
 	return place{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
 }
 
-// readHeader takes the header of a shard that is at a place in the log.
+// parseShardHeader decodes the header of the shard at log position pos, and reports whether it is
+// valid.
 func readHeader(b []byte, at place) (piece, bool) {
 	if len(b) < shardHeader || binary.LittleEndian.Uint32(b) != shardMagic || binary.LittleEndian.Uint64(b[72:]) != xxh3.Hash(b[:72]) {
 		return piece{}, false
@@ -79,9 +80,11 @@ func readHeader(b []byte, at place) (piece, bool) {
 	return p, p.possible()
 }
 
-// readShardLog reads what was written to the shard log since the database was; all of it, if the database is damaged.
+// readShardLog reads the shard log records that were written after the last database flush. If the
+// database is corrupt, it reads the entire log.
 //
-// Deletions are left out: a data ID is never used again, and a shard whose bytes are still there is right as long as they check out.
+// Deletions are ignored. Data IDs are never reused, so a deleted shard is still correct as long as
+// its checksums match.
 func (d *Drive) readShardLog() error {
 	from := uint64(0)
 	if d.Damage == nil {
@@ -107,7 +110,8 @@ func (d *Drive) readShardLog() error {
 	return d.findBlobs()
 }
 
-// add takes a shard in. Of several copies the one with the highest origin counts, and of these the last.
+// addUnindexed records a shard that was found outside the index. If there are several copies, the
+// one with the highest origin wins, and ties go to the copy added last.
 func (d *Drive) add(p piece) {
 	list := d.late[p.Data]
 	for i := range list {
@@ -121,12 +125,12 @@ func (d *Drive) add(p piece) {
 	d.late[p.Data] = append(list, p)
 }
 
-// findBlobs looks at every blob file: the records of some may be lost.
+// scanBlobFiles reads the header of every blob file to find shards whose log records are lost.
 func (d *Drive) findBlobs() error {
 	return filepath.WalkDir(filepath.Join(d.Path, "blobs"), func(path string, entry os.DirEntry, err error) error {
 		number, bad := strconv.ParseUint(filepath.Base(path), 16, 64)
 		if err != nil || entry.IsDir() || bad != nil || number == 0 {
-			return nil // what cannot be read is missing
+			return nil // treat unreadable files as missing
 		}
 		f, err := os.Open(path)
 		if err != nil {
@@ -153,14 +157,15 @@ func (d *Drive) has(s Spec) bool {
 	return false
 }
 
-// Shard is a shard of which a drive has a record. Whether its bytes are there shows when they are read.
+// Shard is a shard that a drive has a record of. Its data may still be missing or corrupt, which
+// only ReadBlock detects.
 type Shard struct {
 	Spec
 	Drive *Drive
 	piece piece
 }
 
-// Shards are those of a data ID that should be on the drive.
+// Shards returns the shards of the given data ID that the drive has a record of.
 func (d *Drive) Shards(data id.Data) []Shard {
 	var all []Shard
 	for _, p := range d.pieces(data) {
@@ -179,7 +184,7 @@ func (d *Drive) pieces(data id.Data) []piece {
 	return all
 }
 
-// entries visits the shards of the index whose keys begin with prefix.
+// scanIndex calls visit for each shard index entry whose key starts with prefix.
 func (d *Drive) entries(prefix []byte, visit func(piece)) {
 	if d.txn == nil {
 		return
@@ -188,7 +193,7 @@ func (d *Drive) entries(prefix []byte, visit func(piece)) {
 	defer it.Close()
 	for it.Rewind(); it.Valid(); it.Next() {
 		key := it.Item().Key()
-		_ = it.Item().Value(func(v []byte) error { // it is in the table
+		_ = it.Item().Value(func(v []byte) error { // cannot fail: the value is stored inline in the table
 			if len(v) != entryLen || v[0] != 1 || len(key) != len(entryPrefix)+id.Size+1 {
 				return nil
 			}
@@ -207,7 +212,7 @@ func (d *Drive) entries(prefix []byte, visit func(piece)) {
 	}
 }
 
-// ReadBlock reads a whole block, and checks it.
+// ReadBlock reads block n and verifies its checksum.
 func (s *Shard) ReadBlock(n int) ([]byte, error) { return s.Drive.readBlock(s.piece, n) }
 
 func (d *Drive) readBlock(p piece, n int) ([]byte, error) {

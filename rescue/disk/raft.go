@@ -15,35 +15,35 @@ const (
 	hasHard    = 4
 	hasEntries = 8
 	isDead     = 16
-	normal     = 0 // the type of an entry with a command
+	normal     = 0 // Raft entry type that carries a command
 	maxPerRead = 8 << 20
 )
 
-// entry is one of a replica's log, and where its data is.
+// entry describes a Raft log entry and the location of its data.
 type entry struct {
 	index, term uint64
 	command     bool
-	at          place  // of the record
-	offset      uint32 // of the data in its payload
+	at          place  // position of the log record
+	offset      uint32 // offset of the data within the record's payload
 	length      uint32
 }
 
-// raftLog is what a drive's log has of a replica.
+// raftLog holds the entries of one replica in a drive's Raft log.
 type raftLog struct {
 	raftID uint64
-	voters int // as of the base
+	voters int // number of voters at the base
 	run
-	torn []run // what was before lost records, in order
+	torn []run // runs that precede gaps in the log, oldest first
 }
 
-// run is a row of entries without a gap.
+// entryRun is a sequence of consecutive log entries.
 type run struct {
-	begins     bool   // it has its beginning
-	base, term uint64 // of the entry before its first one, if it begins
+	begins     bool   // the run starts at a known base
+	base, term uint64 // the entry before the first, if hasStart is set
 	entries    []entry
 }
 
-// readRaftLog reads which entries there are, by group.
+// readRaftLog scans the drive's Raft log and returns the entries of each group.
 func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 	groups, dead := map[uint32]*raftLog{}, map[uint32]uint64{}
 	err := d.raft.walk(0, func(at place, _ uint8, payload []byte) {
@@ -58,7 +58,7 @@ func (d *Drive) readRaftLog() (map[uint32]*raftLog, error) {
 	return groups, nil
 }
 
-// section reads one, and does to the logs what it says.
+// applySection decodes one section of a log record and applies it to groups and dead.
 func (r *fields) section(at place, groups map[uint32]*raftLog, dead map[uint32]uint64) {
 	flags, group, raftID := r.u8(), r.u32(), r.u64()
 	if flags&isDead != 0 {
@@ -95,12 +95,13 @@ func (r *fields) section(at place, groups map[uint32]*raftLog, dead map[uint32]u
 	}
 }
 
-// find is the place of an entry; that of the first behind it if it is not there.
+// search returns the position of the first entry whose index is at least index.
 func (g *run) find(index uint64) int {
 	return sort.Search(len(g.entries), func(i int) bool { return g.entries[i].index >= index })
 }
 
-// beginBehind ends what is before a base: all, if the base is not in the log.
+// setBase discards all entries up to and including the given one. If the log does not contain that
+// entry, all entries are discarded.
 func (g *raftLog) beginBehind(index, term uint64) {
 	i := g.find(index)
 	if i < len(g.entries) && g.entries[i].index == index && g.entries[i].term == term {
@@ -111,7 +112,8 @@ func (g *raftLog) beginBehind(index, term uint64) {
 	g.begins, g.base, g.term, g.torn = true, index, term, nil
 }
 
-// add appends an entry. Entries from its index on are void, unless it is the same one, written forward.
+// add appends e, replacing any entries at or after its index. It ignores e if it is only a
+// rewritten copy of an existing entry.
 func (g *raftLog) add(e entry) {
 	if g.has(e) {
 		return
@@ -120,7 +122,7 @@ func (g *raftLog) add(e entry) {
 		g.entries = append(g.entries[:i], e)
 		return
 	}
-	g.torn = append(g.torn, g.run) // what was between is lost
+	g.torn = append(g.torn, g.run) // the entries in between are lost
 	g.run = run{}
 	for n := len(g.torn) - 1; n >= 0; n-- {
 		last := &g.torn[n]
@@ -137,7 +139,7 @@ func (g *raftLog) add(e entry) {
 	g.entries = append(g.entries, e)
 }
 
-// has reports whether an entry changes nothing.
+// isRedundant reports whether e is already in the log or is covered by its base.
 func (g *raftLog) has(e entry) bool {
 	same := func(r *run) bool {
 		i := r.find(e.index)
@@ -146,7 +148,7 @@ func (g *raftLog) has(e entry) bool {
 	return same(&g.run) || slices.ContainsFunc(g.torn, func(r run) bool { return same(&r) })
 }
 
-// reaches reports whether the entry before place i has an index.
+// isPrecededBy reports whether the entry before position i has the given index.
 func (g *run) reaches(i int, index uint64) bool {
 	if i == 0 {
 		return g.begins && g.base == index
@@ -154,7 +156,8 @@ func (g *run) reaches(i int, index uint64) bool {
 	return g.entries[i-1].index == index
 }
 
-// follows reports whether the run has all commands behind an entry, as far as it goes.
+// continuesFrom reports whether the run extends the log from the given entry without a gap or a
+// term conflict.
 func (g *run) follows(index, term uint64) bool {
 	if g.begins && g.base == index {
 		return g.term == term
@@ -166,7 +169,7 @@ func (g *run) follows(index, term uint64) bool {
 	return i == 0 && len(g.entries) > 0 && g.entries[0].index == index+1 && g.entries[0].term >= term
 }
 
-// Commands visits the commands behind an index of the group's log.
+// Commands calls visit for each command in the replica's log whose index is greater than after.
 func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte) error) error {
 	if r.log == nil {
 		return nil
@@ -197,7 +200,7 @@ func (r *Replica) Commands(after uint64, visit func(index uint64, command []byte
 	return nil
 }
 
-// fields reads little-endian numbers, and remembers that there were too few bytes.
+// decoder reads little-endian integers from a buffer. It sets truncated if the buffer is too short.
 type fields struct {
 	b     []byte
 	at    int

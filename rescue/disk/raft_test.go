@@ -20,7 +20,7 @@ func logOf(parts ...[]entry) *raftLog {
 	return g
 }
 
-// span is the first and the last index of what a log offers.
+// indexRange returns the first and last usable index in the replica's log.
 func span(r *Replica) [2]uint64 {
 	if r.log == nil || len(r.log.entries) == 0 {
 		return [2]uint64{}
@@ -28,7 +28,8 @@ func span(r *Replica) [2]uint64 {
 	return [2]uint64{r.log.entries[0].index, r.log.entries[len(r.log.entries)-1].index}
 }
 
-// TestGapLeavesWhatIsBefore: of a log that has lost a record, the commands that go on from the records count, and the replica says that it knew more.
+// If a log has a gap, the entries that continue from the records are used, and LastSeen reveals any
+// lost entries.
 func TestGapLeavesWhatIsBefore(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -63,7 +64,7 @@ func TestGapLeavesWhatIsBefore(t *testing.T) {
 	}
 }
 
-// TestOtherHistoryIsNotFollowed: after a revival, the same index can be another command.
+// After forced quorum recovery, the same index can hold a different command.
 func TestOtherHistoryIsNotFollowed(t *testing.T) {
 	commands := &Replica{log: logOf(entries(2, 2, 3), entries(5, 4, 5))}
 	commands.begin()

@@ -16,28 +16,30 @@ const (
 	piecePrefix   = "rp"
 	rangePrefix   = 'g'
 	rangeLen      = 9
-	inPieces      = 1 // Badger's user byte of a stub
+	inPieces      = 1 // Badger user meta byte of a value that is stored in pieces
 	pieceBytes    = 768 << 10
 )
 
-// Replica is what a drive has of a metadata group: records, which are flushed now and then, and the commands since.
+// Replica is a drive's copy of a metadata group. It consists of the records as of the last flush
+// and the commands logged since then.
 type Replica struct {
 	Drive *Drive
 	Group uint32
-	// Whole: there are records, or the group is so young that it has none yet. Else there are commands alone.
+	// HasBaseState is true if the replica has records, or if its log goes back to the creation of
+	// the group. Otherwise the replica has only commands.
 	Whole bool
-	// Applied is the index in the group's log of the last command that the records have.
+	// Applied is the log index of the last command that is reflected in the records.
 	Applied uint64
-	// Voters is how many replicas the group has that count for a majority; 0 if that is not known.
+	// Voters is the number of voting replicas in the group, or 0 if it is unknown.
 	Voters int
 
-	term   uint64 // of that command
-	prefix []byte // nil: no records
+	term   uint64 // term of the command at Applied
+	prefix []byte // nil if there are no records
 	log    *raftLog
-	knew   struct{ term, index uint64 } // the last command, whether or not it is of use
+	knew   struct{ term, index uint64 } // the last command seen, even if it follows a gap
 }
 
-// Replicas are those on the drive, by group.
+// Replicas returns the replicas on the drive, keyed by group.
 func (d *Drive) Replicas() map[uint32]*Replica {
 	logs, err := d.readRaftLog()
 	if err != nil {
@@ -55,7 +57,7 @@ func (d *Drive) Replicas() map[uint32]*Replica {
 	return all
 }
 
-// storedAll adds the records that the database has.
+// loadStoredReplicas adds the replicas that have records in the database to all.
 func (d *Drive) storedAll(all map[uint32]*Replica) {
 	if d.txn == nil {
 		return
@@ -71,18 +73,20 @@ func (d *Drive) storedAll(all map[uint32]*Replica) {
 	}
 }
 
-// votersOf reads how many voters a configuration has.
+// parseVoterCount returns the number of voters in an encoded group configuration, or 0 if it is
+// truncated.
 func votersOf(config []byte) int {
 	r := fields{b: config}
 	r.take(1 + 8)
-	r.take(int(r.u32()) * (8 + 16)) // members
+	r.take(int(r.u32()) * (8 + 16)) // skip the members
 	if n := r.u32(); !r.short {
 		return int(n)
 	}
 	return 0
 }
 
-// begin sees whether the group is so young that the log has all of it.
+// initFromLogStart gives the replica an empty base state if its log goes back to the creation of
+// the group.
 func (r *Replica) begin() {
 	for _, g := range append(slices.Clone(r.log.torn), r.log.run) {
 		if g.begins && g.base == firstIndex {
@@ -92,7 +96,8 @@ func (r *Replica) begin() {
 	}
 }
 
-// settle leaves of the log what goes on from the records. If there are none, it may go on from those of another replica.
+// selectUsableRun keeps only the run of entries that continues from the replica's records. A
+// replica without records keeps its log, which may continue from the records of another replica.
 func (r *Replica) settle() {
 	r.knew.term, r.knew.index = r.Last()
 	if r.log == nil || !r.Whole {
@@ -107,23 +112,24 @@ func (r *Replica) settle() {
 	r.log.run = run{}
 }
 
-// Knew is the last command that the replica ever knew of, and its term. If that is later than Last, records of its log are lost.
+// LastSeen returns the term and index of the last command that the replica ever received. If that
+// is later than Last, part of the log is lost.
 func (r *Replica) Knew() (term, index uint64) { return r.knew.term, r.knew.index }
 
-// firstIndex is where a new group's log begins.
+// firstIndex is the base index of a new group's log.
 const firstIndex = 1
 
-// stored adds the records that the database has of a group.
+// loadStoredReplica adds one group's records from the database to all.
 func (d *Drive) stored(all map[uint32]*Replica, number, config []byte) {
 	applied, err := d.get(append([]byte(appliedPrefix), number...))
 	if err != nil || len(applied) != 24 {
-		return // it was being made
+		return // the replica was still being created
 	}
 	group := binary.BigEndian.Uint32(number)
 	r := all[group]
 	if raftID := binary.LittleEndian.Uint64(config[8:]); r == nil || r.log.raftID != raftID {
 		if r != nil && r.Whole && r.log.raftID > raftID {
-			return // a later replica has taken its place
+			return // superseded by a newer replica
 		}
 		r = &Replica{Drive: d, Group: group}
 		all[group] = r
@@ -133,7 +139,7 @@ func (d *Drive) stored(all map[uint32]*Replica, number, config []byte) {
 	r.prefix = binary.BigEndian.AppendUint64([]byte{rangePrefix}, binary.LittleEndian.Uint64(config))
 }
 
-// Last is the last command that the replica knows of, in its records or behind them, and its term.
+// Last returns the term and index of the last usable command in the replica's records or log.
 func (r *Replica) Last() (term, index uint64) {
 	term, index = r.term, r.Applied
 	if r.log != nil && len(r.log.entries) > 0 {
@@ -145,7 +151,7 @@ func (r *Replica) Last() (term, index uint64) {
 	return term, index
 }
 
-// Continues reports whether the replica has all commands behind the records of another one.
+// ContinuesFrom reports whether the log of r can be replayed on top of the given replica's records.
 func (r *Replica) Continues(records *Replica) bool {
 	if r.Applied == records.Applied && r.term == records.term {
 		return true
@@ -164,7 +170,7 @@ func (d *Drive) get(key []byte) ([]byte, error) {
 	return d.value(item)
 }
 
-// value joins what was stored in pieces.
+// readValue returns the value of item, reassembling it if it was stored in pieces.
 func (d *Drive) value(item *badger.Item) ([]byte, error) {
 	v, err := item.ValueCopy(nil)
 	if err != nil || item.UserMeta() != inPieces {
@@ -185,7 +191,7 @@ func (d *Drive) value(item *badger.Item) ([]byte, error) {
 	return whole, nil
 }
 
-// Get returns the value of a record, nil if there is none.
+// Get returns the value for key, or nil if the key does not exist.
 func (r *Replica) Get(key []byte) ([]byte, error) {
 	if r.prefix == nil {
 		return nil, nil
@@ -193,7 +199,8 @@ func (r *Replica) Get(key []byte) ([]byte, error) {
 	return r.Drive.get(slices.Concat(r.prefix, key))
 }
 
-// Walk visits the records whose keys begin with prefix, in order, until visit fails. It gives no value where one is damaged.
+// Walk calls visit in key order for each record whose key starts with prefix, and stops at the
+// first error. A corrupt value is passed as nil.
 func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error {
 	if r.prefix == nil {
 		return nil
@@ -212,7 +219,7 @@ func (r *Replica) Walk(prefix []byte, visit func(key, value []byte) error) error
 	return nil
 }
 
-// DataOf counts the data IDs that a group owns and this drive has shards of, and calls visit for each such shard.
+// ForEachShard calls visit for each shard on the drive that belongs to the given group.
 func (d *Drive) DataOf(group uint32, visit func(Spec)) {
 	prefix := binary.BigEndian.AppendUint32(nil, group)
 	for data, list := range d.late {

@@ -15,11 +15,12 @@ import (
 
 const (
 	tablesName = "badger"
-	damageMark = "DAMAGED" // in there: the database was found damaged while it was in use
+	damageMark = "DAMAGED" // created in the database directory when a server detects corruption
 )
 
-// openTables opens the database of a drive without a change to it: in scratch there are links to its tables, which are large,
-// and copies of the rest. Its *.mem files are left out: nothing is ever stored there.
+// openTables opens a drive's database without modifying it. It builds a copy in scratch, using
+// symbolic links for the large table files. The *.mem files are omitted because they never hold
+// data.
 func openTables(path, scratch string) (db *badger.DB, err error) {
 	from := filepath.Join(path, tablesName)
 	names, err := os.ReadDir(from)
@@ -42,7 +43,7 @@ func openTables(path, scratch string) (db *badger.DB, err error) {
 		}
 	}
 	defer func() {
-		if v := recover(); v != nil { // Badger's way to say that a table is damaged
+		if v := recover(); v != nil { // Badger panics on a corrupt table
 			db, err = nil, fmt.Errorf("the database does not open: %v", v)
 		}
 	}()
@@ -60,7 +61,7 @@ func copyFile(from, to string) error {
 	return os.WriteFile(to, b, 0o600)
 }
 
-// sound reports whether the database was not found damaged before.
+// checkCorruptionMarker returns an error if a server has marked the database as corrupt.
 func sound(path string) error {
 	why, err := os.ReadFile(filepath.Join(path, tablesName, damageMark))
 	if errors.Is(err, fs.ErrNotExist) {

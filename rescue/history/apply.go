@@ -12,24 +12,27 @@ import (
 )
 
 const (
-	// maxDetails bounds a version's record without its parts, in bytes.
+	// maxDetailsSize is the maximum size of a manifest excluding its parts, in bytes.
 	maxDetails    = 32 << 10
 	maxObjectSize = 5 << 40
-	// maxShared is how many parts a version lends to another, if it stays.
+	// maxSharedParts is the maximum number of parts that a copy can share with a source version
+	// that it does not replace.
 	maxShared = 2048
-	// maxNewer bounds the versions above one that a replication puts below others.
+	// maxNewerVersions is the maximum number of newer versions below which a replicated version can
+	// be inserted.
 	maxNewer = 10_000
 )
 
-// command is one that is being applied to an object.
+// command holds the state for applying one command to an object.
 type command struct {
 	*metapb.Command
 	g        *Group
 	object   string
-	versions []*metapb.Manifest // of the key, before it
+	versions []*metapb.Manifest // versions of the key before the command
 }
 
-// Apply does to the versions what a command of the group's log did. What is refused changes nothing.
+// Apply replays one command from the group's log. A command that the server would have rejected has
+// no effect.
 func (g *Group) Apply(_ uint64, cmd *metapb.Command) error {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_CloseBucket:
@@ -77,7 +80,7 @@ func (c *command) load() { c.versions = c.g.history(c.object) }
 
 func (c *command) save(versions []*metapb.Manifest) { c.g.objects[c.object] = versions }
 
-// current is the newest version, nil if there is none.
+// current returns the newest version, or nil if there is none.
 func (c *command) current() *metapb.Manifest {
 	if len(c.versions) == 0 {
 		return nil
@@ -85,7 +88,7 @@ func (c *command) current() *metapb.Manifest {
 	return c.versions[0]
 }
 
-// find is the place of a version by its ID, -1 if it is not there.
+// indexOfVersion returns the index of the version with the given ID, or -1.
 func (c *command) find(version []byte) int {
 	return slices.IndexFunc(c.versions, func(m *metapb.Manifest) bool { return bytes.Equal(m.VersionId, version) })
 }
@@ -94,7 +97,8 @@ func (c *command) null() int {
 	return slices.IndexFunc(c.versions, func(m *metapb.Manifest) bool { return m.NullVersion })
 }
 
-// known reports whether the command was applied before: then its version is there.
+// alreadyApplied reports whether the command is a duplicate, that is, whether the version it
+// creates already exists.
 func (c *command) known(version []byte, v metapb.Versioning) bool {
 	if cur := c.current(); cur != nil && cur.NullVersion && v != metapb.Versioning_ENABLED && !bytes.Equal(cur.VersionId, version) {
 		return false
@@ -136,7 +140,8 @@ func (c *command) put(p *metapb.PutVersion) {
 	}
 }
 
-// fresh refuses data that is there or was: the command was sent twice, and its version has been replaced since.
+// hasOnlyNewData reports whether none of the parts' data IDs has been used before. A used ID means
+// that the command is a duplicate whose version has since been replaced.
 func (c *command) fresh(parts []*metapb.Part) bool {
 	for _, p := range parts {
 		if len(p.DataId) == 0 {
@@ -149,7 +154,7 @@ func (c *command) fresh(parts []*metapb.Part) bool {
 	return true
 }
 
-// take notes the data of new parts.
+// markDataUsed records the data IDs of parts as used.
 func (c *command) take(parts []*metapb.Part) {
 	for _, p := range parts {
 		if len(p.DataId) > 0 {
@@ -164,13 +169,13 @@ func (g *Group) there(key []byte) bool {
 	return b != nil
 }
 
-// lends reports whether a new version m can have the data of another.
+// canShareData reports whether the new version m can share the data of source.
 func lends(lender, m *metapb.Manifest, v metapb.Versioning) bool {
 	data, stays := dataOf(lender), !lender.NullVersion || v == metapb.Versioning_ENABLED
 	return !lender.DeleteMarker && lender.Origin == nil && (len(data) <= maxShared || !stays) && (len(m.Parts) == 0 || slices.Equal(dataOf(m), data))
 }
 
-// dataOf lists the data IDs of a version's parts.
+// dataIDs returns the data IDs of a version's parts.
 func dataOf(m *metapb.Manifest) (all []string) {
 	for _, p := range m.Parts {
 		if len(p.DataId) > 0 {
@@ -190,7 +195,8 @@ func detailsOf(m *metapb.Manifest) int {
 	return size
 }
 
-// fill gives a version its data that was at another store until now.
+// fillImported attaches local data to a version whose data was still at the import source. It
+// reports whether it succeeded.
 func (c *command) fill(m *metapb.Manifest) bool {
 	i := c.find(m.VersionId)
 	if i < 0 || c.versions[i].Origin == nil || c.versions[i].Size != m.Size {
@@ -211,7 +217,7 @@ func (c *command) fill(m *metapb.Manifest) bool {
 	return true
 }
 
-// arrange stores a version in the order that the command says.
+// insertVersion inserts m at the position that o specifies, and reports whether it succeeded.
 func (c *command) arrange(m *metapb.Manifest, v metapb.Versioning, o metapb.Order) bool {
 	at, cur := 0, c.current()
 	if o == metapb.Order_AFTER && cur != nil {
@@ -237,12 +243,14 @@ func (c *command) arrange(m *metapb.Manifest, v metapb.Versioning, o metapb.Orde
 	return true
 }
 
-// later orders versions by time and ID.
+// isNewerVersion reports whether a is newer than b, comparing modification time and then version
+// ID.
 func later(a, b *metapb.Manifest) bool {
 	return cmp.Or(cmp.Compare(a.ModifiedMs, b.ModifiedMs), bytes.Compare(a.VersionId, b.VersionId)) > 0
 }
 
-// holds evaluates a condition against the version that a command would replace or remove. A delete marker is no object.
+// conditionHolds evaluates c against m, the version that a command would replace or remove. A
+// delete marker is treated as a missing object.
 func holds(c *metapb.Condition, m *metapb.Manifest) bool {
 	switch {
 	case c == nil:
@@ -258,12 +266,13 @@ func holds(c *metapb.Condition, m *metapb.Manifest) bool {
 		(c.IfSize == 0 || uint64(c.IfSize-1) == m.Size)
 }
 
-// retained reports whether a retention holds at a time.
+// isRetentionActive reports whether r is in effect at time now.
 func retained(r *metapb.Retention, now int64) bool {
 	return r.GetMode() != metapb.Retention_NONE && now < r.UntilMs
 }
 
-// protected reports whether object lock forbids to remove a version. bypass lifts governance alone.
+// isLocked reports whether object lock prevents the removal of m. bypass overrides only
+// governance-mode retention.
 func protected(m *metapb.Manifest, now int64, bypass bool) bool {
 	return m.LegalHold || retained(m.Retention, now) && (m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypass)
 }
@@ -283,7 +292,7 @@ func (c *command) remove(d *metapb.DeleteVersion) {
 	c.drop(i, d)
 }
 
-// drop removes a version, unless its tags or its locks forbid it.
+// removeAt removes the version at index i, unless the tag condition fails or the version is locked.
 func (c *command) drop(i int, d *metapb.DeleteVersion) {
 	m := c.versions[i]
 	if d.IfTags != nil && *d.IfTags != m.Tags || protected(m, c.NowMs, d.BypassGovernance) {
@@ -293,7 +302,7 @@ func (c *command) drop(i int, d *metapb.DeleteVersion) {
 	c.save(slices.Delete(slices.Clone(c.versions), i, i+1))
 }
 
-// removeCurrent removes the object of a bucket without versions, and lays a delete marker over the versions of another.
+// removeCurrent deletes the object in an unversioned bucket, and adds a delete marker otherwise.
 func (c *command) removeCurrent(d *metapb.DeleteVersion) {
 	cur := c.current()
 	if cur == nil && c.g.closing(c.Bucket).closed || c.known(d.MarkerId, d.Versioning) || !holds(d.Condition, cur) ||

@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxQuota bounds a share of a quota, in bytes.
+// maxQuota is the maximum share of a quota that a group can hold, in bytes.
 const maxQuota = 1 << 60
 
 func (g *Group) closing(bucket []byte) *closing {
@@ -27,7 +27,7 @@ func (g *Group) closing(bucket []byte) *closing {
 
 var errFound = errors.New("found")
 
-// closeBucket ends writes to a bucket that has no versions.
+// closeBucket closes a bucket for writes if it has no versions.
 func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
 	c := g.closing(bucket)
 	if c.turn > op.Turn || !g.empty(bucket) {
@@ -46,7 +46,7 @@ func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
 	}
 }
 
-// empty reports whether a bucket has no versions.
+// isBucketEmpty reports whether the bucket has no versions in this group.
 func (g *Group) empty(bucket []byte) bool {
 	for object, versions := range g.objects {
 		if len(versions) > 0 && strings.HasPrefix(object, string(bucket)) {
@@ -76,7 +76,7 @@ func (g *Group) usageOf(bucket []byte) *metapb.Usage {
 	return u
 }
 
-// count notes that a version comes (1) or goes (-1).
+// updateUsage adjusts the bucket's usage for a version that is added (sign 1) or removed (sign -1).
 func (g *Group) count(bucket []byte, m *metapb.Manifest, sign int) {
 	u := g.usageOf(bucket)
 	switch {
@@ -88,13 +88,13 @@ func (g *Group) count(bucket []byte, m *metapb.Manifest, sign int) {
 	}
 }
 
-// affords reports whether the group's share of the bucket's quota has room.
+// fitsQuota reports whether size more bytes fit in the group's share of the bucket's quota.
 func (g *Group) affords(bucket []byte, size uint64) bool {
 	u := g.usageOf(bucket)
 	return size == 0 || !u.Limited || u.Bytes <= u.GrantedBytes && size <= u.GrantedBytes-u.Bytes
 }
 
-// grant changes the group's share of a quota.
+// grantQuota changes the group's share of the bucket's quota.
 func (g *Group) grant(bucket []byte, c *metapb.GrantQuota) {
 	u := g.usageOf(bucket)
 	switch {

@@ -1,12 +1,13 @@
-// Package history tells which versions a metadata group has: those in its records, and what the commands in its log have done since
-// these were written.
+// Package history reconstructs the object versions of a metadata group by replaying the commands in
+// its log on top of its stored records.
 //
-// It is written from FORMATS.md ("Records of a group", "Commands"), and shares nothing with the state machine that a server runs
-// (meta/fsm). Only what decides about versions is here: no usage but that of a quota, no references to data, no events.
+// It is implemented from FORMATS.md ("Records of a group", "Commands") and shares no code with the
+// server's state machine (meta/fsm). It covers only the logic that determines which versions exist.
+// Data references and events are ignored, and usage is tracked only for quotas.
 //
-// # Nouns
+// # Terms
 //
-//	records   what a replica has stored                              Records
-//	history   the versions of one key, newest first                  Group.Each
-//	system    buckets, master keys and drives: the system group      System
+//	records   the key-value pairs that a replica has stored       Records
+//	history   the versions of one key, newest first               Group.ForEachKey
+//	system    the system group: buckets, master keys and drives   System
 package history

@@ -12,36 +12,38 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Group is an object group: what its records say, with what commands have changed.
+// Group is the state of an object group. It overlays the effects of replayed commands on the stored
+// records.
 type Group struct {
 	number  uint32
 	records Records
 
-	objects map[string][]*metapb.Manifest // by objectOf: newest first; only those that commands touched
-	uploads map[string]*upload            // by ID, likewise
+	objects map[string][]*metapb.Manifest // versions of modified keys, newest first, keyed by encodeObjectKey
+	uploads map[string]*upload            // modified uploads, by upload ID
 	usage   map[string]*metapb.Usage      // by bucket
 	closed  map[string]*closing           // by bucket
-	data    map[string]bool               // data IDs that commands brought
-	err     error                         // of the records
+	data    map[string]bool               // data IDs added by replayed commands
+	err     error                         // first error from reading the records
 
-	// Damaged has the keys of versions whose records cannot be read. They are left out.
+	// CorruptKeys is the set of keys that have an unreadable version record. Those versions are
+	// skipped.
 	Damaged map[string]bool
 }
 
 type upload struct {
-	*metapb.Upload // nil: there is none (any more)
+	*metapb.Upload // nil if the upload does not exist
 	bucket         string
 	parts          map[uint32]*metapb.Part
 }
 
-// closing says whether a bucket takes writes.
+// closeState records whether a bucket is closed for writes.
 type closing struct {
 	closed bool
 	turn   uint64
-	ended  bool // its uploads were ended
+	ended  bool
 }
 
-// NewGroup begins with the records of a replica; nil: there are none.
+// NewGroup returns a Group whose initial state is r. If r is nil, the group starts empty.
 func NewGroup(number uint32, r Records) *Group {
 	if r == nil {
 		r = nothing{}
@@ -52,7 +54,8 @@ func NewGroup(number uint32, r Records) *Group {
 	}
 }
 
-// Each visits the keys that have versions, with these, newest first, their parts complete.
+// ForEachKey calls visit for each key that has versions. The versions are sorted newest first and
+// include all their parts.
 func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb.Manifest) error) error {
 	var object string
 	var versions []*metapb.Manifest
@@ -97,7 +100,8 @@ func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb
 	return err
 }
 
-// manifest reads a version with its parts, as they were before they were stored; nil if it is damaged.
+// manifestOrNil decodes a version and loads its parts. If the version is corrupt, it adds the key
+// to CorruptKeys and returns nil.
 func (g *Group) manifest(object, sequence, value []byte) *metapb.Manifest {
 	m, err := g.readManifest(object, sequence, value)
 	if err != nil {
@@ -131,19 +135,21 @@ func (g *Group) readManifest(object, sequence, value []byte) (*metapb.Manifest, 
 	return m, nil
 }
 
-// restore gives a part its stream ID, which is stored only if it is not the data ID.
+// restoreStreamID fills in the part's stream ID, which is stored only if it differs from the data
+// ID.
 func restore(p *metapb.Part) {
 	if len(p.StreamId) == 0 {
 		p.StreamId = p.DataId
 	}
 }
 
-// Versions are those of a key, newest first.
+// Versions returns the versions of a key, newest first.
 func (g *Group) Versions(bucket id.Bucket, key string) ([]*metapb.Manifest, error) {
 	return g.history(objectOf(bucket[:], key)), g.err
 }
 
-// history is that of a key, to be changed by a command.
+// loadVersions returns the versions of an encoded object key, including the changes made by
+// replayed commands.
 func (g *Group) history(object string) []*metapb.Manifest {
 	if h, ok := g.objects[object]; ok {
 		return h
@@ -164,7 +170,7 @@ func (g *Group) note(err error) {
 	}
 }
 
-// load reads a record into m, and reports whether it is there.
+// loadRecord decodes the record at key into m and reports whether it exists.
 func (g *Group) load(key []byte, m proto.Message) bool {
 	b, err := g.records.Get(key)
 	if err == nil && b != nil {

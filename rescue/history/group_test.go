@@ -18,7 +18,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// stored is what a replica has flushed.
+// memRecords is an in-memory Records that stands in for a replica's flushed state.
 type stored map[string][]byte
 
 func (s stored) Get(key []byte) ([]byte, error) { return s[string(key)], nil }
@@ -51,12 +51,12 @@ func snapshot(t *testing.T, s *fsm.MapStore) stored {
 
 const testGroup = 3
 
-// chance draws commands as clients cause them, some of which are refused.
+// commandGenerator generates random client commands, some of which the state machine rejects.
 type chance struct {
 	*rand.Rand
-	ids     [][]byte // of versions
+	ids     [][]byte // version IDs
 	uploads []*metapb.CompleteUpload
-	keys    []string // of the uploads
+	keys    []string // key and bucket of each upload
 	said    []*metapb.Command
 	now     int64
 }
@@ -122,15 +122,15 @@ func (c *chance) manifest() *metapb.Manifest {
 
 func (c *chance) order() metapb.Order { return metapb.Order(c.IntN(3)) }
 
-// command draws one, for any of a few keys.
+// nextCommand returns a random command for one of a few keys.
 func (c *chance) command(mode metapb.Versioning) *metapb.Command {
 	c.now += c.Int64N(1000)
 	if len(c.said) > 0 && c.one(20) {
-		return c.said[max(0, len(c.said)-1-c.IntN(4))] // sent twice
+		return c.said[max(0, len(c.said)-1-c.IntN(4))] // duplicate a recent command
 	}
 	cmd := &metapb.Command{NowMs: c.now, Bucket: bytes.Repeat([]byte{byte(1 + c.IntN(2))}, id.Size), Key: []string{"a", "a\x00b", "ä/"}[c.IntN(3)]}
 	if c.one(8) {
-		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size) // is often empty, so that it can be closed
+		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size) // this bucket is often empty, so closing it can succeed
 	}
 	switch c.IntN(12) {
 	case 0, 1, 2:
@@ -190,7 +190,7 @@ func (c *chance) upload(cmd *metapb.Command, mode metapb.Versioning) {
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
 }
 
-// continueUpload sends a part, completes an upload or ends it.
+// continueUpload turns cmd into a command that uploads a part, or completes or aborts an upload.
 func (c *chance) continueUpload(cmd *metapb.Command) {
 	if len(c.uploads) == 0 {
 		return
@@ -225,8 +225,9 @@ func (c *chance) bucket(cmd *metapb.Command) {
 	}
 }
 
-// TestVersionsAreThoseOfAServer sends the same commands to the state machine that servers run: to a part of them it is given what that one
-// had stored, and to the others the commands.
+// TestReplayMatchesStateMachine applies random commands to the server's state machine. A Group
+// starts from a snapshot taken at a random point, replays the remaining commands, and must have the
+// same versions.
 func TestVersionsAreThoseOfAServer(t *testing.T) {
 	slowtest.Integration(t)
 	versions := 0
@@ -253,7 +254,7 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 			if err := g.Apply(index, cmd); err != nil {
 				t.Fatal(err)
 			}
-			if index%4 > 0 { // to compare all of it takes longer than to apply a command
+			if index%4 > 0 { // a full comparison is slow, so do it for every fourth command
 				continue
 			}
 			got, want := all(t, g), all(t, NewGroup(testGroup, snapshot(t, server)))
@@ -269,7 +270,8 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 	}
 }
 
-// all describes every version, with nothing that a rescue does not tell.
+// describeVersions returns a sorted description of every version, omitting fields that a rescue
+// does not use.
 func all(t *testing.T, g *Group) (list []string) {
 	err := g.Each(func(bucket id.Bucket, key string, versions []*metapb.Manifest) error {
 		for n, m := range versions {
@@ -293,11 +295,12 @@ func all(t *testing.T, g *Group) (list []string) {
 	return list
 }
 
-// TestWhatAServerRefusedIsNotThere, although the command is in the log.
+// The log also contains commands that the state machine rejected. Replaying them must have no
+// effect.
 func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 	slowtest.Integration(t)
 	for name, c := range map[string]struct {
-		parts, versions int // of the lender, and of the key
+		parts, versions int // parts in the source version; versions of the key
 		mode            metapb.Versioning
 		order           metapb.Order
 		refused         bool

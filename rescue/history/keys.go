@@ -8,7 +8,7 @@ import (
 	"holdfast/internal/id"
 )
 
-// The tables, by the first byte of a key. See FORMATS.md, "Records of a group".
+// The first byte of a record key identifies its table. See FORMATS.md, "Records of a group".
 const (
 	tableVersion  = 'v'
 	tableParts    = 'm'
@@ -25,28 +25,30 @@ const (
 	tableDocument = 'T'
 )
 
-// Records is what a replica has stored: an ordered map.
+// Records is the ordered key-value store of a replica.
 type Records interface {
-	// Get returns nil if there is no such record.
+	// Get returns the value for key, or nil if the key does not exist.
 	Get(key []byte) ([]byte, error)
-	// Walk visits the records whose keys begin with prefix, in order. visit may keep neither key nor value.
+	// Walk calls visit in key order for each record whose key starts with prefix. visit must not
+	// retain the key or the value.
 	Walk(prefix []byte, visit func(key, value []byte) error) error
 }
 
-// nothing is the store of a group whose commands are all in its log.
+// emptyRecords is the Records of a group whose entire history is still in its log.
 type nothing struct{}
 
 func (nothing) Get([]byte) ([]byte, error)                       { return nil, nil }
 func (nothing) Walk([]byte, func(key, value []byte) error) error { return nil }
 
-// objectOf is what keys about an object have behind their first byte: the bucket's ID and the key, in which 00 is 00 FF and whose
-// end is 00 01.
+// encodeObjectKey returns the part of a record key that identifies an object. It consists of the
+// bucket ID, the object key with 00 escaped as 00 FF, and the terminator 00 01.
 func objectOf(bucket []byte, key string) string {
 	b := slices.Concat(bucket, bytes.ReplaceAll([]byte(key), []byte{0}, []byte{0, 0xff}), []byte{0, 1})
 	return string(b)
 }
 
-// splitObject takes the object off the front of a key without its first byte.
+// splitObjectKey splits b, a record key without its table byte, into the encoded object key and the
+// remainder.
 func splitObject(b []byte) (object, rest []byte, ok bool) {
 	for i := id.Size; i+1 < len(b); i++ {
 		if b[i] != 0 {
@@ -60,7 +62,7 @@ func splitObject(b []byte) (object, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// nameObject undoes objectOf.
+// decodeObjectKey is the inverse of encodeObjectKey.
 func nameObject(object string) (bucket id.Bucket, key string) {
 	b := []byte(object)
 	return id.Bucket(b[:id.Size]), string(bytes.ReplaceAll(b[id.Size:len(b)-2], []byte{0, 0xff}, []byte{0}))
@@ -70,5 +72,6 @@ func record(table byte, parts ...[]byte) []byte {
 	return append([]byte{table}, slices.Concat(parts...)...)
 }
 
-// sequenceOf is the number at the end of a version's key, which is stored inverted.
+// decodeSequence decodes the sequence number at the end of a version key, where it is stored with
+// its bits inverted.
 func sequenceOf(b []byte) uint64 { return ^binary.BigEndian.Uint64(b) }

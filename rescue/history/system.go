@@ -10,15 +10,17 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// The collections of documents that matter here: the records of the built-in KMS's master keys, and that of the root key.
+// The document collections that a rescue needs. They hold the master keys of the built-in KMS and
+// the root key.
 const (
 	masterKeys = "master-keys"
 	keyring    = "keyring"
 )
 
-// System is what a rescue needs of the system group. It is small, and in memory as a whole.
+// System holds the parts of the system group that a rescue needs. It is small enough to be kept
+// entirely in memory.
 type System struct {
-	Cluster *metapb.Cluster // nil if it is not known
+	Cluster *metapb.Cluster // nil if unknown
 	Buckets map[string]*metapb.Bucket
 	Drives  map[string]*metapb.Drive // by ID
 	Nodes   map[string]*metapb.Node  // by ID
@@ -26,7 +28,7 @@ type System struct {
 	documents map[string]*metapb.Document // by collection/name
 }
 
-// NewSystem begins with the records of a replica; nil: there are none.
+// NewSystem returns a System whose initial state is loaded from r. If r is nil, it starts empty.
 func NewSystem(r Records) (*System, error) {
 	s := &System{Buckets: map[string]*metapb.Bucket{}, Drives: map[string]*metapb.Drive{}, Nodes: map[string]*metapb.Node{}, documents: map[string]*metapb.Document{}}
 	if r == nil {
@@ -45,7 +47,7 @@ func NewSystem(r Records) (*System, error) {
 		{record(tableDocument, []byte(keyring), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.keep},
 	} {
 		err := r.Walk(t.prefix, func(_, value []byte) error {
-			if m := t.into(); len(value) > 0 && proto.Unmarshal(value, m) == nil { // what is damaged is missing
+			if m := t.into(); len(value) > 0 && proto.Unmarshal(value, m) == nil { // skip corrupt records
 				t.take(m)
 			}
 			return nil
@@ -62,7 +64,7 @@ func (s *System) keep(m proto.Message) {
 	s.documents[d.Collection+"/"+d.Name] = d
 }
 
-// MasterKeys are the records of the built-in KMS.
+// MasterKeys returns the stored master keys of the built-in KMS.
 func (s *System) MasterKeys() (all [][]byte) {
 	for _, name := range slices.Sorted(maps.Keys(s.documents)) {
 		if strings.HasPrefix(name, masterKeys) {
@@ -72,10 +74,11 @@ func (s *System) MasterKeys() (all [][]byte) {
 	return all
 }
 
-// Keyring is the record of the root key, as data directories have it; nil if there is none.
+// Keyring returns the encrypted root key in the format of keyring.json, or nil if there is none.
 func (s *System) Keyring() []byte { return s.documents[keyring+"/record"].GetValue() }
 
-// Apply does what the command at an index of the group's log did. What is refused changes nothing.
+// Apply replays the command at the given log index. A command that the server would have rejected
+// has no effect.
 func (s *System) Apply(index uint64, cmd *metapb.Command) {
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_InitCluster:
@@ -83,7 +86,7 @@ func (s *System) Apply(index uint64, cmd *metapb.Command) {
 			s.Cluster = op.InitCluster.Cluster
 		}
 	case *metapb.Command_PutDrive:
-		if d := op.PutDrive; d.Drive != nil && !d.StateOnly { // its state says nothing to a rescue
+		if d := op.PutDrive; d.Drive != nil && !d.StateOnly { // state changes are irrelevant to a rescue
 			s.Drives[string(d.Drive.Id)] = d.Drive
 		}
 	case *metapb.Command_PutNode:
@@ -112,14 +115,14 @@ func (s *System) Apply(index uint64, cmd *metapb.Command) {
 	}
 }
 
-// mark takes a turn at deleting a bucket, or ends it.
+// markBucket applies a MarkBucket command, which starts or concludes an attempt to delete a bucket.
 func (s *System) mark(index uint64, c *metapb.MarkBucket) {
 	b := s.Buckets[c.Name]
 	if b == nil || len(c.Id) > 0 && string(c.Id) != string(b.Id) {
 		return
 	}
 	switch {
-	case len(c.Id) == 0: // from a version without turns
+	case len(c.Id) == 0: // written by a release that did not number deletion attempts
 		b.State, b.Turn = c.State, 0
 	case b.State == metapb.Bucket_DELETING && b.Turn != 0:
 	case c.State == metapb.Bucket_ACTIVE:
@@ -153,7 +156,9 @@ func (s *System) update(index uint64, c *metapb.UpdateBucket) {
 	}
 }
 
-// put changes documents, if all conditions of the command hold. It knows two collections alone, and no command changes one of them and another.
+// putDocuments applies changes if all their conditions hold. It ignores commands for collections
+// other than masterKeys and keyring, which is safe because no command mixes those two with other
+// collections.
 func (s *System) put(index uint64, changes []*metapb.DocumentChange) {
 	for _, c := range changes {
 		old := s.documents[c.Collection+"/"+c.Name]

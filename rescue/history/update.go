@@ -8,7 +8,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// update changes tags, locks or the ACL of a version.
+// updateVersion changes the tags, object lock settings or ACL of a version.
 func (c *command) update(u *metapb.UpdateVersion) {
 	i := 0
 	switch {
@@ -60,7 +60,8 @@ func change(m *metapb.Manifest, u *metapb.UpdateVersion) {
 	}
 }
 
-// weakens reports whether a retention protects less than the one that holds.
+// weakensRetention reports whether replacing old with next would weaken a retention that is in
+// effect.
 func weakens(old, next *metapb.Retention, now int64, bypass bool) bool {
 	if !retained(old, now) || old.Mode == metapb.Retention_GOVERNANCE && bypass {
 		return false
@@ -68,7 +69,7 @@ func weakens(old, next *metapb.Retention, now int64, bypass bool) bool {
 	return next.GetMode() != old.Mode || next.GetUntilMs() < old.UntilMs
 }
 
-// newer reports whether a change that comes from another cluster is later than what is here.
+// isNewerUpdate reports whether the replicated update u is newer than the local state m.
 func newer(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 	hold := func(on bool) int {
 		if on {
@@ -80,7 +81,8 @@ func newer(u *metapb.UpdateVersion, m *metapb.Manifest) bool {
 		cmp.Compare(u.GetRetention().GetUntilMs(), m.GetRetention().GetUntilMs()), cmp.Compare(hold(u.GetLegalHold()), hold(m.LegalHold))) > 0
 }
 
-// joined is a change from another cluster without what its Locks do not allow.
+// mergeReplicaLocks adjusts a replicated update so that it weakens the locks of m only as far as
+// u.Locks allows.
 func joined(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.UpdateVersion {
 	if !u.Replica || u.Locks == metapb.Locks_REPLACE {
 		return u
@@ -96,7 +98,7 @@ func joined(m *metapb.Manifest, u *metapb.UpdateVersion, now int64) *metapb.Upda
 	return u
 }
 
-// until is when a retention ends; one without a mode never began.
+// retainUntil returns the time at which r expires, or 0 if r has no mode.
 func until(r *metapb.Retention) int64 {
 	if r.GetMode() == metapb.Retention_NONE {
 		return 0

@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// upload is a multipart upload with its parts; without a record if it is not there.
+// loadUpload returns a multipart upload and its parts. If the upload does not exist, the Upload
+// field of the result is nil.
 func (g *Group) upload(object string, uploadID []byte) *upload {
 	if u := g.uploads[string(uploadID)]; u != nil {
 		return u
@@ -57,7 +58,7 @@ func (c *command) putPart(p *metapb.PutPart) {
 	}
 }
 
-// complete makes a version of an upload's parts.
+// completeUpload creates a version from the parts of a multipart upload.
 func (c *command) complete(p *metapb.CompleteUpload) {
 	u := c.g.upload(c.object, p.UploadId)
 	if u.Upload == nil || c.g.closing(c.Bucket).closed || len(p.Parts) == 0 {
@@ -89,7 +90,7 @@ func (c *command) complete(p *metapb.CompleteUpload) {
 	}
 }
 
-// fits reports whether a part is the one that a completion names.
+// partMatches reports whether p is the part that a CompleteUpload command refers to.
 func fits(p *metapb.Part, want *metapb.CompletePart) bool {
 	stored, said := p.Checksum, want.Checksum
 	return p.Etag == want.Etag && (len(want.StreamId) == 0 || bytes.Equal(want.StreamId, p.StreamId)) &&

@@ -16,11 +16,11 @@ import (
 	"holdfast/internal/ports"
 )
 
-// Root are the root credentials of each Fixture.
+// Root holds the root credentials of every Fixture.
 var Root = sigv4.Credentials{AccessKey: "tester", SecretKey: "tester-password"}
 
-// Ask signs a request for a service with c (the zero value: not at all), and returns status and body. pairs are header names
-// and values.
+// SendRequest sends a request signed with c for the given service, and returns the status code and
+// body. If c is zero, the request is unsigned. headers holds alternating names and values.
 func (r *Server) Ask(t *testing.T, c sigv4.Credentials, service, method, target, body string, pairs ...string) (int, string) {
 	t.Helper()
 	q, err := http.NewRequest(method, "https://"+r.Address+target, strings.NewReader(body))
@@ -46,7 +46,8 @@ func (r *Server) Ask(t *testing.T, c sigv4.Credentials, service, method, target,
 	return resp.StatusCode, string(text)
 }
 
-// IAM calls an operation of IAM as root and returns the answer.
+// CallIAM calls an IAM action as root and returns the response body. pairs holds alternating
+// parameter names and values.
 func (r *Server) IAM(t *testing.T, action string, pairs ...string) string {
 	t.Helper()
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
@@ -60,14 +61,14 @@ func (r *Server) IAM(t *testing.T, action string, pairs ...string) string {
 	return text
 }
 
-// Element returns the text of the first XML element with a name.
+// XMLElement returns the text of the first XML element with the given name.
 func Element(text, name string) string {
 	_, rest, _ := strings.Cut(text, "<"+name+">")
 	value, _, _ := strings.Cut(rest, "<")
 	return value
 }
 
-// User makes a user with a policy and returns its access key.
+// CreateUser creates an IAM user with an inline policy and returns its credentials.
 func (r *Server) User(t *testing.T, name, policy string) sigv4.Credentials {
 	t.Helper()
 	r.IAM(t, "CreateUser", "UserName", name)
@@ -76,13 +77,13 @@ func (r *Server) User(t *testing.T, name, policy string) sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: Element(k, "AccessKeyId"), SecretKey: Element(k, "SecretAccessKey")}
 }
 
-// Statements makes a policy document.
+// PolicyDocument returns a policy document that contains the given JSON statements.
 func Statements(list ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(list, ",") + `]}`
 }
 
-// Address reserves a loopback address for TCP and UDP until the test ends. Use it where an open
-// listener cannot be passed, as for gossip. Prefer Fixture.Listen.
+// ReserveAddress reserves a loopback address for TCP and UDP until the test ends. Use it where an
+// open listener cannot be passed, as for gossip. Otherwise, prefer Fixture.Listen.
 func Address(t *testing.T) string {
 	t.Helper()
 	address, release, err := ports.Reserve("127.0.0.1")
@@ -93,7 +94,8 @@ func Address(t *testing.T) string {
 	return address
 }
 
-// Eventually asks is until it reports true. It gives up at once when the test has failed, for example because a server ended.
+// Eventually polls cond until it returns true. It stops immediately if the test has already failed,
+// for example because a server exited.
 func Eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for end := time.Now().Add(Patience); !is(); time.Sleep(50 * time.Millisecond) {
@@ -106,5 +108,5 @@ func Eventually(t *testing.T, what string, is func() bool) {
 	}
 }
 
-// Denied reports whether err is AccessDenied.
+// IsAccessDenied reports whether err is an S3 AccessDenied error.
 func Denied(err error) bool { return minio.ToErrorResponse(err).Code == "AccessDenied" }

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Log keeps what a server logs.
+// Log captures a server's log output. It is safe for concurrent use.
 type Log struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -18,19 +18,19 @@ func (l *Log) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// String is all of it.
+// String returns the entire log.
 func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
-// tailBytes are some thirty lines.
+// tailBytes is the length of the result of Tail, about thirty lines.
 const tailBytes = 4000
 
-// Tail is its end, for the message of a test that failed.
+// Tail returns the end of the log, for use in failure messages.
 func (l *Log) Tail() string {
-	if l == nil { // of a Fixture that the test made itself
+	if l == nil { // the Fixture was not created by New
 		return ""
 	}
 	text := l.String()

@@ -1,4 +1,4 @@
-// Package servertest runs whole servers in tests, and speaks to them as their clients do.
+// Package servertest runs complete servers in tests and provides clients for them.
 package servertest
 
 import (
@@ -28,18 +28,19 @@ import (
 	"holdfast/server"
 )
 
-// Patience is the longest that a test waits for one step.
+// Timeout is the maximum time that a test waits for one step.
 const Patience = 2 * time.Minute
 
-// Fixture is a configuration whose drives, certificates and secret (cluster.secret) are below Dir.
+// Fixture is a server configuration whose drives, certificates and cluster.secret are stored under
+// Dir.
 type Fixture struct {
 	Dir    string
 	Config server.Config
-	// Log has what the server logs, unless the test replaces Config.Logger.
+	// Log captures the server's log, unless the test replaces Config.Logger.
 	Log *Log
 }
 
-// New makes a configuration with empty drives. Root is its root.
+// New returns a Fixture with the given number of empty drives and Root as its root credentials.
 func New(t *testing.T, drives int, scheme erasure.Scheme) *Fixture {
 	t.Helper()
 	f := &Fixture{Dir: vfstest.MemoryDir(t), Log: &Log{}}
@@ -65,30 +66,32 @@ func New(t *testing.T, drives int, scheme erasure.Scheme) *Fixture {
 // Server is a running server and its clients.
 type Server struct {
 	server.Ready
-	// Client has the root credentials.
+	// Client is an S3 client with the root credentials.
 	*minio.Client
-	// HTTP trusts the server's certificate.
+	// HTTP is a client that trusts the server's certificate.
 	HTTP *http.Client
-	// End stops the server and returns what server.Run returned. Nil if the test started it by other means than a Fixture.
+	// Stop stops the server and returns the result of server.Run. It is nil if the server was not
+	// started through a Fixture.
 	End func() error
 }
 
-// Start runs the server until the test ends or End is called.
+// Start starts the server and waits until it is ready. The server runs until the test ends or Stop
+// is called.
 func (f *Fixture) Start(t *testing.T) *Server {
 	t.Helper()
 	return f.Boot(t).Ready(t)
 }
 
-// Process is a server that was started, and may not be ready yet.
+// Process is a server that has been started but may not be ready yet.
 type Process struct {
 	up    chan server.Ready
 	ended chan struct{}
-	err   error // of server.Run, once ended is closed
+	err   error // result of server.Run; valid once exited is closed
 	stop  context.CancelFunc
 }
 
-// Boot starts the server and does not wait. If it ends before the test wants it to, the test fails, and whatever waits in this
-// package stops waiting.
+// StartAsync starts the server without waiting for it to be ready. If the server exits
+// unexpectedly, the test fails and the wait functions in this package stop waiting.
 func (f *Fixture) Boot(t *testing.T) *Process {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -99,7 +102,7 @@ func (f *Fixture) Boot(t *testing.T) *Process {
 		p.err = server.Run(ctx, cfg, func(s server.Ready) error { p.up <- s; return nil })
 		if ctx.Err() == nil {
 			t.Errorf("the server %s ended by itself: %v\n%s", cmp.Or(cfg.Network.Name, cfg.Address), p.err, f.Log.Tail())
-			p.err = nil // reported
+			p.err = nil // already reported
 		}
 	}()
 	t.Cleanup(func() {
@@ -110,14 +113,14 @@ func (f *Fixture) Boot(t *testing.T) *Process {
 	return p
 }
 
-// End stops the server and returns what server.Run returned.
+// Stop stops the server and returns the result of server.Run.
 func (p *Process) End() error {
 	p.stop()
 	<-p.ended
 	return p.err
 }
 
-// Ready waits until the server is.
+// WaitReady waits until the server is ready and returns clients for it.
 func (p *Process) Ready(t *testing.T) *Server {
 	t.Helper()
 	select {
@@ -125,7 +128,7 @@ func (p *Process) Ready(t *testing.T) *Server {
 		r := Connect(t, ready)
 		r.End = p.End
 		return r
-	case <-p.ended: // the test has failed
+	case <-p.ended: // the test has already failed
 		t.FailNow()
 	case <-time.After(Patience):
 		t.Fatal("the server was not ready in time")
@@ -133,7 +136,7 @@ func (p *Process) Ready(t *testing.T) *Server {
 	return nil
 }
 
-// Connect makes clients of a server that runs.
+// Connect returns clients for a running server.
 func Connect(t *testing.T, ready server.Ready) *Server {
 	t.Helper()
 	r := &Server{Ready: ready}
@@ -155,7 +158,7 @@ func Connect(t *testing.T, ready server.Ready) *Server {
 	return r
 }
 
-// Put stores an object in the bucket called bucket.
+// Put stores an object in the bucket named "bucket".
 func (r *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
 	t.Helper()
 	_, err := r.PutObject(t.Context(), "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse})
@@ -164,7 +167,8 @@ func (r *Server) Put(t *testing.T, key string, body []byte, sse encrypt.ServerSi
 	}
 }
 
-// Wants reads an object back and compares.
+// CheckObject reads an object from the bucket named "bucket" and fails the test if its content
+// differs from body.
 func (r *Server) Wants(t *testing.T, key string, body []byte, sse encrypt.ServerSide) {
 	t.Helper()
 	o, err := r.GetObject(t.Context(), "bucket", key, minio.GetObjectOptions{ServerSideEncryption: sse})
@@ -177,7 +181,7 @@ func (r *Server) Wants(t *testing.T, key string, body []byte, sse encrypt.Server
 	}
 }
 
-// Fetch gets a URL without a signature and returns status and body.
+// Fetch sends an unsigned GET request and returns the status code and body.
 func (r *Server) Fetch(t *testing.T, url string) (int, string) {
 	t.Helper()
 	resp, err := r.HTTP.Get(url)
@@ -192,7 +196,7 @@ func (r *Server) Fetch(t *testing.T, url string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-// WaitWhole waits until the server says that everything has full redundancy.
+// WaitFullRedundancy waits until the server's metrics report full redundancy.
 func (r *Server) WaitWhole(t *testing.T) {
 	t.Helper()
 	Eventually(t, "full redundancy", func() bool {
@@ -208,7 +212,7 @@ func Payload(n int) []byte {
 	return b
 }
 
-// Refused fails unless the server does not start, with an error that contains want.
+// CheckStartFails checks that the server fails to start with an error that contains want.
 func (f *Fixture) Refused(t *testing.T, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
