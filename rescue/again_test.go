@@ -74,7 +74,7 @@ func TestNewerNullVersionComes(t *testing.T) {
 			came bool
 		}{{at(20, "two"), true}, {at(30, "three"), false}, {at(20, "other"), false}, {at(10, "one"), true}} {
 			if l.has(c.e) != c.came {
-				t.Errorf("%s of %v: came before is %v", c.e.ETag, c.e.Modified, !c.came)
+				t.Errorf("%s modified at %v: wasRecovered = %v", c.e.ETag, c.e.Modified, !c.came)
 			}
 		}
 	})
@@ -93,7 +93,7 @@ func TestSealedRecordsStayInTheList(t *testing.T) {
 	})
 	for range 2 {
 		if after := relist(t, dir, func(*list) {}); !bytes.Equal(after, before) {
-			t.Fatalf("the list was %q, and is %q", before, after)
+			t.Fatalf("list changed from %q to %q", before, after)
 		}
 	}
 	opened := *e
@@ -104,7 +104,7 @@ func TestSealedRecordsStayInTheList(t *testing.T) {
 		}
 	})
 	if bytes.Count(after, []byte("\n")) != 1 || !bytes.Contains(after, []byte(`"state":"came"`)) {
-		t.Errorf("with its key: %q", after)
+		t.Errorf("list after decryption: %q", after)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestDirectoryIsOfOneRun(t *testing.T) {
 	}
 	if other, err := NewFolder(dir); err == nil {
 		other.Close()
-		t.Error("two runs write to one directory")
+		t.Error("a second run opened the locked directory")
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestDirectoryIsOfOneRun(t *testing.T) {
 	relist(t, dir, func(*list) {
 		if other, err := openList(dir, identity{}, failing{}, always); err == nil {
 			_ = other.close()
-			t.Error("two runs write one list")
+			t.Error("a second run opened the locked list")
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestNewestVersionHasTheName(t *testing.T) {
 		for _, e := range all {
 			b, _ := os.ReadFile(filepath.Join(dir, e.File))
 			if got = append(got, string(b)); e.Newest != (len(got) == len(want)) {
-				t.Errorf("%s is called the newest: %v", b, e.Newest)
+				t.Errorf("%s: Newest = %v", b, e.Newest)
 			}
 		}
 		if err != nil || !slices.Equal(got, want) {
@@ -220,7 +220,7 @@ func TestOrderIsThatOfTheLastRun(t *testing.T) {
 	})
 	relist(t, dir, func(l *list) {
 		if e := version("0a", 2); !l.has(e) {
-			t.Error("a version is not known again")
+			t.Error("previously recovered version was not recognized")
 		}
 		if err := errors.Join(l.add(version("0b", 1)), l.add(version("0c", 0))); err != nil {
 			t.Fatal(err)

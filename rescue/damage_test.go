@@ -50,13 +50,13 @@ func TestParityIsEnough(t *testing.T) {
 			// A group's last commands may exist only on the corrupt and the missing drive, so the
 			// report may be incomplete.
 			if n := compareSet(t, s, dir, list); n != len(s.Objects) || len(report.Problems) > 0 || len(report.Drives) != 1 {
-				t.Errorf("%d of %d objects came: %+v", n, len(s.Objects), report)
+				t.Errorf("recovered %d of %d objects: %+v", n, len(s.Objects), report)
 			}
 			cfg.Drives = []string{all[seed], all[3]}
 			dir = t.TempDir()
 			report, list = into(t, cfg, dir)
 			if n := compareSet(t, s, dir, list); report.Whole() || report.States[Came].Versions == 0 {
-				t.Errorf("%d came from a damaged drive and another: %+v", n, report)
+				t.Errorf("recovered %d objects from one corrupt and one intact drive: %+v", n, report)
 			}
 		})
 	}
@@ -78,11 +78,11 @@ func TestLostGroupIsReported(t *testing.T) {
 		if e := list[o.Bucket+"/"+o.Key+"?"+version]; e.State == Came && o.Size <= 8192 {
 			came++
 		} else if e.State == Came && o.Size > 8192+1024 {
-			t.Errorf("%s/%s came from one shard of two", o.Bucket, o.Key)
+			t.Errorf("%s/%s was recovered from one shard, but needs two", o.Bucket, o.Key)
 		}
 	}
 	if came == 0 || len(report.Groups) == 0 || report.Unnamed == 0 || report.Whole() || report.States[Lost].Versions == 0 {
-		t.Errorf("%d small objects came: %+v", came, report)
+		t.Errorf("recovered %d small objects: %+v", came, report)
 	}
 }
 
@@ -137,11 +137,11 @@ func TestDamagedRecordsEndNothing(t *testing.T) {
 			came++
 			b, err := os.ReadFile(filepath.Join(dir, e.File))
 			if sum := sha256.Sum256(b); err != nil || hex.EncodeToString(sum[:]) != o.SHA256 {
-				t.Errorf("seed %d: %s/%s has other bytes than were stored: %v", seed, o.Bucket, o.Key, err)
+				t.Errorf("seed %d: %s/%s has the wrong content: %v", seed, o.Bucket, o.Key, err)
 			}
 		}
 		if report.Whole() && came < len(s.Objects) {
-			t.Errorf("seed %d: %d of %d came, and the report says that is all: %+v", seed, came, len(s.Objects), report)
+			t.Errorf("seed %d: recovered %d of %d objects, but the report is marked complete: %+v", seed, came, len(s.Objects), report)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (f *Folder) Put(ctx context.Context, v *Item) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("name a file for %s/%s: %w", v.Bucket, v.Key, err)
+	return fmt.Errorf("cannot create a file for %s/%s: %w", v.Bucket, v.Key, err)
 }
 
 // removeSealedCopy removes the encrypted copy of v that an earlier run saved without the key.
@@ -221,7 +221,7 @@ func Apart(dir string, drives []string) error {
 			return err
 		}
 		if within(place, drive) || within(drive, place) {
-			return fmt.Errorf("%s and the data directory %s are in one another: choose another directory", dir, d)
+			return fmt.Errorf("%s overlaps the data directory %s: choose another directory", dir, d)
 		}
 	}
 	return nil

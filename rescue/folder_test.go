@@ -64,7 +64,7 @@ func TestAnyKeyGetsFileOfItsOwn(t *testing.T) {
 		t.Errorf("newest versions are in %q and %q", items["plain\nnull"].File, items["with space/ü\nnull"].File)
 	}
 	if left, err := os.ReadDir(outside); err != nil || len(left) != 1 {
-		t.Errorf("beside the directory: %v, %v", left, err)
+		t.Errorf("entries in the parent directory: %v, %v", left, err)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestFilesThatAreThereStay(t *testing.T) {
 		t.Errorf("the file is %q now, %v", b, err)
 	}
 	if left, err := os.ReadDir(outside); err != nil || len(left) != 0 {
-		t.Errorf("a link led outside: %v, %v", left, err)
+		t.Errorf("files were written through a symbolic link: %v, %v", left, err)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestObjectsOfOthersStay(t *testing.T) {
 				t.Errorf("%s/%s has %d versions now", bucket, key, len(all))
 			}
 			if o, err := there.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{}); err != nil || o.Size != 4 {
-				t.Errorf("%s/%s is another one now: %+v, %v", bucket, key, o, err)
+				t.Errorf("%s/%s was overwritten: %+v, %v", bucket, key, o, err)
 			}
 		}
 	}
@@ -55,7 +55,7 @@ func TestObjectsOfOthersStay(t *testing.T) {
 	defer again.Close()
 	cfg.Target, cfg.List = again, t.TempDir() // simulate a first run that was killed before it wrote its list
 	if report, err := Run(t.Context(), cfg); err != nil || report.States[Refused].Versions != 6 {
-		t.Errorf("what was sent is not known again: %v, %+v", err, report)
+		t.Errorf("previously sent objects were not recognized: %v, %+v", err, report)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestNewObjectsStay(t *testing.T) {
 	}
 	for _, key := range added {
 		if o, err := there.StatObject(t.Context(), "plain", key, minio.StatObjectOptions{}); err != nil || o.Size != 3 {
-			t.Errorf("%s is another one now: %+v, %v", key, o, err)
+			t.Errorf("%s was overwritten: %+v, %v", key, o, err)
 		}
 	}
 }

@@ -69,6 +69,6 @@ func TestHopelessDataIsReadOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if target.damaged.Load() == 0 || target.again.Load() != 0 {
-		t.Errorf("%d versions are damaged, and were read %d times again", target.damaged.Load(), target.again.Load())
+		t.Errorf("got %d corrupt versions and %d retries, want at least one and no retries", target.damaged.Load(), target.again.Load())
 	}
 }

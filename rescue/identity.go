@@ -49,9 +49,9 @@ func (i identity) check(dir string) error {
 	case err != nil:
 		return err
 	case was.Cluster != i.Cluster:
-		return fmt.Errorf("%s is of a rescue of cluster %s, and this one is %s: choose another directory", dir, was.Cluster, i.Cluster)
+		return fmt.Errorf("%s belongs to a rescue of cluster %s, not cluster %s: choose another directory", dir, was.Cluster, i.Cluster)
 	case was.Store != i.Store:
-		return fmt.Errorf("%s lists what was sent to %q, and not to %q: choose another directory by --list", dir, was.Store, i.Store)
+		return fmt.Errorf("%s lists versions that were sent to %q, not to %q: choose another directory with --list", dir, was.Store, i.Store)
 	}
 	return nil
 }

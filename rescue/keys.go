@@ -20,9 +20,9 @@ import (
 )
 
 var (
-	errNoSecret = errors.New("the cluster's keys need the cluster secret: give --cluster-secret-file")
-	errNoKey    = errors.New("none of the keys that were given opens it: give its key by --sse-c-key")
-	errNoVault  = errors.New("its key is in a Vault: give --vault-address and the credentials")
+	errNoSecret = errors.New("the cluster secret is required to decrypt the cluster's keys: specify --cluster-secret-file")
+	errNoKey    = errors.New("no matching SSE-C key: specify the object's key with --sse-c-key")
+	errNoVault  = errors.New("the master key is stored in Vault: specify --vault-address and the credentials")
 )
 
 // keyUnwrapper decrypts the object keys of encrypted versions.
@@ -51,7 +51,7 @@ func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
 	mark, err := root.Derive("drives", 8)
 	for _, d := range drives {
 		if err == nil && d.Mark != "" && d.Mark != hex.EncodeToString(mark) {
-			err = fmt.Errorf("this is another root key than that of %s", d.Path)
+			err = fmt.Errorf("the root key does not match drive %s", d.Path)
 		}
 	}
 	return err
@@ -59,7 +59,7 @@ func checkRoot(root secret.Cluster, drives []*disk.Drive) error {
 
 // errRootKeyCorrupt means that the cluster secret is correct, but every copy of the root key is
 // corrupt.
-var errRootDamaged = errors.New("no copy of the root key (keyring.json) is whole, so what the cluster's keys encrypted cannot be opened: copy the file from any other drive of the cluster")
+var errRootDamaged = errors.New("all copies of the root key (keyring.json) are corrupt, so data encrypted with the cluster's keys cannot be decrypted: copy the file from any other drive of the cluster")
 
 // decryptRootKey decrypts the root key with the cluster secret s. It tries systemCopy, the optional
 // copy from the system group, and then the copy on each drive. See FORMATS.md, "The root key".
@@ -97,7 +97,7 @@ func openRoot(s secret.Cluster, drives []*disk.Drive, more []byte) (secret.Clust
 	case right, len(copies) > 1 && others == "":
 		return secret.Cluster{}, errRootDamaged
 	case others != "":
-		return secret.Cluster{}, fmt.Errorf("this is another cluster secret (fingerprint %s) than that of the drives (%s)", s.Fingerprint(), others)
+		return secret.Cluster{}, fmt.Errorf("the cluster secret (fingerprint %s) does not match the drives (fingerprint %s)", s.Fingerprint(), others)
 	}
 	return s, checkRoot(s, drives) // in release 0.1.0, the secret is the root key
 }
@@ -110,7 +110,7 @@ func (r records) Load(context.Context) ([][]byte, error) { return r, nil }
 
 // Save implements kms.Store.
 func (records) Save(context.Context, string, []byte, []byte) error {
-	return errors.New("the keys of a cluster that is being rescued do not change")
+	return errors.New("master keys cannot be modified during a rescue")
 }
 
 // newKeyUnwrapper returns a keyUnwrapper for the given root, master and SSE-C keys. vault may be

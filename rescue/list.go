@@ -98,7 +98,7 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, err
 	}
 	if errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
-		return nil, errors.Join(fmt.Errorf("another rescue writes to %s: wait for its end, or choose another directory", dir), f.Close())
+		return nil, errors.Join(fmt.Errorf("another rescue is writing to %s: wait for it to finish, or choose another directory", dir), f.Close())
 	}
 	return f, nil // ignore other errors: some file systems do not support locks
 }

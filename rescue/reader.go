@@ -15,7 +15,7 @@ import (
 	"holdfast/seal"
 )
 
-var errWrongBytes = errors.New("its bytes are not those of its checksum, whichever of its shards are taken")
+var errWrongBytes = errors.New("checksum mismatch with every combination of shards")
 
 // reader reads versions from their shards.
 type reader struct {

@@ -113,10 +113,10 @@ func compareSet(t *testing.T, s *set.Set, dir string, all map[string]Entry) (who
 			continue
 		}
 		if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != o.SHA256 {
-			t.Errorf("%s/%s has other bytes than were stored", o.Bucket, o.Key)
+			t.Errorf("%s/%s has the wrong content", o.Bucket, o.Key)
 		}
 		if etag := strings.Trim(o.Header["Etag"], `"`); e.ETag != etag {
-			t.Errorf("%s/%s has ETag %s, and had %s", o.Bucket, o.Key, e.ETag, etag)
+			t.Errorf("%s/%s has ETag %s, want %s", o.Bucket, o.Key, e.ETag, etag)
 		}
 		whole++
 	}
@@ -158,10 +158,10 @@ func TestReleasedDrivesAreRescued(t *testing.T) {
 			before, dir := state(t, cfg.Drives), t.TempDir()
 			report, all := into(t, cfg, dir)
 			if !report.Whole() || len(report.Notes)+len(report.Drives) > 0 {
-				t.Errorf("not all came: %+v", report)
+				t.Errorf("rescue is incomplete: %+v", report)
 			}
 			if n := compareSet(t, s, dir, all); n != len(s.Objects) || n < 30 {
-				t.Errorf("%d of %d objects came", n, len(s.Objects))
+				t.Errorf("recovered %d of %d objects", n, len(s.Objects))
 			}
 			after := state(t, cfg.Drives)
 			for path, sum := range before {
@@ -170,7 +170,7 @@ func TestReleasedDrivesAreRescued(t *testing.T) {
 				}
 			}
 			if len(after) != len(before) {
-				t.Errorf("the drives have %d files, and had %d", len(after), len(before))
+				t.Errorf("the drives have %d files, want %d", len(after), len(before))
 			}
 		})
 	}

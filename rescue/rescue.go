@@ -118,15 +118,15 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 		drives = append(drives, d)
 		for _, other := range drives[:len(drives)-1] {
 			if d.Cluster != other.Cluster {
-				return drives, fmt.Errorf("%s is of cluster %s, and %s of cluster %s: rescue one after the other", d.Path, d.Cluster, other.Path, other.Cluster)
+				return drives, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s: rescue one cluster at a time", d.Path, d.Cluster, other.Path, other.Cluster)
 			}
 			if d.ID == other.ID {
-				return drives, fmt.Errorf("%s and %s are the same drive, or copies of it: give one of them", d.Path, other.Path)
+				return drives, fmt.Errorf("%s and %s are the same drive or copies of it: specify only one of them", d.Path, other.Path)
 			}
 		}
 	}
 	if len(drives) == 0 {
-		return nil, errors.New("no data directory was given")
+		return nil, errors.New("no data directory specified")
 	}
 	return drives, nil
 }
@@ -135,7 +135,7 @@ func openDrives(paths []string, scratch string) (drives []*disk.Drive, err error
 func (r *run) survey(drives []*disk.Drive) {
 	for _, d := range drives {
 		if d.Damage != nil {
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is damaged, and other drives are asked first: %v", d.Path, d.Damage))
+			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: the metadata is corrupt, so other drives are preferred: %v", d.Path, d.Damage))
 		}
 	}
 	for id, d := range r.metadata.system.Drives {
@@ -324,7 +324,7 @@ func (r *run) key(ctx context.Context, j job) error {
 // still unavailable.
 func (r *run) bring(ctx context.Context, v *version, e *Entry, late bool) (again bool, err error) {
 	if v.manifest.Origin != nil {
-		e.State, e.Reason = Elsewhere, fmt.Sprintf("its data is still at the import source %q", v.manifest.Origin.Source)
+		e.State, e.Reason = Elsewhere, fmt.Sprintf("the data has not yet been imported from %q", v.manifest.Origin.Source)
 		return false, nil
 	}
 	closed := r.keys.open(ctx, v)

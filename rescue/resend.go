@@ -143,7 +143,7 @@ func (r *run) resend(ctx context.Context, s *saved, all []Entry) error {
 	return nil
 }
 
-var errOneKey = errors.New("it was under SSE-C: give the one key that it is to be encrypted with by --sse-c-key")
+var errOneKey = errors.New("the object used SSE-C: specify exactly one --sse-c-key to encrypt it with")
 
 // newItem returns an Item that reads the saved file of e.
 func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
@@ -185,7 +185,7 @@ func (s *saved) item(ctx context.Context, e *Entry) (*Item, error) {
 		}
 		n, err := io.Copy(targets{w}, io.NewSectionReader(f, int64(begin), int64(length)))
 		if err == nil && uint64(n) != length {
-			err = &sourceError{fmt.Errorf("%s is shorter than it was", file)}
+			err = &sourceError{fmt.Errorf("%s is truncated", file)}
 		}
 		return err
 	}

@@ -48,7 +48,7 @@ func TestInterruptedRunGoesOn(t *testing.T) {
 		t.Errorf("the second run: %+v", report)
 	}
 	if n := compareSet(t, s, dir, all); n != len(s.Objects) {
-		t.Errorf("%d of %d came", n, len(s.Objects))
+		t.Errorf("recovered %d of %d objects", n, len(s.Objects))
 	}
 }
 

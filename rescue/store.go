@@ -72,7 +72,7 @@ func (s *Store) Has(e *Entry) bool { return e.State == Came }
 // Withdraw implements Target. It always returns a *RejectedError, because a rescue never deletes
 // versions from a store.
 func (s *Store) Withdraw(*Entry) error {
-	return refused("an earlier run sent this version, but it was deleted before the end, as these drives know: delete it there")
+	return refused("an earlier run sent this version, but these drives show that it had been deleted: delete it from the target store")
 }
 
 // Put implements Target.
@@ -85,17 +85,17 @@ func (s *Store) Put(ctx context.Context, v *Item) error {
 		bucket, key = s.bucket, s.prefix+v.Bucket+"/"+v.Key
 	}
 	if len(key) > maxKey {
-		return refused("the key has %d bytes there, and S3 allows %d", len(key), maxKey)
+		return refused("the target key is %d bytes long, but S3 allows at most %d", len(key), maxKey)
 	}
 	b, err := s.ready(ctx, bucket, v)
 	if err != nil {
 		return err
 	}
 	if v.Late {
-		return refused("a newer version is there from an earlier run, and this one would take its place: save it to a directory")
+		return refused("an earlier run sent a newer version, which this version would supersede: rescue it to a directory instead")
 	}
 	if !b.versions && !v.Newest {
-		return refused("the bucket %s has no versioning: enable it, remove what was sent there, and run the same command again with a new --list", bucket)
+		return refused("versioning is not enabled on bucket %s: enable it, remove the objects already sent, and run the same command again with a new --list", bucket)
 	}
 	if err := s.free(ctx, bucket, key, b); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (s *Store) free(ctx context.Context, bucket, key string, b *bucketThere) er
 	}
 	var no *Refusal
 	if err == nil || errors.As(err, &no) { // HEAD on an SSE-C object fails without its key
-		return refused("the bucket %s has another object of this name, which stays: use --to s3://BUCKET/PREFIX/, or save it to a directory", bucket)
+		return refused("bucket %s already has a different object with this key, which was not overwritten: use --to s3://BUCKET/PREFIX/, or rescue to a directory", bucket)
 	}
 	return err
 }
@@ -150,7 +150,7 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 	}
 	switch {
 	case !b.lock && (v.LegalHold || v.LockUntil.After(time.Now())):
-		v.Reason = "without its lock: the bucket there has no object lock"
+		v.Reason = "saved without its lock: object lock is not enabled on the target bucket"
 	case b.lock && v.LockUntil.After(time.Now()):
 		header.Set("X-Amz-Object-Lock-Mode", v.LockMode)
 		header.Set("X-Amz-Object-Lock-Retain-Until-Date", v.LockUntil.Format(time.RFC3339))
@@ -161,7 +161,7 @@ func (s *Store) header(v *Item, b *bucketThere) (header, secret http.Header, err
 	const sse = "X-Amz-Server-Side-Encryption"
 	switch {
 	case v.Customer != nil && !s.client.Secure():
-		return nil, nil, refused("it is under SSE-C, and keys are sent over https:// alone")
+		return nil, nil, refused("the object uses SSE-C, which requires an https:// target")
 	case v.Customer != nil:
 		err = v.Customer.Forward(func(algorithm, key, sum string) {
 			secret.Set(sse+"-Customer-Algorithm", algorithm)

@@ -157,7 +157,7 @@ func TestKeyGoesOverTLSAlone(t *testing.T) {
 		t.Errorf("the store has %d keys: %v", len(got), got)
 	}
 	if v, err := there.GetBucketVersioning(t.Context(), "one"); err != nil || !v.Enabled() {
-		t.Errorf("a bucket for all, of which some have versions, has none: %+v, %v", v, err)
+		t.Errorf("versioning is not enabled on the shared target bucket: %+v, %v", v, err)
 	}
 	if _, err := os.Stat(filepath.Join(cfg.List, ListName)); err != nil {
 		t.Error(err)

@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	errTooFew   = errors.New("too few of its shards are left")
-	errTooWrong = errors.New("too few of its shards are right")
-	errLeftOut  = errors.New("too few of its shards are right without those that were left out")
+	errTooFew   = errors.New("too few shards remain")
+	errTooWrong = errors.New("too few intact shards")
+	errLeftOut  = errors.New("too few intact shards after excluding suspect shards")
 )
 
 // shardFinder locates shards on all drives.
@@ -62,9 +62,9 @@ func (s *stripes) find(of id.Data, length int64) (*data, error) {
 
 func tooFew(d *data) error {
 	if d == nil {
-		return fmt.Errorf("%w: none", errTooFew)
+		return fmt.Errorf("%w: found none", errTooFew)
 	}
-	return fmt.Errorf("%w: %d of %d, and %d are needed", errTooFew, d.there(), d.Shards(), d.K)
+	return fmt.Errorf("%w: found %d of %d, need %d", errTooFew, d.there(), d.Shards(), d.K)
 }
 
 // numAvailable returns the number of shards that have at least one copy.
@@ -152,7 +152,7 @@ func (d *data) stripe(n int, avoid []int) ([][]byte, error) {
 		if got >= d.K {
 			return nil, errLeftOut
 		}
-		return nil, fmt.Errorf("%w in stripe %d of %d: %d, and %d are needed", errTooWrong, n+1, d.Stripes(), got, d.K)
+		return nil, fmt.Errorf("%w in stripe %d of %d: found %d, need %d", errTooWrong, n+1, d.Stripes(), got, d.K)
 	}
 	want := make([]bool, len(blocks))
 	missing := false

@@ -108,7 +108,7 @@ func TestDeletedVersionDoesNotComeBack(t *testing.T) {
 	}
 	report, err := Resend(t.Context(), dir, Config{Target: &Store{}, Has: (&Store{}).Has, List: sent()})
 	if err != nil || report.Before.Versions != 1 || len(report.Problems) != 1 || report.Problems[0].Version != "02" {
-		t.Errorf("what was saved is sent: %+v, %v", report, err)
+		t.Errorf("Resend returned %+v, %v", report, err)
 	}
 	dir = sent()
 	for run, problems := range []int{1, 0} {

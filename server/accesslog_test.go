@@ -87,7 +87,7 @@ func TestRequestsAreLoggedIntoABucket(t *testing.T) {
 	stranger, err := minio.New(s.Address, &minio.Options{Creds: credentials.NewStaticV4("stranger", "some-secret", ""), Secure: true, Transport: s.HTTP.Transport, Region: "us-east-1"})
 	check(err)
 	if _, err := stranger.StatObject(ctx, "photos", "a b", minio.StatObjectOptions{}); err == nil {
-		t.Error("a stranger was let in")
+		t.Error("a request with unknown credentials succeeded")
 	}
 	s.Ask(t, sigv4.Credentials{}, "s3", "GET", "/photos?tagging", "", "User-Agent", `x" 200`)
 	doomed := make(chan minio.ObjectInfo, 1)

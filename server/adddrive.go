@@ -19,10 +19,10 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 		return id.Drive{}, err
 	}
 	st.serve(d)
-	s.cfg.Logger.Info("added a drive; add it to --data too, or it is missing after the next restart", "drive", d.ID(), "path", path)
+	s.cfg.Logger.Info("drive added; add it to --data as well, or it will be missing after a restart", "drive", d.ID(), "path", path)
 	state, err := s.register(ctx)
 	if err == nil && slices.Contains(state.Removed, d.ID()) {
-		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster: to use it again when it is retired, stop the node, empty the directory, and start", path)
+		err = kind.New(kind.InvalidArgument, "the drive in %s was removed from the cluster: to reuse it, wait until it is retired, then stop the node, empty the directory and start the node again", path)
 	}
 	return d.ID(), err
 }
@@ -37,7 +37,7 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 		return nil, kind.New(kind.InvalidArgument, "%s is not an absolute path", path)
 	}
 	if !there(path) && SeveralPaths(path, false) {
-		return nil, kind.New(kind.InvalidArgument, "%s is no directory: add one drive at a time", path)
+		return nil, kind.New(kind.InvalidArgument, "%s is not a directory: add one drive at a time", path)
 	}
 	mark := rootMark(s.cfg.root)
 	found := inspectDrive(path, mark).writable()
@@ -46,13 +46,13 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	case found.err != nil:
 		return nil, kind.Wrap(kind.InvalidArgument, found.err, "%s", path)
 	case !found.empty && found.cluster != s.cluster:
-		return nil, kind.New(kind.InvalidArgument, "%s belongs to cluster %s, this is %s", path, found.cluster, s.cluster)
+		return nil, kind.New(kind.InvalidArgument, "%s belongs to cluster %s, not to this cluster (%s)", path, found.cluster, s.cluster)
 	case found.otherSecret:
 		return nil, kind.Wrap(kind.InvalidArgument, errOtherSecret, "%s", path)
 	case open != nil && filepath.Clean(open.Status().Path) == path:
 		return open, nil
 	case open != nil:
-		return nil, kind.New(kind.InvalidArgument, "%s holds the drive that this node has in %s: one is a copy of the other", path, open.Status().Path)
+		return nil, kind.New(kind.InvalidArgument, "%s has the same drive ID as %s: one is a copy of the other", path, open.Status().Path)
 	}
 	config := s.driveConfig(path)
 	config.Create, config.Mark = found.empty, mark
@@ -66,12 +66,12 @@ func (s *storage) add(ctx context.Context, path string) (*drive.Drive, error) {
 	s.unopened.opened(path)
 	if s.cfg.keys != nil {
 		if err := s.cfg.keys.AddDir(path); err != nil { // retried at the next start
-			s.cfg.Logger.Warn("the new drive has no copy of the encrypted root key yet; the next start adds it", "path", path, "error", err)
+			s.cfg.Logger.Warn("cannot copy the encrypted root key to the new drive; it will be copied at the next start", "path", path, "error", err)
 		}
 	}
 	if s.cfg.Added != nil && !slices.Contains(s.cfg.Data, path) {
 		if err := s.cfg.Added(path); err != nil {
-			s.cfg.Logger.Warn("added a drive, but could not save that for the next start", "path", path, "error", err)
+			s.cfg.Logger.Warn("drive added, but its path could not be saved for the next start", "path", path, "error", err)
 		}
 	}
 	if d.Recoverable() || d.KV().Damage() != nil {

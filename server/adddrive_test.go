@@ -48,7 +48,7 @@ func next(t *testing.T, served chan *drive.Drive) *drive.Drive {
 	case d := <-served:
 		return d
 	case <-time.After(patience):
-		t.Fatal("no drive is put into service")
+		t.Fatal("timed out waiting for a drive to be put into service")
 		return nil
 	}
 }
@@ -77,11 +77,11 @@ func TestADriveThatCouldNotBeRegisteredIsAddedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.addDrive(t.Context(), copied); !kind.Is(err, kind.InvalidArgument) {
-		t.Errorf("a copy of it: %v", err)
+		t.Errorf("adding a copy of the drive: %v", err)
 	}
 	state.Removed = []id.Drive{first}
 	if _, err := s.addDrive(t.Context(), path); !kind.Is(err, kind.InvalidArgument) {
-		t.Errorf("one that was removed: %v", err)
+		t.Errorf("adding a removed drive: %v", err)
 	}
 }
 
@@ -125,11 +125,11 @@ func TestADriveThatRunsOutOfRoomWhileItIsAddedComesBack(t *testing.T) {
 	s.cfg.Drive.FS = crowded
 	d, err := s.add(t.Context(), killed)
 	if err != nil || !d.OutOfRoom() {
-		t.Fatalf("it has room: %v", err)
+		t.Fatalf("the drive did not run out of space: %v", err)
 	}
 	free.Store(1 << 38)
 	if again := next(t, served); again.Failed() != nil {
-		t.Errorf("it was opened anew, and is out: %v", again.Failed())
+		t.Errorf("the reopened drive has failed: %v", again.Failed())
 	}
 	ready()
 }

@@ -36,7 +36,7 @@ func TestAttack_A16_AnUnknownKeyIsToldLikeAWrongSecret(t *testing.T) {
 			}
 		}
 		if len(told) != 1 {
-			t.Errorf("%q tells keys apart: %v", row, told)
+			t.Errorf("%q responds differently for known and unknown keys: %v", row, told)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestAttack_A5_KeysNeverLeadOutOfTheDrives(t *testing.T) {
 	}
 	slices.Sort(keys)
 	if !slices.Equal(listed, keys) {
-		t.Errorf("listed are %q, want %q", listed, keys)
+		t.Errorf("listed %q, want %q", listed, keys)
 	}
 	if after := outside(); strings.Join(after, "\n") != strings.Join(before, "\n") {
 		t.Errorf("files outside the drive: %q, before %q", after, before)
@@ -133,11 +133,11 @@ func TestAttack_A19_GovernanceHoldsAgainstWhomPoliciesDeny(t *testing.T) {
 		},
 	} {
 		if err := try(as(low)); !servertest.Denied(err) || !there() {
-			t.Errorf("%s past governance, denied by a policy: %v, the version is there: %v", name, err, there())
+			t.Errorf("%s with governance bypass denied by policy: %v, version exists: %v", name, err, there())
 		}
 	}
 	if err := as(high).RemoveObject(ctx, "bucket", "key", minio.RemoveObjectOptions{VersionID: held.VersionID, GovernanceBypass: true}); err != nil || there() {
-		t.Errorf("who may pass over governance cannot: %v", err)
+		t.Errorf("a user with bypass permission cannot delete the version: %v", err)
 	}
 }
 

@@ -86,7 +86,7 @@ func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
 		srv := httpServer(&front{operations: newOperations(), bodyTimeout: 50 * time.Millisecond}, slog.New(slog.DiscardHandler))
 		for name, limit := range map[string]*time.Duration{"headers": &srv.ReadHeaderTimeout, "idle connections": &srv.IdleTimeout, "answers": &srv.WriteTimeout} {
 			if *limit <= 0 || *limit > 2*time.Minute {
-				t.Errorf("%s may take %v", name, *limit)
+				t.Errorf("the timeout for %s is %v", name, *limit)
 			}
 			*limit = min(*limit, 50*time.Millisecond)
 		}
@@ -100,7 +100,7 @@ func TestAttack_A18_TheServerEndsWhatDoesNotGoOn(t *testing.T) {
 			_, _ = io.WriteString(c, begin)
 			_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
 			if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("%q holds its connection", begin)
+				t.Errorf("the connection stayed open after %q", begin)
 			}
 			c.Close()
 		}

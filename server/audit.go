@@ -22,7 +22,7 @@ func (s *server) openAudit() (err error) {
 		}
 		s.endsWithin(partAudit, func() {
 			if err := s.audit.Close(); err != nil {
-				s.cfg.Logger.Error("the end of the audit log may be missing", "error", err)
+				s.cfg.Logger.Error("cannot close the audit log; the last entries may be missing", "error", err)
 			}
 		})
 	}
@@ -30,9 +30,9 @@ func (s *server) openAudit() (err error) {
 		name, help string
 		read       func(written, lost, unsent uint64) uint64
 	}{
-		{"holdfast_audit_lines_total", "Lines written to the audit log of this node.", func(written, _, _ uint64) uint64 { return written }},
-		{"holdfast_audit_lost_total", "Lines that could not be written to the audit log of this node.", func(_, lost, _ uint64) uint64 { return lost }},
-		{"holdfast_audit_unsent_total", "Lines that were deleted before a target had them.", func(_, _, unsent uint64) uint64 { return unsent }},
+		{"holdfast_audit_lines_total", "Entries written to this node's audit log.", func(written, _, _ uint64) uint64 { return written }},
+		{"holdfast_audit_lost_total", "Entries that could not be written to this node's audit log.", func(_, lost, _ uint64) uint64 { return lost }},
+		{"holdfast_audit_unsent_total", "Audit log entries that were deleted before they were sent to a target.", func(_, _, unsent uint64) uint64 { return unsent }},
 	} {
 		if err := s.metrics.Counter(c.name, c.help, func() float64 { return float64(c.read(s.audit.Counts())) }); err != nil {
 			return err
@@ -45,16 +45,16 @@ func (s *server) openAudit() (err error) {
 func (s *server) exportAuditRetention() error {
 	return errors.Join(
 		s.metrics.Counter("holdfast_audit_dropped_total",
-			"Lines of reads and of failed or anonymous requests that were deleted from the audit log to free space.",
+			"Audit log entries for reads and for failed or anonymous requests that were deleted to free space.",
 			func() float64 { return float64(s.audit.Dropped()) }),
 		s.metrics.Gauge("holdfast_audit_coverage_seconds",
-			"How far back the audit log of this node has all lines; +Inf if none was deleted.",
+			"Period for which this node's audit log is complete; +Inf if no entries were deleted.",
 			func() float64 { all, _ := s.audit.Coverage(); return all }),
 		s.metrics.Gauge("holdfast_audit_changes_coverage_seconds",
-			"How far back the audit log of this node has all changes; +Inf if none was deleted.",
+			"Period for which this node's audit log contains all changes; +Inf if none were deleted.",
 			func() float64 { _, changes := s.audit.Coverage(); return changes }),
 		s.metrics.Gauge("holdfast_audit_min_coverage_seconds",
-			"The time that the audit log should cover (--audit-log-min-coverage).",
+			"Minimum period that the audit log should cover (--audit-log-min-coverage).",
 			s.cfg.Audit.MinCoverage.Seconds),
 	)
 }
@@ -82,8 +82,8 @@ func (s *server) newAccessLogs() (*accesslog.Log, error) {
 		name, help string
 		read       func(delivered, lost uint64) uint64
 	}{
-		{"holdfast_access_log_lines_total", "Lines of access logs that this node has stored in their target buckets.", func(delivered, _ uint64) uint64 { return delivered }},
-		{"holdfast_access_log_lost_total", "Lines of access logs that this node could not store.", func(_, lost uint64) uint64 { return lost }},
+		{"holdfast_access_log_lines_total", "Access log lines that this node has stored in their target buckets.", func(delivered, _ uint64) uint64 { return delivered }},
+		{"holdfast_access_log_lost_total", "Access log lines that this node could not store.", func(_, lost uint64) uint64 { return lost }},
 	} {
 		if err := s.metrics.Counter(c.name, c.help, func() float64 { return float64(c.read(l.Counts())) }); err != nil {
 			return nil, err

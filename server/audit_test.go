@@ -50,7 +50,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 	other, err := minio.New(s.Address, &minio.Options{Creds: credentials.NewStaticV4("stranger", "some-secret", ""), Secure: true, Transport: s.HTTP.Transport, Region: "us-east-1"})
 	check(err)
 	if _, err := other.StatObject(ctx, "photos", "a<b/1", minio.StatObjectOptions{}); err == nil {
-		t.Error("a stranger was let in")
+		t.Error("a request with unknown credentials succeeded")
 	}
 
 	// Long, invalid version IDs must not push the real deletion out of the audit entry.
@@ -67,7 +67,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 	}
 	victims, err := s.Operator.Audit(ctx, audit.Filter{Bucket: "other", Key: "victim", Operation: "DeleteObjects"})
 	if err != nil || len(victims.Lines) != 1 {
-		t.Errorf("%d lines tell of the deletion, %v", len(victims.Lines), err)
+		t.Errorf("found %d entries for the deletion, want 1: %v", len(victims.Lines), err)
 	}
 
 	page, err := s.Operator.Audit(ctx, audit.Filter{Bucket: "photos"})
@@ -83,7 +83,7 @@ func TestTheAuditLogSaysWhoDidWhat(t *testing.T) {
 		for _, o := range e.API.Objects {
 			text += ", " + o.Name
 			if o.Name == "a<b/1" && !o.DeleteMarker {
-				t.Errorf("%+v is no delete marker", o)
+				t.Errorf("%+v is not a delete marker", o)
 			}
 		}
 		seen = append(seen, text)

@@ -24,9 +24,9 @@ func TestMissingSecretStopsNoServer(t *testing.T) {
 	s := f.Start(t)
 	servertest.Eventually(t, "the status names the user", func() bool {
 		_, text := s.Ask(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
-		return strings.Contains(text, "user app of --bootstrap is not applied: access key k: secret_key_file: open /missing")
+		return strings.Contains(text, "cannot apply user app from --bootstrap: access key k: secret_key_file: open /missing")
 	})
 	if there, err := s.BucketExists(t.Context(), "photos"); !there || err != nil {
-		t.Errorf("the bucket is there: %t, %v", there, err)
+		t.Errorf("BucketExists = %t, %v", there, err)
 	}
 }

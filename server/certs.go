@@ -53,7 +53,7 @@ func (c *certificateFiles) load(times [2]time.Time) error {
 	}
 	c.current, c.seen = &pair, times
 	if fault := pki.OutOfTime(pair.Leaf, time.Now()); fault != "" {
-		c.logger.Warn("clients refuse the certificate: "+fault+"; replace the file, which is loaded without a restart", "path", c.cert)
+		c.logger.Warn("clients will reject the certificate: "+fault+"; replace the file (no restart is needed)", "path", c.cert)
 	}
 	warnOfNames(pair.Leaf, c.domains, c.logger)
 	return nil
@@ -65,7 +65,7 @@ func warnOfNames(leaf *x509.Certificate, domains []string, logger *slog.Logger) 
 	for _, d := range domains {
 		for _, name := range []string{d, "*." + d} {
 			if err := leaf.VerifyHostname(strings.Replace(name, "*", "bucket", 1)); err != nil {
-				logger.Warn("the certificate does not cover a --domain, so clients reject it there", "name", name, "covered", leaf.DNSNames)
+				logger.Warn("the certificate does not cover a --domain name, so clients will reject it for that name", "name", name, "covered", leaf.DNSNames)
 			}
 		}
 	}

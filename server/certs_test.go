@@ -124,10 +124,10 @@ func TestCertificateCoversTheMachinesAddresses(t *testing.T) {
 	}
 	cfg := &config{Config: Config{Address: ":9000", Network: Network{Expect: 4, Advertise: "node1.example.com"}}}
 	if hosts := certificateHosts(cfg); !slices.Contains(hosts, "node1.example.com") {
-		t.Errorf("a cluster's node has %v", hosts)
+		t.Errorf("certificate hosts of a cluster node: %v", hosts)
 	}
 	if cfg.Network.Advertise = "node_1"; slices.Contains(certificateHosts(cfg), "node_1") {
-		t.Error("no certificate can have this name")
+		t.Error("the certificate hosts include a name with an underscore")
 	}
 	if cfg.Address = "10.0.0.5:9000"; !slices.Contains(certificateHosts(cfg), "10.0.0.5") || slices.Contains(certificateHosts(cfg), "0.0.0.0") {
 		t.Errorf("%v", certificateHosts(cfg))

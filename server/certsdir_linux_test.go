@@ -66,14 +66,14 @@ func TestPlainUserKeepsCertificatesAtHome(t *testing.T) {
 			}
 		})
 	}
-	check("the directory above is not ours", atHome)
+	check("the parent directory is not writable", atHome)
 	if err := os.Chmod(disk, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.MkdirAll(beside, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	check("nothing is in it", map[bool]string{true: atHome, false: beside}[os.Geteuid() == 0])
+	check("the certs directory is empty", map[bool]string{true: atHome, false: beside}[os.Geteuid() == 0])
 	if err := os.WriteFile(filepath.Join(beside, "ca.pem"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func within(limit time.Duration, do func()) bool {
 func closeShards(f io.Closer, logger *slog.Logger) error {
 	closed := make(chan error, 1)
 	if !within(replicasLimit, func() { closed <- f.Close() }) {
-		logger.Warn("a drive does not finish its requests; stopping without it", "after", replicasLimit.String())
+		logger.Warn("timed out waiting for drive requests to finish; continuing shutdown", "after", replicasLimit.String())
 		return nil
 	}
 	return <-closed
@@ -60,7 +60,7 @@ func closeShards(f io.Closer, logger *slog.Logger) error {
 // hangs. Abandoned work may resume later, so s.host stays set and rejects its calls.
 func (s *storage) close() error {
 	if !within(replicasLimit, s.opener.Stop) {
-		s.cfg.Logger.Warn("the repair of a drive does not finish; stopping without it", "after", replicasLimit.String())
+		s.cfg.Logger.Warn("timed out waiting for a drive repair to stop; continuing shutdown", "after", replicasLimit.String())
 	}
 	var stuck []id.Drive
 	var err error
@@ -97,7 +97,7 @@ func (s *storage) closeDrives(limit time.Duration, but ...id.Drive) error {
 					return
 				}
 			case <-ctx.Done():
-				errs[i] = fmt.Errorf("it did not close within %s", limit)
+				errs[i] = fmt.Errorf("close timed out after %s", limit)
 			}
 			s.cfg.Logger.Warn("a drive was not closed cleanly; the next start recovers it from its logs", "drive", d.ID(), "reason", errs[i])
 			errs[i] = nil

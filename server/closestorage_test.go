@@ -46,7 +46,7 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 				t.Error(err)
 			}
 		case <-time.After(5 * limit):
-			t.Error("the server waits for the drive that hangs")
+			t.Error("shutdown is blocked by the hung drive")
 		}
 		faulty.Decide(nil)
 		close(hold)
@@ -56,7 +56,7 @@ func TestHangingDriveDoesNotHoldUpTheStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !again.Clean() {
-			t.Error("the other drive was not closed well")
+			t.Error("the healthy drive was not closed cleanly")
 		}
 		if err := again.Close(); err != nil {
 			t.Error(err)
@@ -104,7 +104,7 @@ func TestReplicasOfAHangingDriveLeaveTheOthersClean(t *testing.T) {
 			continue
 		}
 		if !again.Clean() {
-			t.Errorf("%s was not closed well", c.Path)
+			t.Errorf("%s was not closed cleanly", c.Path)
 		}
 		if err := again.Close(); err != nil {
 			t.Error(err)
@@ -200,7 +200,7 @@ func TestStopWaitsNotForeverForBackgroundWork(t *testing.T) {
 			t.Error(err)
 		}
 		if took := time.Since(began); !stopped || took != backgroundLimit {
-			t.Errorf("after %s the next part has stopped: %v", took, stopped)
+			t.Errorf("shutdown took %s; next stage ran: %v", took, stopped)
 		}
 		close(hangs)
 	})

@@ -31,7 +31,7 @@ func readClusterFile(cfg *config) clusterFile {
 	text, err := os.ReadFile(b.path)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			b.cluster = "of unknown ID" // a cluster existed, so a node with empty drives must not form a new one
+			b.cluster = "(unknown ID)" // a cluster existed, so a node with empty drives must not form a new one
 			cfg.Logger.Warn("cannot check whether all drives are mounted as at the last start", "error", err)
 		}
 		return b

@@ -177,7 +177,7 @@ type config struct {
 func (c *Config) validate() error {
 	switch {
 	case len(c.Data) == 0 && !c.Network.Enabled():
-		return errors.New("no data directory is set")
+		return errors.New("no data directory specified")
 	case c.Address == "":
 		return errors.New("--address is empty: use HOST:PORT or :PORT")
 	case c.Root.IsZero() || c.Secret.IsZero():

@@ -56,17 +56,17 @@ func TestAttack_A18_ACrowdLeavesNothingBehind(t *testing.T) {
 	alone := work()
 	before, heap := runtime.NumGoroutine(), heapInUse()
 	leave := crowd(t, r.Address, 1800, server.Beginnings...)
-	servertest.Eventually(t, "the crowd is there", func() bool { return runtime.NumGoroutine() > before+1000 })
+	servertest.Eventually(t, "the stalled connections are accepted", func() bool { return runtime.NumGoroutine() > before+1000 })
 	crowded := work()
 	for range 4 { // take the best run, since a real slowdown would affect all of them
 		crowded = min(crowded, work())
 	}
 	leave()
-	servertest.Eventually(t, "the crowd is gone", func() bool { return runtime.NumGoroutine() <= before+20 })
+	servertest.Eventually(t, "the stalled connections are closed", func() bool { return runtime.NumGoroutine() <= before+20 })
 	alone = max(alone, work()) // the machine may have become busier
-	t.Logf("a write takes %v alone, %v in the crowd", alone, crowded)
+	t.Logf("a write takes %v normally, and %v with stalled connections", alone, crowded)
 	if slowtest.EnforceLimits() && crowded >= 2*alone {
-		t.Errorf("a write takes %v alone, and %v in the crowd", alone, crowded)
+		t.Errorf("a write takes %v normally, but %v with stalled connections", alone, crowded)
 	}
 	if now := heapInUse(); slowtest.EnforceLimits() && now > heap+16<<20 {
 		t.Errorf("the heap has %d bytes, %d before", now, heap)

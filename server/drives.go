@@ -24,7 +24,7 @@ type found struct {
 var (
 	errTwoDrives = errors.New("two drives are not supported, because losing one would stop the cluster: use 1, or 3 or more")
 	// errSecretMismatch is returned for a drive that was created with a different cluster secret.
-	errOtherSecret = errors.New("created with another cluster secret; start with that secret, or the data is lost")
+	errOtherSecret = errors.New("created with a different cluster secret; the data can be read only with the original secret")
 )
 
 // drivePlan specifies which data directories to format, open or skip.
@@ -56,9 +56,9 @@ func planDrives(dirs []found, alone bool) (plan, error) {
 		case d.empty:
 			p.format = append(p.format, d.path)
 		case seen[d.drive] != "":
-			problems = append(problems, fmt.Sprintf("%s and %s hold the same drive %s: one is a copy of the other; take the copy away", seen[d.drive], d.path, d.drive))
+			problems = append(problems, fmt.Sprintf("%s and %s both contain drive %s: one is a copy of the other; remove the copy", seen[d.drive], d.path, d.drive))
 		case !p.cluster.IsZero() && d.cluster != p.cluster:
-			problems = append(problems, fmt.Sprintf("%s belongs to cluster %s, but %s to cluster %s: give drives of one cluster only", d.path, d.cluster, p.open[0], p.cluster))
+			problems = append(problems, fmt.Sprintf("%s belongs to cluster %s, but %s belongs to cluster %s: all drives must belong to the same cluster", d.path, d.cluster, p.open[0], p.cluster))
 		case d.otherSecret:
 			problems = append(problems, fmt.Sprintf("%s: %v", d.path, errOtherSecret))
 		default:

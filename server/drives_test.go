@@ -33,7 +33,7 @@ func TestDrivesArePlannedBeforeAnythingIsChanged(t *testing.T) {
 		{name: "a copied drive", dirs: []found{drive("a", ours, 1), drive("b", ours, 1)}, refuse: "same drive"},
 		{name: "a drive that fails", dirs: []found{drive("a", ours, 1), {path: "b", err: errors.New("I/O error"), failed: true}}, open: []string{"a"}},
 		{name: "all drives fail", dirs: []found{{path: "b", err: errors.New("I/O error"), failed: true}}, refuse: "I/O error"},
-		{name: "another secret", dirs: []found{{path: "a", cluster: ours, otherSecret: true}}, refuse: "another cluster secret"},
+		{name: "a different secret", dirs: []found{{path: "a", cluster: ours, otherSecret: true}}, refuse: "different cluster secret"},
 		{name: "not a drive", dirs: []found{empty("a"), {path: "b", err: errors.New("holds other files")}}, refuse: "b: holds other files"},
 	} {
 		p, err := planDrives(c.dirs, true)
@@ -55,6 +55,6 @@ func TestDrivesArePlannedBeforeAnythingIsChanged(t *testing.T) {
 // With two drives, losing either one would lose the quorum.
 func TestTwoDrivesFormNoCluster(t *testing.T) {
 	if _, err := design([]int{1, 1}, erasure.Scheme{K: 1, M: 1}); err == nil {
-		t.Error("a cluster was designed")
+		t.Error("a cluster with two drives was accepted")
 	}
 }

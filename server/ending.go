@@ -46,7 +46,7 @@ func (e *ending) stop() error {
 func (s *server) endsWithin(p part, end func()) {
 	s.ending[p] = func() error {
 		if !within(backgroundLimit, end) {
-			s.cfg.Logger.Warn("background work does not finish, because a disk or another node does not answer; stopping without it", "after", backgroundLimit.String())
+			s.cfg.Logger.Warn("timed out waiting for background work, which may be blocked on a disk or another node; continuing shutdown", "after", backgroundLimit.String())
 		}
 		return nil
 	}
@@ -65,7 +65,7 @@ func (s *server) endClients() error {
 	}
 	err := drain(s.http, s.cfg.Drain, s.cfg.Logger)
 	if !within(brokenLimit, s.front.requests.Wait) {
-		s.cfg.Logger.Warn("some requests do not end; stopping without them. What they change may be missing from the audit log", "after", brokenLimit.String())
+		s.cfg.Logger.Warn("timed out waiting for requests to finish; continuing shutdown. Their changes may be missing from the audit log", "after", brokenLimit.String())
 	}
 	return err
 }
@@ -92,6 +92,6 @@ func (s *server) sayGoodbye() {
 	ctx, cancel := context.WithTimeout(context.Background(), goodbyePatience)
 	defer cancel()
 	if err := s.leave(ctx); err != nil {
-		s.cfg.Logger.Info("could not remove this front from the list of nodes; the others remove it later", "error", err)
+		s.cfg.Logger.Info("cannot deregister this front node; the other nodes will remove it later", "error", err)
 	}
 }

@@ -67,7 +67,7 @@ func (s *server) enter(ctx context.Context) (*entry, error) {
 	n, expect, had := s.network, s.cfg.Network.Expect, ""
 	if b := readClusterFile(&s.cfg); p.fresh && len(s.cfg.Data) > 0 && b.cluster != "" {
 		expect, had = 0, b.path
-		s.cfg.Logger.Warn("all drives are empty, but this node had a cluster. Check that the drives are mounted. Waiting for that cluster; to form a new one, delete the file", "cluster", b.cluster, "file", b.path)
+		s.cfg.Logger.Warn("all drives are empty, but this node previously belonged to a cluster; waiting for that cluster. Check that the drives are mounted, or delete the cluster file to form a new cluster", "cluster", b.cluster, "file", b.path)
 	}
 	files := forming.Files{FS: vfs.OS{}, Dirs: s.cfg.Data}
 	b := &entry{}

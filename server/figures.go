@@ -14,17 +14,17 @@ func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 		name, help string
 		read       func(fanout.Stats) uint64
 	}{
-		{"hedged", "Spare shards that were read because another read was slow.", func(s fanout.Stats) uint64 { return s.Hedged }},
-		{"hedges_won", "Stripes that were decoded before the slow read came.", func(s fanout.Stats) uint64 { return s.HedgeWon }},
+		{"hedged", "Extra shard reads that were issued because another read was slow.", func(s fanout.Stats) uint64 { return s.Hedged }},
+		{"hedges_won", "Stripes that were decoded before the slow read completed.", func(s fanout.Stats) uint64 { return s.HedgeWon }},
 		{"decoded", "Stripes that had to be decoded from parity.", func(s fanout.Stats) uint64 { return s.Decoded }},
-		{"damaged", "Shards that reads found damaged or missing.", func(s fanout.Stats) uint64 { return s.Damaged }},
-		{"mended", "Shards stored with wrong bytes that were rebuilt because the checksum of an object showed them.", func(s fanout.Stats) uint64 { return s.Mended }},
-		{"abandoned", "Shards that writes gave up because their drive was slow.", func(s fanout.Stats) uint64 { return s.Abandoned }},
+		{"damaged", "Shards that reads found to be corrupt or missing.", func(s fanout.Stats) uint64 { return s.Damaged }},
+		{"mended", "Silently corrupted shards that were rebuilt after an object checksum mismatch.", func(s fanout.Stats) uint64 { return s.Mended }},
+		{"abandoned", "Shard writes that were abandoned because the drive was slow.", func(s fanout.Stats) uint64 { return s.Abandoned }},
 		{"spared", "Shards that were written to a spare drive.", func(s fanout.Stats) uint64 { return s.Spared }},
-		{"missed", "Shards that were not written, and wait for repair.", func(s fanout.Stats) uint64 { return s.Missed }},
-		{"stalled", "Reads that gave up their memory because their reader was slow.", func(s fanout.Stats) uint64 { return s.Stalled }},
-		{"cache_hits", "Blocks of other nodes' shards that were in the read cache.", func(s fanout.Stats) uint64 { return s.Cache.Hits }},
-		{"cache_misses", "Blocks of other nodes' shards that had to be fetched.", func(s fanout.Stats) uint64 { return s.Cache.Misses }},
+		{"missed", "Shards that could not be written and were queued for repair.", func(s fanout.Stats) uint64 { return s.Missed }},
+		{"stalled", "Reads that released their buffers because the client was slow.", func(s fanout.Stats) uint64 { return s.Stalled }},
+		{"cache_hits", "Reads of remote shard blocks that were served from the read cache.", func(s fanout.Stats) uint64 { return s.Cache.Hits }},
+		{"cache_misses", "Reads of remote shard blocks that missed the read cache.", func(s fanout.Stats) uint64 { return s.Cache.Misses }},
 	} {
 		errs = append(errs, m.Counter("holdfast_shards_"+c.name+"_total", c.help, func() float64 { return float64(c.read(f.Stats())) }))
 	}
@@ -32,11 +32,11 @@ func shardFigures(m *telemetry.Metrics, f *fanout.Fanout) error {
 		name, help string
 		read       func(fanout.Stats) int64
 	}{
-		{"put", "Memory granted to writes of shards.", func(s fanout.Stats) int64 { return s.PutBytes }},
-		{"get", "Memory granted to reads of shards.", func(s fanout.Stats) int64 { return s.GetBytes }},
-		{"slow", "Memory granted to reads whose reader is slow.", func(s fanout.Stats) int64 { return s.SlowBytes }},
-		{"held", "Buffers of shards that are out.", func(s fanout.Stats) int64 { return s.HeldBytes }},
-		{"cache", "Blocks in the read cache.", func(s fanout.Stats) int64 { return s.Cache.Bytes }},
+		{"put", "Memory allocated to shard writes.", func(s fanout.Stats) int64 { return s.PutBytes }},
+		{"get", "Memory allocated to shard reads.", func(s fanout.Stats) int64 { return s.GetBytes }},
+		{"slow", "Memory allocated to reads by slow clients.", func(s fanout.Stats) int64 { return s.SlowBytes }},
+		{"held", "Total size of the shard buffers in use.", func(s fanout.Stats) int64 { return s.HeldBytes }},
+		{"cache", "Total size of the blocks in the read cache.", func(s fanout.Stats) int64 { return s.Cache.Bytes }},
 	} {
 		errs = append(errs, m.Gauge("holdfast_shards_"+g.name+"_bytes", g.help, func() float64 { return float64(g.read(f.Stats())) }))
 	}

@@ -14,9 +14,9 @@ func TestFollowersReportTheirLeader(t *testing.T) {
 		g      replica.GroupStatus
 		leader bool
 	}{
-		"leads":      {replica.GroupStatus{Leader: id.Drive{1}, Replicas: []replica.ReplicaStatus{{Leader: 1}}}, true},
-		"follows":    {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}, {Leader: 2}}}, true},
-		"knows none": {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}}}, false},
+		"leads":           {replica.GroupStatus{Leader: id.Drive{1}, Replicas: []replica.ReplicaStatus{{Leader: 1}}}, true},
+		"follows":         {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}, {Leader: 2}}}, true},
+		"knows no leader": {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}}}, false},
 	} {
 		if figuresOf(&c.g).Leader != c.leader {
 			t.Errorf("a node that %s reports %t", name, !c.leader)

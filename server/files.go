@@ -21,7 +21,7 @@ func clientConns(log *slog.Logger) int {
 	}
 	conns := max(1, int(min(limit.Cur/2, listen.DefaultMaxConns)))
 	if limit.Cur < fewFiles {
-		log.Warn("the limit of open files is low; raise the hard limit (ulimit -Hn, or LimitNOFILE of systemd)", "files", limit.Cur, "connections", conns)
+		log.Warn("the open file limit is low; raise the hard limit (ulimit -Hn, or LimitNOFILE in systemd)", "files", limit.Cur, "connections", conns)
 	}
 	return conns
 }

@@ -24,6 +24,6 @@ func TestClientsLeaveTheDrivesHalfOfTheFilesThatMayBeOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != 500 || !strings.Contains(told.String(), "files=1000") {
-		t.Errorf("of 1000 files clients may have %d; told: %s", got, told.String())
+		t.Errorf("got %d connections for a limit of 1000 files, want 500; log: %s", got, told.String())
 	}
 }

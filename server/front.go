@@ -132,7 +132,7 @@ func refuseForNow(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusServiceUnavailable)
 	if r.Method != http.MethodHead {
 		_, _ = w.Write([]byte(`<?xml version="1.0" encoding="UTF-8"?>` + "\n" +
-			`<Error><Code>ServiceUnavailable</Code><Message>The server is starting; /-/ready says what it waits for.</Message></Error>`))
+			`<Error><Code>ServiceUnavailable</Code><Message>The server is starting. See /-/ready for details.</Message></Error>`))
 	}
 }
 

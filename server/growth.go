@@ -43,9 +43,9 @@ func (s *server) newGrowth(engine *object.Engine, operator *operate.Operator) (*
 // registerCapacityMetrics exports the cluster's usable capacity as metrics.
 func capacityMetrics(m *telemetry.Metrics, operator *operate.Operator) error {
 	return errors.Join(
-		m.Gauge("holdfast_cluster_usable_bytes", "Estimated bytes of objects that the cluster can hold in total.",
+		m.Gauge("holdfast_cluster_usable_bytes", "Estimated total capacity of the cluster for object data, in bytes.",
 			func() float64 { return float64(operator.Capacity().Usable) }),
-		m.Gauge("holdfast_cluster_usable_free_bytes", "Estimated bytes of objects that can still be written with all shards.",
+		m.Gauge("holdfast_cluster_usable_free_bytes", "Estimated bytes of object data that can still be written with full redundancy.",
 			func() float64 { return float64(operator.Capacity().UsableFree) }),
 	)
 }

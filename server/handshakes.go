@@ -36,7 +36,7 @@ func (s *serverLog) Enabled(context.Context, slog.Level) bool { return true }
 func (s *serverLog) Handle(ctx context.Context, r slog.Record) error {
 	r.Level = slog.LevelDebug
 	if client, why, ok := refusedCertificate(r.Message); ok && s.due() {
-		r.Level, r.Message = slog.LevelWarn, "a client refuses this server's certificate: give it the cluster's ca.pem to trust, use a name that the certificate covers, and check that it has not expired"
+		r.Level, r.Message = slog.LevelWarn, "a client rejected this server's certificate: configure it to trust the cluster's ca.pem, use a name that the certificate covers, and check that the certificate has not expired"
 		r.AddAttrs(slog.String("client", client), slog.String("reason", why))
 	}
 	if !s.Handler.Enabled(ctx, r.Level) {

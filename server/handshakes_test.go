@@ -21,12 +21,12 @@ func TestRefusedCertificateIsAWarning(t *testing.T) {
 	for range 2 {
 		if conn, err := tls.Dial("tcp", server.Listener.Addr().String(), &tls.Config{ServerName: "example.com"}); err == nil {
 			conn.Close()
-			t.Fatal("a client without the CA believes the certificate")
+			t.Fatal("a client without the CA accepted the certificate")
 		}
 		<-out.come
 	}
 	if text := out.text.String(); strings.Count(text, "level=WARN") != 1 || !strings.Contains(text, "client=127.0.0.1") || !strings.Contains(text, "ca.pem") {
-		t.Errorf("the log says %q", text)
+		t.Errorf("unexpected log: %q", text)
 	}
 }
 

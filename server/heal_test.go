@@ -65,7 +65,7 @@ func scrub(t *testing.T, r *servertest.Server) {
 	callAdmin(t, r, "POST", "scrub")
 	for end := time.Now().Add(servertest.Patience); done() == before; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("the scrub did not end: %s", callAdmin(t, r, "GET", "status"))
+			t.Fatalf("the scrub did not finish: %s", callAdmin(t, r, "GET", "status"))
 		}
 	}
 }
@@ -147,13 +147,13 @@ func TestDamagedTablesAndRaftLogsAreHealedWhileTheServerRuns(t *testing.T) {
 		// the scrub triggers the repair
 		for end := time.Now().Add(servertest.Patience); healedDrives(t, r) != int64(n+1); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%s was flipped, and %d drives healed", damage, healedDrives(t, r))
+				t.Fatalf("corrupted %s, but %d drives were repaired", damage, healedDrives(t, r))
 			}
 		}
 		r.WaitWhole(t)
-		t.Logf("%d requests meanwhile", stop())
+		t.Logf("%d requests during the repair", stop())
 		if _, err := os.Stat(filepath.Dir(filepath.Join(f.Dir, damage)) + ".damaged"); err != nil {
-			t.Errorf("%s: what was damaged was not moved aside: %v", damage, err)
+			t.Errorf("%s: the corrupt directory was not quarantined: %v", damage, err)
 		}
 	}
 	scrub(t, r)

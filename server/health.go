@@ -44,7 +44,7 @@ type Readiness struct {
 func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		reply(w, http.StatusMethodNotAllowed, map[string]string{"error": "only GET and HEAD"})
+		reply(w, http.StatusMethodNotAllowed, map[string]string{"error": "only GET and HEAD are allowed"})
 		return
 	}
 	if o.console != nil && strings.HasPrefix(r.URL.Path, console.Prefix) {
@@ -55,7 +55,7 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		page.serve(w, r)
 		return
 	}
-	reply(w, http.StatusNotFound, map[string]string{"error": "there is live, ready, oidc and metrics"})
+	reply(w, http.StatusNotFound, map[string]string{"error": "unknown endpoint; valid endpoints are live, ready, oidc and metrics"})
 }
 
 // endpoint is a route under OperationsPrefix.
@@ -69,15 +69,15 @@ func (o *operations) pages() map[string]page {
 		"live":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, map[string]bool{"live": true}) }},
 		"ready":   {"everybody", o.ready},
 		"oidc":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, o.signIn) }},
-		"metrics": {"bearers of the metrics token; clients on the server's machine, if there is none", o.figures},
-		"console": {"everybody, with --console: the page has no rights of its own", o.noSlash},
+		"metrics": {"clients with the metrics token, or local clients if no token is set", o.figures},
+		"console": {"everybody, with --console; the page itself has no permissions", o.noSlash},
 	}
 }
 
 func (o *operations) figures(w http.ResponseWriter, r *http.Request) {
 	if !o.mayReadMetrics(r) {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="metrics"`)
-		reply(w, http.StatusUnauthorized, map[string]string{"error": "metrics are for bearers of the metrics token; if none is set, for clients on this machine"})
+		reply(w, http.StatusUnauthorized, map[string]string{"error": "metrics require the metrics token, or a local client if no token is set"})
 		return
 	}
 	o.metrics.ServeHTTP(w, r)
@@ -87,7 +87,7 @@ func (o *operations) figures(w http.ResponseWriter, r *http.Request) {
 // disabled.
 func (o *operations) noSlash(w http.ResponseWriter, r *http.Request) {
 	if o.console == nil {
-		reply(w, http.StatusNotFound, map[string]string{"error": "the console is off: start the server with --console"})
+		reply(w, http.StatusNotFound, map[string]string{"error": "the console is disabled: start the server with --console"})
 		return
 	}
 	http.Redirect(w, r, console.Prefix, http.StatusFound)

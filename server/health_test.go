@@ -51,10 +51,10 @@ func TestWhatTheWholeClusterLacksTakesNoNodeOutOfService(t *testing.T) {
 	full := []string{"4 drives take writes, 5 are needed"}
 	h := &handlers{since: began}
 	if !h.notReady(full, false, began.Add(time.Second)) {
-		t.Error("a node that starts is ready while others have not come back")
+		t.Error("a starting node is ready while other nodes are still down")
 	}
 	if h.notReady(full, false, began.Add(settlePatience)) {
-		t.Error("a node waits for ever for drives that are gone")
+		t.Error("a node is still not ready after the grace period")
 	}
 	if h.notReady(nil, false, began.Add(2*time.Second)) || h.notReady(full, false, began.Add(3*time.Second)) {
 		t.Error("drives that filled up took a node out of service")

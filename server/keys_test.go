@@ -42,6 +42,6 @@ func TestARotatedKeySealsTheNextObjectAlsoWithBucketKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after := version(); bytes.Equal(before, after) {
-		t.Errorf("an object is sealed under version %x of the key after its rotation", after)
+		t.Errorf("an object was encrypted with old key version %x after the rotation", after)
 	}
 }

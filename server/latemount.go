@@ -47,9 +47,9 @@ func (s *server) mountedLate(ctx context.Context, path string, before clusterFil
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		s.cfg.Logger.Error("the disk of a missing drive is there now, but the drive does not serve: restart the server to try again", "path", path, "error", err)
+		s.cfg.Logger.Error("a missing disk has appeared, but its drive could not be put into service; restart the server to try again", "path", path, "error", err)
 	default:
-		s.cfg.Logger.Info("a drive that was missing at the start serves now", "drive", d.ID(), "path", path)
+		s.cfg.Logger.Info("a drive that was missing at startup is now in service", "drive", d.ID(), "path", path)
 	}
 	return true
 }

@@ -36,7 +36,7 @@ func (l lost) serving() object.Serving {
 func (l lost) Lost(ctx context.Context, bucket string, from *object.LostPlace, giveUp string) (*object.LostPage, error) {
 	e, serving, cluster := l.s.engine.Load(), l.serving(), l.s.core.storage.cluster.String()
 	if giveUp != "" && giveUp != cluster {
-		return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "to confirm that lost data is given up, give the cluster's ID, " + cluster}
+		return nil, &operate.Refused{Code: operate.CodeInvalid, Why: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
 	page, err := e.Lost(ctx, bucket, from, serving)
 	for i := 0; err == nil && giveUp != "" && i < len(page.Lost); i++ {

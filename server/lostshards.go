@@ -56,7 +56,7 @@ func (s *server) findLostShards(ctx context.Context) {
 		case searchBegins:
 			if _, err := s.operator.StartScrub(ctx, false); err == nil {
 				search.drives, search.before = lost, completed(&status)
-				s.cfg.Logger.Info("all nodes scrub now, to find shards that drives have lost", "drive", lost[0].ID())
+				s.cfg.Logger.Info("started a cluster-wide scrub to find lost shards", "drive", lost[0].ID())
 			}
 		case searchEnds:
 			for _, d := range search.drives {

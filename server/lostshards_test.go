@@ -25,12 +25,12 @@ func TestTheSearchForLostShardsWaitsForEveryNode(t *testing.T) {
 		status *operate.Status
 		want   searchStep
 	}{
-		{"a scrub runs that began before", 0, status(true, true, time.Time{}, time.Time{}), searchWaits},
-		{"a node is away: the others look already", 1, status(false, false, at(-100), at(-90)), searchBegins},
-		{"they scrub", 2, status(false, true, at(-100), at(-90)), searchWaits},
-		{"they are done, and the node is away still", 10, status(false, false, at(9), at(-90)), searchWaits},
-		{"it is back, and has scrubbed nothing", 11, status(true, false, at(9), time.Time{}), searchBegins},
-		{"all are done, one of them by a clock that is an hour late", 20, status(true, false, at(19), at(-41)), searchEnds},
+		{"an earlier scrub is still running", 0, status(true, true, time.Time{}, time.Time{}), searchWaits},
+		{"one node is offline, and the others start scrubbing", 1, status(false, false, at(-100), at(-90)), searchBegins},
+		{"the scrub is running", 2, status(false, true, at(-100), at(-90)), searchWaits},
+		{"the scrub is done, but the node is still offline", 10, status(false, false, at(9), at(-90)), searchWaits},
+		{"the node is back, but has not scrubbed", 11, status(true, false, at(9), time.Time{}), searchBegins},
+		{"all nodes are done, and one clock is an hour behind", 20, status(true, false, at(19), at(-41)), searchEnds},
 	} {
 		got := search.next(step.status, at(step.at))
 		if got != step.want {
@@ -49,6 +49,6 @@ func TestSearchIgnoresResumedScrub(t *testing.T) {
 	search := lossSearch{pause: lostPoll, before: map[string]time.Time{"a": {}}}
 	nodes := []operate.NodeScrub{{Node: "a", Last: now}, {Node: "b", Last: now, Resumed: true}}
 	if got := search.next(&operate.Status{Scrub: operate.ScrubStatus{Nodes: nodes}}, now); got != searchBegins {
-		t.Errorf("step %v, want that scrubs are ordered again", got)
+		t.Errorf("got step %v, want a new scrub request", got)
 	}
 }

@@ -40,10 +40,10 @@ func TestUnmountedDiskGetsNoDrive(t *testing.T) {
 		t.Errorf("it runs with %d drives", r.Drives)
 	}
 	if _, err := os.Stat(filepath.Join(disk, "holdfast")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a drive was made on the disk below: %v", err)
+		t.Errorf("a drive was created on the underlying file system: %v", err)
 	}
 	if after, err := os.ReadFile(file); err != nil || !strings.Contains(string(after), disk+"\n") {
-		t.Errorf("the next start does not know it: %q, %v", after, err)
+		t.Errorf("the mount point was dropped from the cluster file: %q, %v", after, err)
 	}
 	// Simulate mounting the disk while the server is running. The drive must come online without a
 	// restart.

@@ -293,7 +293,7 @@ func (n *network) summary() string {
 			away = append(away, name)
 		}
 	}
-	return fmt.Sprintf("here: %s; away: %s", strings.Join(here, ", "), cmp.Or(strings.Join(away, ", "), "none known"))
+	return fmt.Sprintf("reachable: %s; unreachable: %s", strings.Join(here, ", "), cmp.Or(strings.Join(away, ", "), "none known"))
 }
 
 // resign transfers the leadership of this node's groups to other nodes.
@@ -317,7 +317,7 @@ func (n *network) finishWrites() {
 func (n *network) leave() {
 	if n.gossip != nil {
 		if err := n.gossip.Leave(); err != nil {
-			n.cfg.Logger.Warn("could not tell the other nodes that this one stops", "error", err)
+			n.cfg.Logger.Warn("cannot notify the other nodes of this node's shutdown", "error", err)
 		}
 	}
 }
@@ -331,7 +331,7 @@ func (n *network) stopServing() {
 	defer cancel()
 	n.peers.Stop(ctx)
 	if err := <-n.serving; err != nil {
-		n.cfg.Logger.Error("the listener for other nodes failed", "error", err)
+		n.cfg.Logger.Error("the peer listener failed", "error", err)
 	}
 	n.peers = nil
 }

@@ -121,9 +121,9 @@ func (s *server) missingMembers() string {
 	case 0:
 		return s.reviver.Missing()
 	case 1:
-		return "waiting for " + silent[0] + ": the cluster needs most of its nodes to start"
+		return "waiting for " + silent[0] + ": the cluster needs a majority of its nodes to start"
 	default:
-		return "waiting for 1 or more of " + strings.Join(silent, ", ") + ": the cluster needs most of its nodes to start"
+		return "waiting for 1 or more of " + strings.Join(silent, ", ") + ": the cluster needs a majority of its nodes to start"
 	}
 }
 

@@ -35,7 +35,7 @@ func permissionHelp(path string) string {
 	if os.Getenv("INVOCATION_ID") != "" { // set by systemd
 		for _, dir := range hiddenFromService {
 			if isBelow(path, dir) {
-				return fmt.Sprintf("the systemd service cannot see anything below %s: use another directory", dir)
+				return fmt.Sprintf("the systemd service cannot access anything below %s: use another directory", dir)
 			}
 		}
 	}

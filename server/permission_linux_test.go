@@ -28,7 +28,7 @@ func TestDirectoryOfRootIsExplained(t *testing.T) {
 		dirs := inspectDrives(&cfg)
 		_, err := planDrives(dirs, false)
 		if err == nil {
-			t.Error("directories that cannot be written to were planned")
+			t.Error("read-only directories were accepted")
 			return
 		}
 		for _, want := range []string{"permission denied", "runs as user ", "chown -R ", made, "install -d -o ", missing} {
@@ -38,7 +38,7 @@ func TestDirectoryOfRootIsExplained(t *testing.T) {
 		}
 		p, err := planDrives(append(dirs, found{path: "old", cluster: [16]byte{1}, drive: [16]byte{1}}), false)
 		if err != nil || len(p.open) != 1 || len(p.passed) != 2 {
-			t.Errorf("the other drive does not serve: %+v, %v", p, err)
+			t.Errorf("the existing drive is not opened: %+v, %v", p, err)
 		}
 	})
 }

@@ -33,7 +33,7 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 	}
 	room, err := vfs.OS{}.Space(at)
 	if err != nil {
-		return operate.Place{}, fmt.Errorf("look at %s: %w", at, err)
+		return operate.Place{}, fmt.Errorf("cannot determine the free space in %s: %w", at, err)
 	}
 	p := operate.Place{Path: path, Mount: cmp.Or(mountPoint(at), "/"), Total: room.Total, Free: room.Free}
 	if mounts, err := os.ReadFile(mountsFile); err == nil {
@@ -41,7 +41,7 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 	}
 	if oneDisk {
 		if parent := filepath.Dir(path); !there(parent) { // with oneDisk, the parent directory is expected to exist
-			p.Doubts = []string{fmt.Sprintf("%s does not exist, and would be created: is the name right?", parent)}
+			p.Doubts = []string{fmt.Sprintf("%s does not exist and would be created; check the path", parent)}
 		}
 		return p, nil
 	}
@@ -57,10 +57,10 @@ func placeOf(path string, drives []node.Status, oneDisk bool) (operate.Place, er
 	}
 	if len(beside) > 0 {
 		slices.Sort(beside)
-		p.Doubts = append(p.Doubts, fmt.Sprintf("%s is on the same file system as %s: they fill up together, and fail together", path, strings.Join(beside, ", ")))
+		p.Doubts = append(p.Doubts, fmt.Sprintf("%s is on the same file system as %s, so they share free space and will fail together", path, strings.Join(beside, ", ")))
 	}
 	if system, err := (vfs.OS{}).Space("/"); err == nil && system.Device == room.Device {
-		p.Doubts = append([]string{path + " is on the system disk, because no file system is mounted there: objects would fill it up"}, p.Doubts...)
+		p.Doubts = append([]string{path + " is on the system disk because no other file system is mounted there; objects could fill the system disk"}, p.Doubts...)
 	}
 	return p, nil
 }

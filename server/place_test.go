@@ -24,16 +24,16 @@ func TestPlaceDoubtsSharedFileSystems(t *testing.T) {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	if all := strings.Join(p.Doubts, "\n"); !strings.Contains(all, "same file system as "+drives[1].Path) || strings.Contains(all, "/elsewhere") {
-		t.Errorf("doubts: %q", p.Doubts)
+		t.Errorf("warnings: %q", p.Doubts)
 	}
 	if p, err := placeOf(drives[1].Path, drives, false); err != nil || len(p.Doubts) > 0 {
 		t.Errorf("a drive that is in use: %+v, %v", p, err)
 	}
 	if p, err := placeOf(filepath.Join(dir, "disk5"), drives, true); err != nil || len(p.Doubts) > 0 {
-		t.Errorf("all drives are to be on one disk: %+v, %v", p, err)
+		t.Errorf("with oneDisk: %+v, %v", p, err)
 	}
 	if p, err := placeOf(mistyped, drives, true); err != nil || len(p.Doubts) != 1 || !strings.Contains(p.Doubts[0], "would be created") {
-		t.Errorf("mistyped beside drives on one disk: %+v, %v", p, err)
+		t.Errorf("mistyped path with oneDisk: %+v, %v", p, err)
 	}
 	if p, err := placeOf("/no-such-directory/drive", nil, false); err != nil || p.Mount != "/" || len(p.Doubts) != 1 || !strings.Contains(p.Doubts[0], "system disk") {
 		t.Errorf("on the system disk: %+v, %v", p, err)

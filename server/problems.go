@@ -80,7 +80,7 @@ func clockProblem(now time.Time, others []time.Time) string {
 	if most < 0 {
 		side = "behind"
 	}
-	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronise it, for example with chrony: at 15 minutes, clients are refused", most.Abs(), side)
+	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", most.Abs(), side)
 }
 
 // maxExpiryWarning is how long before a certificate expires the status starts to warn. Short-lived
@@ -91,7 +91,7 @@ const maxRenewalNotice = 14 * 24 * time.Hour
 // and "" otherwise.
 func certificateProblem(c *x509.Certificate, path string, now time.Time) string {
 	if fault := pki.OutOfTime(c, now); fault != "" {
-		return fmt.Sprintf("clients refuse its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
+		return fmt.Sprintf("clients reject its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
 	}
 	if left := c.NotAfter.Sub(now); left < min(maxRenewalNotice, c.NotAfter.Sub(c.NotBefore)/6) {
 		return fmt.Sprintf("its certificate %s expires on %s UTC. Replace the file; the server loads it without a restart", path, c.NotAfter.UTC().Format(time.DateTime))
@@ -121,10 +121,10 @@ func (s *server) bootstrapProblems() (lines []string) {
 	}
 	all := a.Problems()
 	for _, p := range all[:min(len(all), maxBootstrapProblems)] {
-		lines = append(lines, fmt.Sprintf("%s of --bootstrap is not applied: %v. Correct it; the node tries again by itself", p.What, p.Why))
+		lines = append(lines, fmt.Sprintf("cannot apply %s from --bootstrap: %v. Correct the problem; the node retries automatically", p.What, p.Why))
 	}
 	if more := len(all) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("%d more parts of --bootstrap are not applied; its log names them", more))
+		lines = append(lines, fmt.Sprintf("cannot apply %d more entries from --bootstrap; see the node's log", more))
 	}
 	return lines
 }

@@ -41,7 +41,7 @@ func TestCertificateIsNamedBeforeItExpires(t *testing.T) {
 		{365 * day, 340 * day, ""},
 		{365 * day, 355 * day, "expires on"},
 		{6 * day, 4 * day, ""},
-		{6 * day, 7 * day, "clients refuse its certificate a.crt: it expired on"},
+		{6 * day, 7 * day, "clients reject its certificate a.crt: it expired on"},
 	} {
 		leaf := &x509.Certificate{NotBefore: began, NotAfter: began.Add(c.life)}
 		if got := certificateProblem(leaf, "a.crt", began.Add(c.age)); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

@@ -96,7 +96,7 @@ func (s *storage) openAnother(ctx context.Context, config drive.Config, want id.
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	if !want.IsZero() && d.ID() != want {
-		err = fmt.Errorf("%s holds drive %s now, not %s", path, d.ID(), want)
+		err = fmt.Errorf("%s now contains drive %s, expected %s", path, d.ID(), want)
 	} else if err = s.host.AddDrive(ctx, replicaHandle(d)); vfs.IsFull(err) {
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}

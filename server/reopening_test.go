@@ -28,7 +28,7 @@ func TestNobodyWaitsForGivenUpDrives(t *testing.T) {
 		all = append(all, node.Status{ID: id.Drive{byte(i)}, Out: true})
 	}
 	if got := withoutGivenUp(slices.Clone(all), &v); !slices.Equal(got, all[:1]) {
-		t.Errorf("the fleet is %v", got)
+		t.Errorf("remaining drives: %v", got)
 	}
 }
 
@@ -52,14 +52,14 @@ func TestADriveThatCanNeitherServeNorCloseIsOpenedLater(t *testing.T) {
 		tight.Store(true)
 		for range 2 {
 			if _, err := try(); !kind.Is(err, kind.Full) {
-				t.Errorf("%s without room: %v", how, err)
+				t.Errorf("%s on a full disk: %v", how, err)
 			}
 		}
 		tight.Store(false)
 		room.Store(true)
 		d, err := try()
 		if err != nil {
-			t.Fatalf("%s with room: %v", how, err)
+			t.Fatalf("%s with free space: %v", how, err)
 		}
 		return d
 	}

@@ -55,7 +55,7 @@ func restWhenIdle(ctx context.Context, logger *slog.Logger) {
 			}
 		}
 		if err != nil {
-			logger.Debug("an idle server is woken up by each timer", "reason", err)
+			logger.Debug("cannot coalesce timers while idle", "reason", err)
 			return
 		}
 	}
@@ -92,7 +92,7 @@ func writtenBytes() (uint64, error) {
 			return strconv.ParseUint(strings.TrimSpace(value), 10, 64)
 		}
 	}
-	return 0, fmt.Errorf("%s has no %q", path, field)
+	return 0, fmt.Errorf("%s has no %q field", path, field)
 }
 
 // setTimerSlack sets the timer slack, in nanoseconds, of the runtime's monitor thread and of all

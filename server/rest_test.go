@@ -19,23 +19,23 @@ func TestOnlyAnIdleServerRests(t *testing.T) {
 		return rests
 	}
 	if look(1, 0); look(restLooks-1, restBytes) {
-		t.Error("it rests before it was idle for long")
+		t.Error("reported idle too early")
 	}
 	if !look(1, restBytes) {
-		t.Error("it does not rest although it only wrote heartbeats")
+		t.Error("not reported idle although only heartbeats were written")
 	}
 	if look(1, restBytes+1) {
-		t.Error("it rests while it writes")
+		t.Error("reported idle while writing")
 	}
 	if look(restLooks-1, 0) {
-		t.Error("it rests again at once")
+		t.Error("reported idle too soon after a write")
 	}
 }
 
 func TestWrittenBytesAreCounted(t *testing.T) {
 	before, err := writtenBytes()
 	if err != nil {
-		t.Skip("this system does not count them:", err)
+		t.Skip("write counters are not available:", err)
 	}
 	const size = 100 << 10
 	if err := os.WriteFile(t.TempDir()+"/file", make([]byte, size), 0o600); err != nil {
@@ -50,7 +50,7 @@ func TestWrittenBytesAreCounted(t *testing.T) {
 // busy again.
 func TestAllThreadsRestAndWakeUp(t *testing.T) {
 	if err := setSlack(restSlack, restSlack); errors.Is(err, os.ErrPermission) {
-		t.Skip("only root may:", err)
+		t.Skip("requires root:", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

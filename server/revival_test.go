@@ -73,14 +73,14 @@ func TestTheMetadataGoesOnWithoutMostOfTheDrives(t *testing.T) {
 		return status, text
 	}
 	var l revive.Losses
-	servertest.Eventually(t, "the server says what is lost", func() bool {
+	servertest.Eventually(t, "the server reports the lost groups", func() bool {
 		status, _ := ask("GET", "metadata", &l)
 		return status == http.StatusOK && len(l.Lost) == l.Groups
 	})
 	if l.Lost[0].Left != 2 || l.Lost[0].Replicas != 5 || len(l.Missing) != 3 {
 		t.Errorf("lost: %+v", l)
 	}
-	if status, text := ask("POST", "metadata/revive?code=yes", nil); status != http.StatusBadRequest || !strings.Contains(text, "look at them again") {
+	if status, text := ask("POST", "metadata/revive?code=yes", nil); status != http.StatusBadRequest || !strings.Contains(text, "confirmation code does not match") {
 		t.Errorf("without the code: %d %s", status, text)
 	}
 	if status, _ := early.Ask(t, servertest.Root, "s3", "GET", admin.Prefix+"status", ""); status != http.StatusServiceUnavailable {

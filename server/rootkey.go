@@ -18,7 +18,7 @@ import (
 func openKeyring(cfg *config) (err error) {
 	if cfg.keys, err = keyring.Open(keyring.Config{Secret: cfg.Secret, Dirs: cfg.Data, Logger: cfg.Logger}); err != nil {
 		if drive.Broken(err) && cfg.Network.Enabled() { // the operator probably replaced the wrong disk
-			err = fmt.Errorf("%w; the disk fails, and the other drives of this node are empty: replace it too, and the cluster rebuilds the data", err)
+			err = fmt.Errorf("%w; this disk is failing and the node's other drives are empty: replace it too, and the cluster will rebuild the data", err)
 		}
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *server) awaitRootKey(ctx context.Context, former *forming.Former, clust
 	}
 	if k.Root().IsZero() {
 		if len(s.cfg.Data) > 0 && !s.cfg.newCluster {
-			s.cfg.Logger.Warn("the drives were created with another cluster secret; asking the other nodes whether it was changed", "error", k.Closed())
+			s.cfg.Logger.Warn("the drives were created with a different cluster secret; checking with the other nodes whether it was rotated", "error", k.Closed())
 		}
 		if err := former.AwaitKeyring(ctx, cluster, k.Take); err != nil {
 			return errors.Join(err, k.Closed())

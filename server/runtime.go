@@ -48,7 +48,7 @@ func monitorThread() (int, error) {
 		return 0, err
 	}
 	if len(all) < 2 {
-		return 0, fmt.Errorf("%d threads", len(all))
+		return 0, fmt.Errorf("cannot find the monitor thread among %d threads", len(all))
 	}
 	return all[1], nil
 }

@@ -18,10 +18,10 @@ func TestMemoryLimitStaysAboveWhatIsInUse(t *testing.T) {
 
 func TestTheMonitorThreadIsCalmed(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root may")
+		t.Skip("requires root")
 	}
 	if err := slowMonitorThread(); errors.Is(err, os.ErrPermission) {
-		t.Skip("root of a container may not:", err)
+		t.Skip("not permitted in this container:", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -30,6 +30,6 @@ func TestTheMonitorThreadIsCalmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if slack, err := os.ReadFile(slackFile(monitor)); err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(monitorSlack) {
-		t.Errorf("its slack is %s, %v", slack, err)
+		t.Errorf("timer slack is %s, %v", slack, err)
 	}
 }

@@ -72,7 +72,7 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 			}
 		}
 		if text := r.IAM(t, "ListAccessKeys", "UserName", "ann"); !allowed && strings.Count(text, "<AccessKeyId>") != 2 {
-			t.Errorf("ann has other keys than those that were answered:\n%s", text)
+			t.Errorf("a rejected request created an access key for ann:\n%s", text)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	}
 	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitMemory(cgroup.MemoryLimit(os.DirFS("/"))))
 	if err := slowMonitorThread(); err != nil {
-		cfg.Logger.Debug("the runtime's monitor thread keeps its pace", "reason", err)
+		cfg.Logger.Debug("cannot throttle the runtime's monitor thread", "reason", err)
 	} else {
 		go restWhenIdle(ctx, cfg.Logger)
 	}
@@ -154,7 +154,7 @@ func Run(ctx context.Context, given Config, ready func(Ready) error) (err error)
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
-		cfg.Logger.Info("stopping; running requests can finish", "within", cfg.ShutdownDelay+cfg.Drain)
+		cfg.Logger.Info("stopping; waiting for in-flight requests", "within", cfg.ShutdownDelay+cfg.Drain)
 		return nil
 	}
 }
@@ -170,7 +170,7 @@ func (s *server) listen() (failed <-chan error, say Ready, err error) {
 	if _, err := s.certify(); err != nil {
 		return nil, Ready{}, err
 	}
-	if err := s.metrics.Gauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the certificate for clients expires.", s.certificateEnds); err != nil {
+	if err := s.metrics.Gauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the client-facing TLS certificate expires.", s.certificateEnds); err != nil {
 		return nil, Ready{}, err
 	}
 	inner, err := s.cfg.Sockets.Listen(s.cfg.Address)
@@ -220,7 +220,7 @@ func (s *server) begin(c *core, host client.Host) (err error) {
 		}
 		if s.cfg.Network.ReadCache > 0 {
 			if config.Cache, err = cache.New(s.cfg.Network.ReadCache); err != nil {
-				return errors.Join(fmt.Errorf("--read-cache (0 turns it off): %w", err), st.close())
+				return errors.Join(fmt.Errorf("--read-cache (0 disables it): %w", err), st.close())
 			}
 		}
 	}
@@ -292,14 +292,14 @@ func (s *server) enroll(
 ) error {
 	s.register, s.leave = members.Join, members.Leave
 	var state cluster.State
-	if err := retry(ctx, "the metadata, which needs most nodes", func(ctx context.Context) (err error) {
+	if err := retry(ctx, "a metadata quorum", func(ctx context.Context) (err error) {
 		state, err = members.Join(ctx)
 		return err
 	}); err != nil {
 		return err
 	}
 	copies := s.copies(members)
-	if err := retry(ctx, "the metadata, which needs most nodes", s.compareCopies(copies, members)); err != nil {
+	if err := retry(ctx, "a metadata quorum", s.compareCopies(copies, members)); err != nil {
 		return err
 	}
 	if s.cfg.Scheme != (erasure.Scheme{}) && s.cfg.Scheme != state.Scheme {
@@ -311,7 +311,7 @@ func (s *server) enroll(
 		}
 	}
 	s.directory.Nudge()
-	if err := retry(ctx, "the cluster's layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
+	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
 		return err
 	}
 	if err := s.startUpkeep(state, members, append(more, noteStart(copies))...); err != nil {

@@ -75,7 +75,7 @@ func TestAServerThatStopsSaysSoFirst(t *testing.T) {
 	t.Parallel()
 	for delay := time.Second; !servesUntilItStops(t, delay); delay *= 4 { // a busy machine needs a longer delay
 		if delay > 10*time.Second {
-			t.Fatal("it does not say that it stops")
+			t.Fatal("the server never reported that it is stopping")
 		}
 	}
 }
@@ -106,7 +106,7 @@ func servesUntilItStops(t *testing.T, delay time.Duration) bool {
 		return false
 	}
 	if err != nil {
-		t.Errorf("a request that was sent before anybody knew: %v", err)
+		t.Errorf("a request during the shutdown delay failed: %v", err)
 	}
 	if err := <-ended; err != nil {
 		t.Error(err)
@@ -145,7 +145,7 @@ func TestAnotherClusterSecretIsRefused(t *testing.T) {
 	}
 	ours := f.Config
 	f.Config.Secret, f.Config.CertsDir = servertest.New(t, 1, erasure.Scheme{}).Config.Secret, filepath.Join(f.Dir, "other-certs")
-	f.Refused(t, "another cluster secret")
+	f.Refused(t, "different cluster secret")
 	f.Config = ours
 	f.Start(t)
 }
@@ -188,7 +188,7 @@ func TestANodeWithoutItsDrivesFormsNoOtherCluster(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // forming a single-node cluster takes two seconds
 	defer cancel()
-	if err := server.Run(ctx, f.Config, func(server.Ready) error { return errors.New("it formed another cluster") }); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+	if err := server.Run(ctx, f.Config, func(server.Ready) error { return errors.New("the node formed a new cluster") }); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	if err := os.Remove(filepath.Join(f.Config.CertsDir, server.ClusterFile)); err != nil {
@@ -227,7 +227,7 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	if names, err := os.ReadDir(away); err != nil || len(names) > 0 {
-		t.Errorf("below the mount point there is %v now (%v)", names, err)
+		t.Errorf("the mount point now contains %v (%v)", names, err)
 	}
 	if err := errors.Join(os.Remove(away), os.Rename(away+".unmounted", away)); err != nil {
 		t.Fatal(err)
@@ -236,7 +236,7 @@ func TestADriveThatIsNotMountedIsNotMadeAnew(t *testing.T) {
 		t.Errorf("mounted again, %d drives are in use", r.Drives)
 	}
 	if !server.Mounted("/proc") || server.Mounted(away) {
-		t.Error("mount points are not told from directories")
+		t.Error("mount points are not distinguished from ordinary directories")
 	}
 }
 
@@ -308,7 +308,7 @@ func TestRequestsUnderWayFinishBeforeTheStop(t *testing.T) {
 	}
 	feed.Close()
 	if err := <-put; err != nil {
-		t.Errorf("the request under way failed: %v", err)
+		t.Errorf("the in-flight request failed: %v", err)
 	}
 	if err := <-stopped; err != nil {
 		t.Errorf("stop: %v", err)
@@ -350,7 +350,7 @@ func waitRefused(t *testing.T, address string) {
 		}
 		resp.Body.Close()
 		if time.Now().After(end) {
-			t.Fatal("the server goes on taking connections")
+			t.Fatal("the server is still accepting connections")
 		}
 	}
 }
@@ -371,6 +371,6 @@ func TestAFrontTakesNoDrives(t *testing.T) {
 		t.Errorf("%d %s", status, text)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the directory was made: %v", err)
+		t.Errorf("the directory was created: %v", err)
 	}
 }

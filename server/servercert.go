@@ -78,7 +78,7 @@ func ownCertificate(cfg *config) (get func(*tls.ClientHelloInfo) (*tls.Certifica
 	}
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w; set --certs-dir to a directory that this user can write", err)
+			err = fmt.Errorf("%w; set --certs-dir to a directory that this user can write to", err)
 		}
 		return nil, "", fmt.Errorf("certificates in %s: %w", dir, err)
 	}

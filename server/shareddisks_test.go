@@ -25,7 +25,7 @@ func TestSharedDiskIsNamedOnce(t *testing.T) {
 			want = 0
 		}
 		if lines != want || !meant && !strings.Contains(log.String(), strings.Join(f.Config.Data, ", ")) {
-			t.Errorf("on purpose: %v, %d lines\n%s", meant, lines, log.String())
+			t.Errorf("OneDisk = %v: %d warnings\n%s", meant, lines, log.String())
 		}
 	}
 }

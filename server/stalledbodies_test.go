@@ -113,7 +113,7 @@ func TestStalledBodiesShareMemory(t *testing.T) {
 	before, idle := heapInUse(), runtime.NumGoroutine()
 	for name, b := range stalledBodies(r.Address, upload) {
 		t.Run(name, func(t *testing.T) {
-			servertest.Eventually(t, "the clients before are gone", func() bool { return runtime.NumGoroutine() <= idle+20 })
+			servertest.Eventually(t, "the previous clients have disconnected", func() bool { return runtime.NumGoroutine() <= idle+20 })
 			head := b.head(t, r.Address)
 			text := head + b.begin + filler[:b.announced-len(b.begin)-1]
 			var sent atomic.Int64

@@ -38,7 +38,7 @@ func waitStatus(t *testing.T, r *servertest.Server, what string, is func(s opera
 			return s
 		}
 		if time.Now().After(end) {
-			t.Fatalf("not in time: %s; %+v", what, s)
+			t.Fatalf("timed out waiting until %s; %+v", what, s)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 	if c.State != operate.StateActive {
 		t.Fatalf("%+v", c)
 	}
-	s := waitStatus(t, r, "the drive is there", func(s operate.Status) bool { return len(s.Drives) == 4 })
+	s := waitStatus(t, r, "the drive is listed", func(s operate.Status) bool { return len(s.Drives) == 4 })
 	var leaving string
 	for _, d := range s.Drives {
 		if d.Path == f.Config.Data[1] {
@@ -102,7 +102,7 @@ func TestAProcessAloneTakesDrivesInAndOut(t *testing.T) {
 	if c.State != operate.StateRetired {
 		t.Fatalf("%+v", c)
 	}
-	waitStatus(t, r, "everything is where it should be", func(s operate.Status) bool {
+	waitStatus(t, r, "rebalancing is complete", func(s operate.Status) bool {
 		return s.Redundancy.Full && s.Rebalance.Surveyed && s.Rebalance.LeftShards == 0 && at(s).Shards == 0
 	})
 	body := bytes.Repeat([]byte{7}, 50_000)
@@ -125,7 +125,7 @@ func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 	if err := os.RemoveAll(gone); err != nil {
 		t.Fatal(err)
 	}
-	waitStatus(t, r, "the drive is out", func(s operate.Status) bool {
+	waitStatus(t, r, "the drive is offline", func(s operate.Status) bool {
 		for _, d := range s.Drives {
 			if d.Path == gone {
 				return d.Out && strings.Contains(d.Reason, "files of the drive are gone")
@@ -141,6 +141,6 @@ func TestServerGoesOnWithoutADeletedDrive(t *testing.T) {
 		t.Error(err)
 	}
 	if took := time.Since(began); slowtest.EnforceLimits() && took > f.Config.Drain+server.StopLimit {
-		t.Errorf("the stop took %s", took)
+		t.Errorf("shutdown took %s", took)
 	}
 }

@@ -65,11 +65,11 @@ func (s *server) notReadyFor(r *http.Request) (reasons, degraded []string) {
 		return append(degraded, "waiting for the metadata"), nil
 	}
 	if n, want := c.healthyDrives(), c.scheme.WriteQuorum(); n < want {
-		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d can take data, and scheme %s needs %d", n, c.scheme, want))
+		degraded = append(degraded, fmt.Sprintf("too few drives for writes: %d are writable, but scheme %s needs %d", n, c.scheme, want))
 	}
 	readable := c.servingDrives()
 	if readable < c.scheme.K {
-		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d respond, and scheme %s needs %d", readable, c.scheme, c.scheme.K))
+		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, c.scheme, c.scheme.K))
 	}
 	if h.notReady(degraded, 2*silent > groups || readable < c.scheme.K, time.Now()) {
 		return degraded, nil
@@ -240,5 +240,5 @@ func (s *storage) majorities(ctx context.Context) error {
 }
 
 // noQuorumMessage is logged when too many drives are missing to elect a leader.
-const lostMajority = "too few drives of this cluster are here: its metadata finds no majority. Check that all drives are mounted and in --data. " +
-	"If they are lost for good, see \"holdfast admin revive\""
+const lostMajority = "the metadata has no quorum because too many drives are missing. Check that all drives are mounted and listed in --data. " +
+	"If they are permanently lost, see \"holdfast admin revive\""

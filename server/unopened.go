@@ -21,9 +21,9 @@ type unopenedDrives struct {
 
 const (
 	// adviceAutomatic is for a drive that the node picks up without a restart.
-	adviceLater = "The node takes the drive in by itself once that is done"
+	adviceLater = "Once this is fixed, the node opens the drive automatically"
 	// adviceFreeSpace is for a drive that is waiting for free space.
-	adviceRoom = "Make room on its file system: the node takes the drive in by itself then"
+	adviceRoom = "Free up space on its file system; the node then opens the drive automatically"
 	// adviceRetry is for a drive that failed with a transient error.
 	adviceRetry = "The node retries automatically. If the error persists, raise the limit on open files or memory"
 	// adviceRestart is for a drive that is not retried until the next start.
@@ -70,7 +70,7 @@ func (u *unopenedDrives) list() []operate.Unopened {
 // recordMissingDrive records why a drive that was missing at startup is still unavailable.
 func (s *storage) awaited(d found) {
 	if d.empty {
-		s.unopened.set(d.path, errEmptyNow, "If its disk was replaced, restart the node: it makes a new drive there. Else mount the disk or restore the directory")
+		s.unopened.set(d.path, errEmptyNow, "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory")
 		return
 	}
 	s.unopened.set(d.path, d.err, adviceLater)

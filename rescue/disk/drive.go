@@ -18,10 +18,10 @@ import (
 const newestFormat = 1
 
 // ErrNoDrive is returned if a directory is not a Holdfast data directory.
-var ErrNoDrive = errors.New("not a data directory of Holdfast (it has no drive.json)")
+var ErrNoDrive = errors.New("not a Holdfast data directory (drive.json not found)")
 
 // ErrInUse is returned if a running server has locked the drive.
-var ErrInUse = errors.New("a server uses this drive: stop it first, or its changes are missed")
+var ErrInUse = errors.New("the drive is in use by a server: stop the server first, or the rescue would miss its changes")
 
 // Drive is a data directory that is open for reading.
 type Drive struct {
@@ -97,7 +97,7 @@ func (d *Drive) identify() error {
 		return fmt.Errorf("drive.json: %w", err)
 	}
 	if f.Format > newestFormat {
-		return fmt.Errorf("drive.json has format %d, and this program knows %d: use a newer one", f.Format, newestFormat)
+		return fmt.Errorf("drive.json has format %d, but this release supports only up to %d: use a newer release", f.Format, newestFormat)
 	}
 	d.Mark = f.Mark
 	if d.ID, err = id.Parse[id.Drive](f.Drive); err != nil {
@@ -140,7 +140,7 @@ func (d *Drive) openDatabase() {
 func verifyTables(db *badger.DB) (err error) {
 	defer func() {
 		if v := recover(); v != nil { // Badger can panic while formatting the error
-			err = errors.New("a table of the database is damaged")
+			err = errors.New("a database table is corrupt")
 		}
 	}()
 	return db.VerifyChecksum()

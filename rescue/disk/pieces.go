@@ -236,7 +236,7 @@ func (d *Drive) readBlock(p piece, n int) ([]byte, error) {
 	if binary.LittleEndian.Uint32(trailer) != blockMagic || binary.LittleEndian.Uint64(trailer[56:]) != xxh3.Hash(trailer[:56]) ||
 		readSpec(trailer) != p.Spec || int(binary.LittleEndian.Uint32(trailer[28:])) != n ||
 		int(binary.LittleEndian.Uint32(trailer[40:])) != size || binary.LittleEndian.Uint64(trailer[48:]) != xxh3.Hash(block) {
-		return nil, fmt.Errorf("block %d of shard %d of %s is damaged", n, p.Index, p.Data)
+		return nil, fmt.Errorf("block %d of shard %d of %s is corrupt", n, p.Index, p.Data)
 	}
 	return block, nil
 }

@@ -40,11 +40,11 @@ func TestGapLeavesWhatIsBefore(t *testing.T) {
 	}{
 		{"whole", logOf(entries(2, 2, 3, 4, 5)), 3, [2]uint64{2, 5}, false},
 		{"records before the gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8)), 3, [2]uint64{2, 4}, true},
-		{"records behind the gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8)), 7, [2]uint64{7, 8}, false},
+		{"records after the gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8)), 7, [2]uint64{7, 8}, false},
 		{"no records yet", logOf(entries(2, 2, 3, 4), entries(2, 7, 8)), 0, [2]uint64{2, 4}, true},
 		{"two gaps", logOf(entries(2, 2, 3), entries(2, 5, 6), entries(2, 8, 9)), 4, [2]uint64{5, 6}, true},
-		{"written forward behind a gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8), entries(2, 3, 4)), 3, [2]uint64{2, 4}, true},
-		{"void from before the gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8), entries(3, 4, 5)), 3, [2]uint64{2, 5}, false},
+		{"entries rewritten after a gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8), entries(2, 3, 4)), 3, [2]uint64{2, 4}, true},
+		{"conflicting entries from before the gap", logOf(entries(2, 2, 3, 4), entries(2, 7, 8), entries(3, 4, 5)), 3, [2]uint64{2, 5}, false},
 		{"records in the gap", logOf(entries(2, 2, 3), entries(2, 8, 9)), 5, [2]uint64{}, true},
 	} {
 		r := &Replica{log: c.log}
@@ -56,10 +56,10 @@ func TestGapLeavesWhatIsBefore(t *testing.T) {
 		_, last := r.Last()
 		_, knew := r.Knew()
 		if span(r) != c.span || knew > last != c.torn || !r.Whole {
-			t.Errorf("%s: commands %v, the last is %d, and was %d", c.name, span(r), last, knew)
+			t.Errorf("%s: commands %v, Last = %d, LastSeen = %d", c.name, span(r), last, knew)
 		}
 		if !r.Continues(r) {
-			t.Errorf("%s: it does not go on from its own records", c.name)
+			t.Errorf("%s: the log does not continue from its own records", c.name)
 		}
 	}
 }

@@ -177,14 +177,14 @@ func (d *Drive) value(item *badger.Item) ([]byte, error) {
 		return v, err
 	}
 	if len(v) != 4 {
-		return nil, errors.New("a value in pieces is damaged")
+		return nil, errors.New("corrupt header in a multi-piece value")
 	}
 	length := int(binary.LittleEndian.Uint32(v))
 	whole := make([]byte, 0, min(length, 64*pieceBytes))
 	for n := uint16(0); len(whole) < length; n++ {
 		piece, err := d.get(binary.BigEndian.AppendUint16(append([]byte(piecePrefix), item.Key()...), n))
 		if err != nil || len(piece) == 0 {
-			return nil, errors.Join(errors.New("a value in pieces is damaged"), err)
+			return nil, errors.Join(errors.New("missing or corrupt piece in a multi-piece value"), err)
 		}
 		whole = append(whole, piece...)
 	}

@@ -44,7 +44,7 @@ func openTables(path, scratch string) (db *badger.DB, err error) {
 	}
 	defer func() {
 		if v := recover(); v != nil { // Badger panics on a corrupt table
-			db, err = nil, fmt.Errorf("the database does not open: %v", v)
+			db, err = nil, fmt.Errorf("cannot open the database: %v", v)
 		}
 	}()
 	return badger.Open(badger.DefaultOptions(scratch).
@@ -67,5 +67,5 @@ func sound(path string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, fmt.Errorf("it was found damaged while it was in use: %s", bytes.TrimSpace(why)))
+	return errors.Join(err, fmt.Errorf("a server marked the database as corrupt: %s", bytes.TrimSpace(why)))
 }

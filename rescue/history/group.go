@@ -76,7 +76,7 @@ func (g *Group) Each(visit func(bucket id.Bucket, key string, versions []*metapb
 	err := g.records.Walk([]byte{tableVersion}, func(key, value []byte) error {
 		o, rest, ok := splitObject(key[1:])
 		if !ok || len(rest) != 8 {
-			return fmt.Errorf("group %d: a key of a version is damaged", g.number)
+			return fmt.Errorf("group %d: corrupt version key", g.number)
 		}
 		if string(o) != object {
 			if err := tell(); err != nil {
@@ -115,7 +115,7 @@ func (g *Group) manifest(object, sequence, value []byte) *metapb.Manifest {
 func (g *Group) readManifest(object, sequence, value []byte) (*metapb.Manifest, error) {
 	m := &metapb.Manifest{}
 	if err := proto.Unmarshal(value, m); err != nil || len(m.VersionId) != id.Size {
-		return nil, fmt.Errorf("group %d: a version's record is damaged: %w", g.number, err)
+		return nil, fmt.Errorf("group %d: corrupt version record: %w", g.number, err)
 	}
 	for n := range m.PartRecords {
 		b, err := g.records.Get(binary.BigEndian.AppendUint32(record(tableParts, object, sequence), n))
@@ -124,7 +124,7 @@ func (g *Group) readManifest(object, sequence, value []byte) (*metapb.Manifest, 
 			err = proto.Unmarshal(b, more)
 		}
 		if err != nil || len(more.Parts) == 0 {
-			return nil, fmt.Errorf("group %d: a record with parts is damaged or missing: %w", g.number, err)
+			return nil, fmt.Errorf("group %d: corrupt or missing parts record: %w", g.number, err)
 		}
 		m.Parts = append(m.Parts, more.Parts...)
 	}

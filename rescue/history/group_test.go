@@ -260,7 +260,7 @@ func TestVersionsAreThoseOfAServer(t *testing.T) {
 			got, want := all(t, g), all(t, NewGroup(testGroup, snapshot(t, server)))
 			versions += len(want)
 			if !slices.Equal(got, want) {
-				t.Fatalf("seed %d, command %d, answered %d %s: %v\nversions are\n%s\nand of the server\n%s",
+				t.Fatalf("seed %d, command %d, result %d %s: %v\ngot versions\n%s\nwant\n%s",
 					seed, index, res.Kind, res.Message, cmd, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		}
@@ -306,8 +306,8 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 		refused         bool
 	}{
 		"a copy of too many parts":                {parts: maxShared + 1, versions: 1, mode: metapb.Versioning_ENABLED, refused: true},
-		"a copy of as many as may be":             {parts: maxShared, versions: 1, mode: metapb.Versioning_ENABLED},
-		"a copy in the place of the null version": {parts: maxShared + 1, versions: 1},
+		"a copy of the maximum number of parts":   {parts: maxShared, versions: 1, mode: metapb.Versioning_ENABLED},
+		"a copy that replaces the null version":   {parts: maxShared + 1, versions: 1},
 		"a replica below too many newer versions": {parts: 1, versions: maxNewer + 1, mode: metapb.Versioning_ENABLED, order: metapb.Order_TIME, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -350,7 +350,7 @@ func TestWhatAServerRefusedIsNotThere(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, want := all(t, g), all(t, NewGroup(testGroup, snapshot(t, server))); !slices.Equal(got, want) {
-				t.Errorf("there are %d versions, and at the server %d", len(got), len(want))
+				t.Errorf("got %d versions, want %d", len(got), len(want))
 			}
 		})
 	}

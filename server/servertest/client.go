@@ -100,10 +100,10 @@ func Eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for end := time.Now().Add(Patience); !is(); time.Sleep(50 * time.Millisecond) {
 		if t.Failed() {
-			t.Fatalf("no longer waiting for: %s", what)
+			t.Fatalf("stopped waiting for: %s", what)
 		}
 		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (f *Fixture) Boot(t *testing.T) *Process {
 		defer close(p.ended)
 		p.err = server.Run(ctx, cfg, func(s server.Ready) error { p.up <- s; return nil })
 		if ctx.Err() == nil {
-			t.Errorf("the server %s ended by itself: %v\n%s", cmp.Or(cfg.Network.Name, cfg.Address), p.err, f.Log.Tail())
+			t.Errorf("server %s exited unexpectedly: %v\n%s", cmp.Or(cfg.Network.Name, cfg.Address), p.err, f.Log.Tail())
 			p.err = nil // already reported
 		}
 	}()
@@ -219,6 +219,6 @@ func (f *Fixture) Refused(t *testing.T, want string) {
 	defer cancel()
 	err := server.Run(ctx, f.Config, func(server.Ready) error { cancel(); return nil })
 	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("the server: got %v, want an error with %q", err, want)
+		t.Errorf("server.Run returned %v, want an error containing %q", err, want)
 	}
 }
