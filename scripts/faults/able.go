@@ -12,7 +12,7 @@ import (
 	"holdfast/scripts/faults/steps"
 )
 
-// need is something that not every machine can do.
+// A requirement is a capability that some tests need and that not every machine has.
 type need string
 
 const (
@@ -24,12 +24,12 @@ const (
 	needBtrfs      need = "btrfs"
 )
 
-// needs are all, in the order in which they are told.
+// allRequirements returns every requirement, in display order.
 func needs() []need {
 	return []need{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs}
 }
 
-// lacks says why this machine cannot do something, or nothing if it can: it is tried, not assumed.
+// probe tries out the capability and returns an error if this machine does not have it.
 func (n need) lacks() error {
 	switch n {
 	case needNamespaces:
@@ -56,7 +56,8 @@ func (n need) lacks() error {
 	return err
 }
 
-// able reports whether this machine has all that a run needs. If not, the run's page says what it lacks.
+// checkRequirements reports whether this machine meets all of the given requirements. It records
+// each unmet requirement in the report as a skipped test.
 func able(page *report.Page, what string, all ...need) bool {
 	ok := true
 	for _, n := range all {

@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// wrongBytes are what nodes log of data that was stored wrong.
+// corruptionMessages holds substrings of the messages that a node logs when it detects silent
+// corruption.
 var wrongBytes = []string{"wrong bytes", "another checksum than it was stored with"}
 
-// accused is an error if a node has met data that was stored wrong. Once it is healed, a comparison of the drives does not show it.
+// checkCorruptionLogs returns an error if any node has logged silent corruption. The logs are the
+// only evidence, because comparing the drives reveals nothing once the data has been repaired.
 func (f *fleet) accused() (err error) {
 	for _, m := range f.all() {
 		line, readErr := firstWith(m.logPath(), wrongBytes)
@@ -23,7 +25,8 @@ func (f *fleet) accused() (err error) {
 	return err
 }
 
-// firstWith is the first line of a file that has one of the words; "" if there is none.
+// firstMatchingLine returns the first line of the file that contains any of the substrings, or ""
+// if there is none.
 func firstWith(path string, words []string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestHealedDamageIsFoundInTheLogs: its words are those of the program.
+// TestCorruptionMessagesMatchSource checks that the server still logs each of corruptionMessages,
+// and that firstMatchingLine finds them.
 func TestHealedDamageIsFoundInTheLogs(t *testing.T) {
 	var source strings.Builder
 	for _, file := range []string{"erasure/fanout/stripes.go", "object/around.go", "cluster/repair/worker.go", "cluster/repair/scrub.go", "object/proof.go", "object/examine.go"} {

@@ -15,7 +15,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// call makes one call of the admin API at a node.
+// callAdminAPI sends a request to the admin API of the node at address and returns the response
+// body.
 func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, address, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -37,11 +38,11 @@ func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, add
 	return body, err
 }
 
-// operator runs a command of the program for operators.
+// runAdminCommand runs "holdfast admin" with the given arguments and returns its standard output.
 func operator(ctx context.Context, binary, endpoints, ca string, args ...string) ([]byte, error) {
 	args = append([]string{"admin", "--endpoint", endpoints, "--ca", ca}, args...)
 	cmd := exec.CommandContext(ctx, binary, args...)
-	// The CA is in the environment as well: some commands have a --ca of their own.
+	// Also pass the CA in the environment, because some subcommands define their own --ca flag.
 	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey, "HOLDFAST_CA="+ca)
 	out, err := cmd.Output()
 	var exit *exec.ExitError
@@ -51,8 +52,8 @@ func operator(ctx context.Context, binary, endpoints, ca string, args ...string)
 	return out, err
 }
 
-// root is who may do everything.
+// rootCredentials returns the credentials of the root user.
 func root() sigv4.Credentials { return sigv4.Credentials{AccessKey: accessKey, SecretKey: secretKey} }
 
-// callTimeout bounds one call.
+// callTimeout is the timeout for one admin API request.
 const callTimeout = time.Minute

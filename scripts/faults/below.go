@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// diskScenarios are those that need file systems of their own: their power is cut, they are full, and they fail.
+// diskScenarios returns the scenarios that need a separate file system per drive: power cuts, full
+// disks, hung disks and I/O errors.
 func (s *scene) diskScenarios() []scenario {
 	m := s.fleet.members
 	all := append(s.powerCuts(len(m)), s.full(m[1]), s.fullRestart(m[2]), s.hung(m[3]))
@@ -23,15 +24,16 @@ func (s *scene) diskScenarios() []scenario {
 	return all
 }
 
-// skip says that this machine cannot do something; where everything must run, that is a failure.
+// skip records that this machine cannot run a scenario. With CI_MUST_RUN=1 that fails the run.
 func (s *scene) skip(name, why string) {
 	s.page.Skip(name, why)
 }
 
-// refillEvery is how often what a full file system frees is taken again.
+// refillInterval is how often fillDisks claims any space that has been freed.
 const refillEvery = 50 * time.Millisecond
 
-// fill keeps the file systems of a node full until free is called, which gives the room back.
+// fillDisks keeps the node's file systems full until the returned function is called to release the
+// space.
 func (m *member) fill(ctx context.Context) (free func() error, err error) {
 	each := func(do func(i int) error) error {
 		var errs []error
@@ -64,8 +66,8 @@ func (m *member) fill(ctx context.Context) (free func() error, err error) {
 	}, nil
 }
 
-// full leaves a node no room at all on its file systems, under the load, and gives it back. The process must live
-// through it, and the drives must come back by themselves.
+// fullDiskScenario fills a node's file systems completely under load and then frees the space. The
+// process must survive, and its drives must return to service automatically.
 func (s *scene) full(m *member) scenario {
 	name := "full " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
@@ -93,7 +95,7 @@ func (s *scene) full(m *member) scenario {
 	}}
 }
 
-// fullRestart stops a node in order while its file systems are full, and starts it again before there is room.
+// fullDiskRestartScenario restarts a node gracefully while its file systems are full.
 func (s *scene) fullRestart(m *member) scenario {
 	name := "full start " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
@@ -128,15 +130,18 @@ func (s *scene) fullRestart(m *member) scenario {
 	}}
 }
 
-// hungPause is how long an operation may take while a disk hangs: the leaders on it have to find out first.
+// maxHungDiskLatency is the latency limit for an operation while a disk is hung. It allows time for
+// the leaders on that disk to detect the hang.
 const hungPause = 8 * time.Second
 
-// hung has the disks of a node hang for a while, under the load.
+// hungDiskScenario freezes a node's disks temporarily under load.
 func (s *scene) hung(m *member) scenario {
 	return s.hanging("disk hangs "+m.host.Name, m, act{pause: hungPause})
 }
 
-// hungForGood has them hang until the cluster has rebuilt elsewhere what they held. That takes a node more than the scheme needs.
+// permanentHangScenario freezes a node's disks until the cluster has rebuilt their contents
+// elsewhere. It adds a node if necessary, because this needs one more node than the erasure scheme
+// does.
 func (s *scene) hungForGood(m *member) scenario {
 	hangs := s.hanging("disk hangs for good "+m.host.Name, m, act{pause: hungPause, strike: func(ctx context.Context) error {
 		return s.fleet.without(ctx, m, s.repairAfter+wholeLimit)
@@ -166,7 +171,7 @@ func (s *scene) hanging(name string, m *member, a act) scenario {
 		hung := false
 		defer func() {
 			if hung {
-				_ = goOn() // who waits for a disk cannot be killed
+				_ = goOn() // a process blocked on a frozen disk cannot be killed
 			}
 		}()
 		last := a.strike
@@ -193,7 +198,7 @@ func (s *scene) hanging(name string, m *member, a act) scenario {
 	}}
 }
 
-// inService waits until all drives of a node are, by themselves.
+// waitDrivesInService waits until all of the node's drives have returned to service automatically.
 func (m *member) inService(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -208,7 +213,8 @@ func (m *member) inService(ctx context.Context) error {
 	}
 }
 
-// away says which drive of the node is not in service, and why; "" if all are.
+// unavailableDrive describes the first drive of the node that is out of service, including the
+// reason. It returns "" if all drives are in service.
 func (m *member) away(ctx context.Context) (string, error) {
 	status, err := m.f.status(ctx)
 	if err != nil {

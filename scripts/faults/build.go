@@ -13,15 +13,16 @@ import (
 	"strings"
 )
 
-// hostileFlag makes the buffer pool overwrite released memory, which exposes use after release.
+// poisonFlag makes the buffer pool overwrite released memory, which exposes use-after-release bugs.
 const hostileFlag = "-ldflags=-X=holdfast/internal/buffer.mode=hostile"
 
-// build writes the server under test to binary.
+// build compiles the server under test and writes it to the path binary.
 func build(ctx context.Context, binary string, flags ...string) error {
 	return buildPackage(ctx, "./cmd/holdfast", binary, flags...)
 }
 
-// buildPackage writes the program pkg, with a hostile buffer pool, to binary.
+// buildPackage compiles the program pkg with buffer poisoning enabled and writes it to the path
+// binary.
 //
 // "go build" links again for every new output path, whereas "go run" keeps the executable in the
 // build cache. With -exec=cp it copies the executable instead of running it, so all scenarios share
@@ -34,7 +35,8 @@ func buildPackage(ctx context.Context, pkg, binary string, flags ...string) erro
 	return nil
 }
 
-// levelFile defines the protocol levels. buildWithExtraLevel replaces levelIs with levelNext in it.
+// levelFile is the source file that defines the protocol levels. buildWithExtraLevel replaces
+// currentLevelSource with nextLevelSource in it.
 const (
 	levelFile = "internal/release/release.go"
 	levelIs   = "newest = "

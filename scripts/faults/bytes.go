@@ -16,12 +16,12 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// bytesOptions are the flags of a run that compares every byte.
+// bytesOptions holds the flags of the bytes command, which verifies every stored byte.
 type bytesOptions struct {
 	clusterOptions
 	length  time.Duration
 	clients int
-	old     string // binary that the cluster begins with
+	old     string // binary that the cluster runs before the upgrade
 }
 
 func (o *bytesOptions) parse(args []string) error {
@@ -49,7 +49,7 @@ func (o *bytesOptions) parse(args []string) error {
 	return err
 }
 
-// bytesMain runs in namespaces of its own.
+// bytesMain implements the bytes command, which runs in isolated namespaces.
 func bytesMain(args []string) error {
 	var o bytesOptions
 	if err := o.parse(args); err != nil {
@@ -72,23 +72,25 @@ func bytesMain(args []string) error {
 }
 
 const (
-	// leastBurst is how many writes a second must be acknowledged during bursts: less than a tenth of what two cores do.
+	// minBurstWriteRate is the minimum number of acknowledged writes per second during bursts. It
+	// is less than a tenth of what two cores achieve.
 	leastBurst = 3
-	// leastEqual is how many whole objects must have been compared, and how many records at the end.
+	// minCompared is the minimum number of complete objects, and of data records, that a run must
+	// compare.
 	leastEqual = 100
-	// burstFor is how long all clients run before a fault and after it.
+	// burstDuration is how long the clients run before and after each fault.
 	burstFor = 4 * time.Second
 )
 
-// pressure is a scene in which faults meet bursts of clients.
+// integrityTest injects faults during and between bursts of client requests.
 type pressure struct {
 	*scene
 	o       bytesOptions
 	burst   *burst.Load
-	through *member // most requests go through it
+	through *member // node that receives most requests
 }
 
-// lastRelease stands for the binary of the last release, which is built then.
+// lastRelease is the value of --old that builds and uses the previous release.
 const lastRelease = "release"
 
 func (p *pressure) perform(ctx context.Context, dir string) (err error) {
@@ -121,10 +123,11 @@ func (p *pressure) perform(ctx context.Context, dir string) (err error) {
 	if err == nil {
 		_, err = p.verify(ctx, true)
 	}
-	return errors.Join(err, p.compare(ctx)) // what is on the drives may say why it failed
+	return errors.Join(err, p.compare(ctx)) // the drive contents may explain a failure
 }
 
-// verify compares whole objects. It ends when a node does: an object that cannot be read then says nothing.
+// verify reads complete objects and compares their contents. It aborts if a node crashes, because
+// read errors are meaningless after that.
 func (p *pressure) verify(ctx context.Context, all bool) (objects int, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
@@ -144,8 +147,8 @@ func (p *pressure) verify(ctx context.Context, all bool) (objects int, err error
 	return objects, err
 }
 
-// strikes plays faults for as long as it was asked for, or until something is wrong: first the most telling ones, and then all in an
-// order by chance, again and again.
+// runFaults injects faults until the requested duration has passed or a check fails. The first pass
+// runs the most revealing faults first, and later passes use a random order.
 func (p *pressure) strikes(ctx context.Context) error {
 	if p.o.old != "" {
 		if err := p.strike(ctx, strike{"upgrade", p.upgrade}, true); err != nil {
@@ -168,7 +171,8 @@ func (p *pressure) strikes(ctx context.Context) error {
 	return nil
 }
 
-// strike plays a fault between two bursts, or in the middle of one. Then all that was written is read.
+// runFault injects one fault, either between two bursts or in the middle of one, and then verifies
+// everything that was written.
 func (p *pressure) strike(ctx context.Context, s strike, between bool) error {
 	i := p.rand.IntN(len(p.fleet.members))
 	m := p.fleet.members[i]
@@ -195,7 +199,7 @@ func (p *pressure) strike(ctx context.Context, s strike, between bool) error {
 		return fmt.Errorf("%s %s: %w", s.name, m.host.Name, err)
 	}
 	objects, err := p.verify(ctx, false)
-	if err == nil && p.burst.Judge() == nil { // wrong shards are never whole
+	if err == nil && p.burst.Judge() == nil { // with corrupt shards, redundancy would never be restored
 		err = p.fleet.whole(ctx, p.repairAfter+wholeLimit)
 	}
 	when := "during"
@@ -206,7 +210,8 @@ func (p *pressure) strike(ctx context.Context, s strike, between bool) error {
 	return err
 }
 
-// compare reports on the clients, stops the nodes, and compares all shards on their drives.
+// compareShards reports the client statistics, stops the nodes, and cross-checks all shards on
+// their drives.
 func (p *pressure) compare(ctx context.Context) error {
 	objects, bytes := p.burst.Compared()
 	p.page.Checked("%d objects read whole through another node than the one that stored them, %.1f MB", objects, float64(bytes)/1e6)

@@ -21,10 +21,11 @@ import (
 	"holdfast/scripts/faults/sniff"
 )
 
-// canaries are byte strings that must, or must not, be found.
+// canaries holds the marker strings that are searched for in network traffic and files. Secrets
+// must never be found, and control strings must be.
 type canaries struct {
-	key                  []byte // SSE-C
-	sealed, plain, clear string // contents: SSE-C and plain over HTTPS, plain over HTTP
+	key                  []byte // SSE-C key
+	sealed, plain, clear string // object contents: SSE-C over HTTPS, unencrypted over HTTPS, unencrypted over HTTP
 }
 
 func newCanaries() *canaries {
@@ -44,7 +45,8 @@ const (
 	clearName  = "the content of an object put by HTTP"
 )
 
-// secrets are what nobody but the client, and a node's memory, may have.
+// secrets returns, by description, the values that may exist only on the client and in a node's
+// memory.
 func (c *canaries) secrets() map[string][]byte {
 	sum := md5.Sum(c.key)
 	return map[string][]byte{
@@ -58,13 +60,14 @@ func (c *canaries) secrets() map[string][]byte {
 	}
 }
 
-// sizes of the objects with canaries: inlined, in the log, in files of their own over several stripes.
+// canarySizes returns one object size for each storage path: inline, in the shard log, and in
+// separate files with several stripes.
 func canarySizes() []int { return []int{3 << 10, 100 << 10, 5 << 20} }
 
 const canaryBucket = "canaries"
 
-// listenIn writes and reads objects with canaries through every front, while it captures what the
-// nodes send to each other.
+// checkNetworkTraffic writes and reads canary objects through every node while capturing the
+// traffic between nodes. It fails if the capture contains a secret.
 func (s *scene) listenIn(ctx context.Context) error {
 	s.canaries = newCanaries()
 	patterns := s.canaries.secrets()
@@ -99,7 +102,7 @@ func (s *scene) listenIn(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// sing puts and gets the objects.
+// transferCanaries uploads and downloads the canary objects through every node.
 func (s *scene) sing(ctx context.Context) error {
 	sse, err := encrypt.NewSSEC(s.canaries.key)
 	if err != nil {
@@ -130,7 +133,7 @@ func (s *scene) sing(ctx context.Context) error {
 	return s.control(ctx, all[0], all[1])
 }
 
-// carry puts an object through one front and gets it through another.
+// putAndGet uploads an object through one node and verifies it through another.
 func carry(ctx context.Context, in, out *minio.Client, key, canary string, size int, sse encrypt.ServerSide) error {
 	body := bytes.Repeat([]byte(canary), size/len(canary)+1)
 	if _, err := in.PutObject(ctx, canaryBucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse}); err != nil {
@@ -151,8 +154,8 @@ func carry(ctx context.Context, in, out *minio.Client, key, canary string, size 
 	return nil
 }
 
-// control sends a canary in the clear from one node's host to another node, as a proof that the capture
-// sees what is there to be seen.
+// sendControlCanary sends a canary over plain HTTP from one node's host to another node, to prove
+// that the capture can detect plaintext.
 func (s *scene) control(ctx context.Context, from, to *member) error {
 	c, err := s.client(to, false, &http.Transport{DialContext: from.host.Dial, DisableKeepAlives: true})
 	if err != nil {
@@ -167,7 +170,8 @@ func (s *scene) client(m *member, secure bool, t http.RoundTripper) (*minio.Clie
 	})
 }
 
-// searchFiles looks for the canaries in all that the nodes have written: drives, certificates and logs.
+// searchFiles searches for the canaries in every file that the nodes have written, including
+// drives, certificates and logs.
 func (s *scene) searchFiles() error {
 	if s.canaries == nil {
 		return nil

@@ -17,18 +17,20 @@ import (
 )
 
 const (
-	// clockJump is how far the clock of a node jumps, both ways: so far that it refuses signatures. With clockDrift it takes
-	// them, and what it writes bears another time than what others do.
+	// clockJump and clockDrift are the offsets applied to a node's clock, in both directions. With
+	// clockJump the node rejects request signatures. With clockDrift it accepts them, but its
+	// timestamps differ from those of the other nodes.
 	clockJump, clockDrift = time.Hour, 10 * time.Minute
-	// clockFor is how long a clock shows one time.
+	// clockHoldTime is how long each clock offset stays in effect.
 	clockFor = 4 * time.Second
-	// clockPoll is how often a node looks what its clock is to show, in the source below too.
+	// clockPollInterval is how often a node rereads its clock offset. It is compiled into
+	// pollerSource.
 	clockPoll = 20 * time.Millisecond
 )
 
-// The clock of the machine is everybody's. So this program is built with a package time of its own, whose Now reads the wall
-// clock and adds what a file says; the monotonic clock, and with it every timer, goes on as it was. That is what a node
-// sees whose clock is set.
+// All nodes share the machine's clock, so the server is built with a patched time package whose Now
+// adds an offset, read from a file, to the wall clock. The monotonic clock and timers are
+// unaffected, just as when a real system clock is set.
 const (
 	nowFrom = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n"
 	nowTo   = "	sec, nsec, mono := runtimeNow()\n	sec += shifted.Load()\n	if mono == 0 {\n"
@@ -71,7 +73,7 @@ func init() {
 `
 )
 
-// buildShifted builds the program with clocks that can be set.
+// buildWithAdjustableClock builds a server whose wall clock can be shifted, and returns its path.
 func buildShifted(ctx context.Context, dir string) (string, error) {
 	source, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
@@ -109,7 +111,7 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 	return binary, nil
 }
 
-// setClock has a node's clock show another time from the next clockPoll on.
+// setClockOffset shifts the node's wall clock. The change takes effect within clockPollInterval.
 func (m *member) setClock(by time.Duration) error {
 	path := filepath.Join(m.f.dir, m.host.Name+".clock")
 	if err := os.WriteFile(path+".new", fmt.Appendln(nil, int64(by/time.Second)), 0o600); err != nil {
@@ -118,8 +120,9 @@ func (m *member) setClock(by time.Duration) error {
 	return os.Rename(path+".new", path)
 }
 
-// clock sets the clocks of some nodes ahead and back, one node after the other, while a few keys are used through all nodes
-// at once. A node whose clock is far off refuses signatures, which is all that clients may notice.
+// clockScenario moves the clocks of the given nodes forward and backward, one node at a time, while
+// clients access a few keys concurrently through all nodes. The only effect that clients may
+// observe is that a node with a large offset rejects their signatures.
 func (s *scene) clock(struck ...*member) scenario {
 	const name = "clock"
 	return scenario{name, func(ctx context.Context) error {
@@ -148,11 +151,11 @@ func (s *scene) clock(struck ...*member) scenario {
 	}}
 }
 
-// jump sets a node's clock ahead and back.
+// skewClock applies a series of positive and negative offsets to a node's clock and then resets it.
 func (s *scene) jump(ctx context.Context, m *member) error {
 	for _, by := range []time.Duration{clockJump, -clockJump, clockDrift, -clockDrift, 0} {
 		if by.Abs() == clockJump {
-			m.tell(load.Cut) // it must answer, even if by an error
+			m.tell(load.Cut) // the node must still respond, though possibly with an error
 		}
 		if err := m.setClock(by); err != nil {
 			return err
@@ -170,7 +173,7 @@ func (s *scene) jump(ctx context.Context, m *member) error {
 	return nil
 }
 
-// withClocks has all nodes run with clocks that can be set.
+// restartWithAdjustableClocks restarts all nodes with a binary whose clock can be shifted.
 func (s *scene) withClocks(ctx context.Context) error {
 	began := time.Now()
 	binary, err := buildShifted(ctx, s.fleet.dir)

@@ -17,7 +17,7 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// clusterOptions are the flags of a run on a cluster.
+// clusterOptions holds the flags of the cluster command.
 type clusterOptions struct {
 	short         bool
 	nodes, drives int
@@ -68,7 +68,7 @@ func (o *clusterOptions) parse(args []string) error {
 	return nil
 }
 
-// clusterMain runs in namespaces of its own.
+// clusterMain implements the cluster command, which runs in isolated namespaces.
 func clusterMain(args []string) error {
 	var o clusterOptions
 	if err := o.parse(args); err != nil {
@@ -89,13 +89,14 @@ func clusterNeeds(disks bool) []need {
 	return []need{needNamespaces}
 }
 
-// clusterRun is the run itself, in namespaces of its own.
+// runCluster runs the cluster test inside the namespaces and prints its report.
 func clusterRun(ctx context.Context, o clusterOptions, dir string) error {
 	s := &scene{clusterOptions: o, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.kind(), o.seed, clusterLeast)}
 	return s.close(s.perform(ctx, dir))
 }
 
-// perform is the run without its page.
+// execute forms the cluster and runs the scenarios and the final checks. The caller closes the
+// report.
 func (s *scene) perform(ctx context.Context, dir string) (err error) {
 	o, begin := s.clusterOptions, time.Now()
 	if s.fleet, err = newFleet(ctx, o, dir); err != nil {
@@ -130,11 +131,11 @@ func (s *scene) perform(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// clusterLeast is how many writes a second must be acknowledged while there is a load: less than a tenth of what two
-// cores do.
+// minClusterWriteRate is the minimum number of acknowledged writes per second under load. It is
+// less than a tenth of what two cores achieve.
 const clusterLeast = 1
 
-// kind is what was asked for.
+// reportTitle returns the command name and the flags that select scenarios.
 func (o *clusterOptions) kind() string {
 	name := "cluster"
 	if o.short {
@@ -149,7 +150,7 @@ func (o *clusterOptions) kind() string {
 	return name
 }
 
-// matrix runs real S3 clients through a node with drives and one without, in turn.
+// runClientMatrix runs real S3 clients that alternate between a storage node and a front node.
 func (s *scene) matrix(ctx context.Context) error {
 	if s.clients == "" {
 		return nil
@@ -170,7 +171,7 @@ func (s *scene) matrix(ctx context.Context) error {
 	return err
 }
 
-// played are the scenarios that were asked for.
+// selectedScenarios returns the scenarios selected by the flags.
 func (s *scene) played() []scenario {
 	all := s.longScenarios()
 	switch {
@@ -184,7 +185,8 @@ func (s *scene) played() []scenario {
 	return slices.DeleteFunc(all, func(sc scenario) bool { return s.only != "" && !containsAny(sc.name, strings.Split(s.only, ",")) })
 }
 
-// scenarios plays them. One that fails ends the run only if there is nothing left to go on with.
+// runScenarios runs the selected scenarios. A failed scenario aborts the run only if it is
+// impossible to continue.
 func (s *scene) scenarios(ctx context.Context) error {
 	for _, sc := range s.played() {
 		if err := sc.run(ctx); err != nil {
@@ -204,19 +206,19 @@ func containsAny(text string, words []string) bool {
 	return false
 }
 
-// reclaimedAfter is when what was deleted or moved away is off the disks: --reclaim-after, and the time until
-// it is looked at.
+// reclaimDelay is the time until deleted or moved data is gone from the disks: --reclaim-after plus
+// the delay until the next scan.
 const reclaimedAfter = 13 * time.Second
 
-// finale is what comes after all scenarios: what the cluster costs when nothing happens, what
-// travels between nodes, and what is on the disks.
+// runFinalChecks runs after all scenarios. It measures idle CPU usage and inspects the traffic
+// between nodes and the contents of the disks.
 func (s *scene) finale(ctx context.Context) error {
 	if err := s.fleet.whole(ctx, wholeLimit); err != nil {
 		return err
 	}
 	errs := []error{s.idle(ctx), s.listenIn(ctx)}
 	if _, err := s.fleet.levelled(ctx, wholeLimit, reclaimedAfter); err != nil {
-		errs = append(errs, err) // it is counted all the same
+		errs = append(errs, err) // still take the census
 	}
 	for _, m := range s.fleet.all() {
 		errs = append(errs, m.stop())
@@ -224,13 +226,14 @@ func (s *scene) finale(ctx context.Context) error {
 	return errors.Join(append(errs, s.terms(), s.searchFiles(), s.count(ctx))...)
 }
 
-// count takes the census of all drives.
+// checkDrives calls takeCensus and returns only its error.
 func (s *scene) count(ctx context.Context) error {
 	_, err := s.census(ctx)
 	return err
 }
 
-// census counts what is on all drives of the stopped nodes. The error says what is missing or wrong.
+// takeCensus verifies the contents of all drives. The nodes must be stopped. The error describes
+// any missing or corrupt data.
 func (s *scene) census(ctx context.Context) (*census.Report, error) {
 	report, err := census.Take(ctx, census.Config{Drives: s.fleet.drives()})
 	if err != nil {
@@ -243,10 +246,11 @@ func (s *scene) census(ctx context.Context) (*census.Report, error) {
 	return report, errors.Join(err, report.Whole())
 }
 
-// idleFor is how long the cluster is watched while nothing happens.
+// idleDuration is how long CPU usage is measured on the idle cluster.
 const idleFor = 5 * time.Second
 
-// idle reports the CPU use of nodes without load. It checks nothing, so short runs skip it.
+// reportIdleCPU reports the CPU usage of each node without load. It checks nothing, so short runs
+// skip it.
 func (s *scene) idle(ctx context.Context) error {
 	if s.short {
 		return nil

@@ -21,9 +21,9 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// containers are the nodes of a cluster that docker-compose runs.
+// composeCluster is a cluster whose nodes are containers run by docker-compose.
 type containers struct {
-	ids    map[string]string // by service
+	ids    map[string]string // container IDs by service name
 	fronts *load.Fronts
 	all    []*load.Front
 	user   string
@@ -32,7 +32,8 @@ type containers struct {
 	page   *report.Page
 }
 
-// composeMain breaks a cluster of containers; scripts/compose/run starts it and calls this.
+// composeMain injects faults into a cluster of containers. It is invoked by scripts/compose/run,
+// which starts the cluster.
 func composeMain(args []string) error {
 	fs := flag.NewFlagSet("compose", flag.ContinueOnError)
 	fronts := fs.String("fronts", "", "service=host:port of each node, separated by commas")
@@ -109,7 +110,7 @@ func newContainers(fronts, ids, ca string) (*containers, error) {
 	return c, nil
 }
 
-// ready waits until every node takes requests.
+// waitReady waits until every node accepts requests.
 func (c *containers) ready(ctx context.Context) error {
 	for _, f := range c.all {
 		err := poll(ctx, startTimeout, f.Name+" is not ready", func() error {
@@ -133,7 +134,7 @@ func (c *containers) ready(ctx context.Context) error {
 	return nil
 }
 
-// whole waits until the cluster says that redundancy is full.
+// waitFullRedundancy waits until the cluster reports full redundancy.
 func (c *containers) whole(ctx context.Context) error {
 	return poll(ctx, wholeLimit, "no full redundancy", func() error {
 		body, err := call(ctx, c.all[0].HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
@@ -151,7 +152,8 @@ func (c *containers) whole(ctx context.Context) error {
 	})
 }
 
-// poll asks until there is no error, and says the last one if that takes too long.
+// poll calls check until it succeeds. On timeout it returns the last error, prefixed with
+// failureMessage.
 func poll(ctx context.Context, limit time.Duration, what string, ask func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -173,7 +175,7 @@ func docker(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// killed kills a container under load and starts it again.
+// testKill kills a container under load, restarts it and verifies the data.
 func (c *containers) killed(ctx context.Context, service string, maxPause time.Duration) error {
 	r := row{name: "kill " + service}
 	begin := time.Now()
@@ -215,7 +217,7 @@ func (c *containers) killed(ctx context.Context, service string, maxPause time.D
 	return err
 }
 
-// restarted restarts all containers at once.
+// testRestartAll restarts all containers simultaneously and verifies the data.
 func (c *containers) restarted(ctx context.Context) error {
 	args := []string{"restart", "--time", "30"}
 	for _, f := range c.all {

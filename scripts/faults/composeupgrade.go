@@ -15,8 +15,9 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// upgraded gives each service the image that was built last, one after the other under load, as docs/upgrade.md says.
-// docker-compose finds the project by COMPOSE_FILE and COMPOSE_PROJECT_NAME.
+// testUpgrade performs a rolling upgrade to the most recently built image under load, following
+// docs/upgrade.md. docker-compose locates the project through COMPOSE_FILE and
+// COMPOSE_PROJECT_NAME.
 func (c *containers) upgraded(ctx context.Context, maxPause time.Duration) error {
 	r := row{name: "upgrade"}
 	begin := time.Now()
@@ -47,7 +48,8 @@ func (c *containers) upgraded(ctx context.Context, maxPause time.Duration) error
 	return c.oneVersion(ctx)
 }
 
-// replace recreates the container of a service from the new image, once a node may be stopped.
+// replaceContainer waits until it is safe to stop a node and then recreates the service's container
+// from the new image.
 func (c *containers) replace(ctx context.Context, f *load.Front) error {
 	err := poll(ctx, wholeLimit, "no node may be stopped", func() error {
 		u, err := c.upgradeState(ctx)
@@ -67,7 +69,7 @@ func (c *containers) replace(ctx context.Context, f *load.Front) error {
 	return c.ready(ctx)
 }
 
-// oneVersion fails unless all nodes run the same version.
+// checkSameVersion returns an error unless all nodes run the same version.
 func (c *containers) oneVersion(ctx context.Context) error {
 	u, err := c.upgradeState(ctx)
 	if err != nil {
@@ -82,7 +84,7 @@ func (c *containers) oneVersion(ctx context.Context) error {
 	return nil
 }
 
-// upgradeState asks the first node that answers.
+// upgradeState returns the upgrade status from the first node that responds.
 func (c *containers) upgradeState(ctx context.Context) (u operate.Upgrade, err error) {
 	for _, f := range c.all {
 		var body []byte

@@ -10,7 +10,7 @@ import (
 	"holdfast/scripts/faults/census"
 )
 
-// censusMain counts what is on the drives of a cluster that is stopped.
+// censusMain implements the census command, which verifies the drives of a stopped cluster.
 func censusMain(drives []string) error {
 	if len(drives) == 0 {
 		return errors.New("say which drives: the directories of all of the cluster's; no node may run")

@@ -15,17 +15,20 @@ import (
 	"holdfast/scripts/faults/limit"
 )
 
-// What a drive keeps besides shards: both are replaced while the node runs, and its replicas rebuilt.
+// The metadata directories of a drive. If either is corrupt, the running node replaces it and
+// rebuilds its replicas.
 const (
 	tablesDir = "badger"
 	raftDir   = "raft"
 )
 
-// healLimit is how long a node may take to find damage, once it was told to scrub, and to heal it.
+// healTimeout is how long a node may take to detect and repair corruption after a scrub is
+// requested.
 const healLimit = 60 * time.Second
 
-// damaged flips a bit in a table, and then in the raft log, of a drive under the running load, and has the cluster
-// scrub. The node is to heal from its peers while requests go on, without a restart.
+// corruptionScenario flips a bit in a drive's database table and then in its Raft log, under load,
+// and triggers a scrub after each. The node must recover from its peers without a restart while
+// requests continue.
 func (s *scene) damaged(m *member) scenario {
 	title := "damage " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
@@ -44,7 +47,8 @@ func (s *scene) damaged(m *member) scenario {
 	}}
 }
 
-// withTables has the drive of a node write tables, which it does at the latest when it stops.
+// ensureTablesExist restarts the node if its first drive has no table files yet. Stopping a node
+// flushes its tables.
 func (s *scene) withTables(ctx context.Context, m *member) error {
 	if tables, _ := filepath.Glob(filepath.Join(m.drives[0], tablesDir, "*.sst")); len(tables) > 0 {
 		return nil
@@ -58,8 +62,9 @@ func (s *scene) withTables(ctx context.Context, m *member) error {
 	return s.fleet.whole(ctx, wholeLimit)
 }
 
-// damage flips a bit of a file in a directory of a drive, and waits until the drive is healed and the cluster
-// whole. A file that vanishes before it was read damages nothing: then it takes another.
+// corruptAndHeal flips a bit in a file in the given drive directory, and waits until the drive is
+// healed and redundancy is restored. If the file is deleted before the corruption is detected, it
+// tries another file.
 func (s *scene) damage(ctx context.Context, title string, m *member, dir string) error {
 	for range 3 {
 		before, err := s.fleet.status(ctx)
@@ -94,7 +99,7 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 		if err != nil {
 			return err
 		}
-		if rebuilt == 0 && dir == raftDir { // tables may be made anew from a log that has everything
+		if rebuilt == 0 && dir == raftDir { // tables can be rebuilt locally from a complete log
 			return fmt.Errorf("after a flip in %s no replica of the drive was rebuilt", path)
 		}
 		s.say("%s: %s flipped; healed after %s, %d replicas rebuilt from others, all whole after %s", title,
@@ -104,7 +109,7 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 	return fmt.Errorf("three files in %s of %s vanished after a flip", dir, m.host.Name)
 }
 
-// driveAt is the ID of the drive of a path.
+// driveIDByPath returns the ID of the live drive at path, or "" if there is none.
 func driveAt(status *operate.Status, path string) string {
 	for i := range status.Drives {
 		if d := &status.Drives[i]; d.Alive && d.Path == path {
@@ -114,7 +119,8 @@ func driveAt(status *operate.Status, path string) string {
 	return ""
 }
 
-// flipIn flips a bit of a table, or of a record of the raft log.
+// flipMetadataBit flips a random bit in a table or in a Raft log record, and returns the file's
+// path.
 func (s *scene) flipIn(drive, dir string) (path string, err error) {
 	var off int64
 	if dir == tablesDir {
@@ -128,8 +134,9 @@ func (s *scene) flipIn(drive, dir string) (path string, err error) {
 	return path, flipBit(path, off, s.rand.IntN(8))
 }
 
-// healed has the cluster scrub, again and again, for a scrub that is under way may have passed the place, and waits
-// until one more drive was healed; false if the file is not there any more, and nothing was found.
+// scrubUntilHealed waits until one more drive has been healed. It requests scrubs repeatedly,
+// because a scrub in progress may already have passed the corrupt byte. It returns false if the
+// file was deleted before the corruption was detected.
 func (s *scene) healed(ctx context.Context, m *member, before int64, path string) (bool, error) {
 	start, timeout := time.Now(), limit.Relaxed(healLimit)
 	for {
@@ -157,7 +164,8 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 	}
 }
 
-// rebuilt counts, in the logs of all nodes, the replicas of a drive that were rebuilt since begin: there, or elsewhere.
+// countRebuiltReplicas searches the logs of all nodes and returns how many of the drive's replicas
+// have been rebuilt, on any drive, since the given time.
 func (s *scene) rebuilt(begin time.Time, drive string) (n int, err error) {
 	for _, other := range s.fleet.members {
 		f, err := os.Open(other.logPath())

@@ -6,15 +6,14 @@ import (
 	"os"
 )
 
-// driveCount and parity are what `holdfast dev` sets up by default: six drives, 4+2.
+// driveCount and parity match the defaults of "holdfast dev": six drives with a 4+2 scheme.
 const (
 	driveCount = 6
 	parity     = 2
 )
 
-// loseDrives deletes any two of six drives of a stopped server, reads everything, waits for
-// repair, and goes on with another pair: only if the repair was complete does the next loss
-// leave everything readable.
+// testDriveLoss repeatedly deletes two of the six drives of a stopped server, verifies all data and
+// waits for repair. The data survives the loss of the next pair only if the repair was complete.
 func loseDrives(ctx context.Context, r *run) error {
 	r.load.Write(ctx, 60)
 	if err := r.load.Verify(ctx, "at rest"); err != nil {

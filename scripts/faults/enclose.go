@@ -12,27 +12,29 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// enclosure is what the process in the namespaces is told by the one outside.
+// isolationConfig configures a run in isolated namespaces. The parent process passes the binary and
+// the seed on to the child.
 type enclosure struct {
-	binary string // of holdfast; "": build it
+	binary string // path of holdfast; built from source if empty
 	seed   uint64
-	keep   bool // the directory of a run that failed
+	keep   bool // keep the directory if the run fails
 
 	extraLevel bool // build the binary with an extra protocol level
 
-	kind, summary string // of the page, if the machine cannot do it
+	kind, summary string // report title and file, used if the run is skipped
 	needs         []need
 }
 
-// The environment carries it.
+// Environment variables that pass the configuration to the child process.
 const (
 	envDir    = "HOLDFAST_FAULTS_DIR"
 	envBinary = "HOLDFAST_FAULTS_BINARY"
 	envSeed   = "HOLDFAST_FAULTS_SEED"
 )
 
-// enclosed builds the program and makes a directory, and then calls run in a process with namespaces of its own: what
-// it mounts and starts there vanishes with it. What e says holds inside.
+// runIsolated builds the server, creates a working directory, and then calls run in a child process
+// with new namespaces. The child's mounts and processes disappear when it exits. In the child, e
+// holds the binary and seed chosen by the parent.
 func enclosed(title string, e *enclosure, run func(ctx context.Context, dir string) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -73,11 +75,12 @@ func enclosed(title string, e *enclosure, run func(ctx context.Context, dir stri
 	} else if e.binary, err = filepath.Abs(e.binary); err != nil {
 		return err
 	}
-	if err := downloadModules(ctx, dir, previousRelease); err != nil { // most runs do not need them
+	// not fatal, because most runs do not need them
+	if err := downloadModules(ctx, dir, previousRelease); err != nil {
 		fmt.Fprintln(os.Stderr, "building the previous release may fail:", err)
 	}
 	fmt.Printf("%s; seed %d\n", title, e.seed)
-	stop() // from now on a signal is passed on to the process inside
+	stop() // from here on, signals are forwarded to the child
 	_, err = netns.Enter(envDir+"="+dir, envBinary+"="+e.binary, fmt.Sprintf("%s=%d", envSeed, e.seed))
 	if err != nil {
 		err = fmt.Errorf("seed %d: %w", e.seed, err)

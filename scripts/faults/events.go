@@ -12,15 +12,17 @@ import (
 )
 
 const (
-	// eventsLimit is how long the last events may take: longer than the longest pause between two attempts.
+	// eventDeliveryTimeout is how long to wait for the remaining events. It exceeds the server's
+	// maximum retry backoff.
 	eventsLimit = 90 * time.Second
-	// eventsFor is how long each fault lasts in a cluster.
+	// eventFaultDuration is how long each webhook fault lasts before a node fault is injected.
 	eventsFor = 5 * time.Second
-	// harnessIP is the address of this process in the network of a cluster.
+	// harnessIP is the address of this process in the cluster's network.
 	harnessIP = "10.77.0.254"
 )
 
-// eventRounds kills the server at random moments, while the webhook works, answers 500, hangs or is dead.
+// testEventDelivery kills the server at random moments while the webhook is healthy, returns 500,
+// hangs or is down.
 func eventRounds(ctx context.Context, r *run) error {
 	client, err := r.srv.client()
 	if err != nil {
@@ -49,7 +51,8 @@ func eventRounds(ctx context.Context, r *run) error {
 	return errors.Join(err, r.srv.stop())
 }
 
-// announced strikes nodes and the webhook in turn, and checks the events of a ledger.
+// eventScenario alternates between node faults and webhook faults, and checks that every event is
+// delivered.
 func (s *scene) announced(faults int) scenario {
 	name := "events"
 	return scenario{name, func(ctx context.Context) error {
@@ -68,7 +71,7 @@ func (s *scene) announced(faults int) scenario {
 			return err
 		}
 		s.load.Phase(name)
-		s.load.Start(ctx) // other work, without events
+		s.load.Start(ctx) // background load that generates no events
 		for n := 0; n < faults && err == nil; n++ {
 			if _, err = l.Behave(n + 1); err == nil {
 				if err = pauseFor(ctx, eventsFor); err == nil {

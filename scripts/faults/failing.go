@@ -17,13 +17,13 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// defect is what the system calls of a node answer instead of what they should.
+// A syscallFault describes a result that strace injects into a node's system calls.
 type defect struct {
 	name   string
-	calls  string // of strace
+	calls  string // system calls, in strace syntax
 	answer string // error=… or retval=…
-	lies   bool   // nobody can notice before the power goes
-	short  bool   // is among the short scenarios
+	lies   bool   // the fault is undetectable until power is lost
+	short  bool   // included in --short runs
 }
 
 var defects = []defect{
@@ -34,16 +34,18 @@ var defects = []defect{
 }
 
 const (
-	// liesFor is how long a drive says that it has synced what it has not.
+	// fakeSyncDuration is how long a drive reports successful syncs without syncing.
 	liesFor = 4 * time.Second
-	// outLimit is how long a drive that fails may take until it is out: something must use it.
+	// driveOfflineTimeout is how long it may take until a failing drive is taken offline. The
+	// failure is detected only when the drive is used.
 	outLimit = 10 * time.Second
-	// attachLimit is how long strace may take.
+	// attachTimeout is how long strace may take to attach to a node.
 	attachLimit = 90 * time.Second
 )
 
-// failing has the system calls of a node fail, or lie, from below while the node runs, cuts its power and starts it again. A drive
-// that fails must be out before, and nothing that was acknowledged may be missing after.
+// syscallFaultScenario makes a running node's system calls fail or falsely succeed, then cuts its
+// power and restarts it. A failing drive must be taken offline before the power cut, and no
+// acknowledged write may be lost.
 func (s *scene) failing(d defect, m *member) scenario {
 	name := d.name + " " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
@@ -74,7 +76,7 @@ func (s *scene) failing(d defect, m *member) scenario {
 				err = errors.Join(err, disk.Cut())
 			}
 			m.kill()
-			_ = detach() // what it was attached to is gone
+			_ = detach() // the traced process has already exited
 			for _, disk := range m.disks {
 				err = errors.Join(err, disk.Restore())
 			}
@@ -86,7 +88,7 @@ func (s *scene) failing(d defect, m *member) scenario {
 	}}
 }
 
-// injects says why strace cannot change the answers of system calls here, or nil.
+// probeStrace returns an error if strace cannot inject system call errors on this machine.
 func injects(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, "strace", "-qq", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO", "true").CombinedOutput()
 	if err != nil {
@@ -95,7 +97,8 @@ func injects(ctx context.Context) error {
 	return nil
 }
 
-// inject begins to change the answers of the system calls of a running node, until it is detached.
+// injectSyscallFault attaches strace to the running node and injects the fault until detach is
+// called.
 func (m *member) inject(ctx context.Context, d defect) (detach func() error, err error) {
 	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", strconv.Itoa(m.cmd.Process.Pid), "-e", "trace="+d.calls, "-e", "inject="+d.calls+":"+d.answer)
 	told, err := cmd.StderrPipe()
@@ -115,11 +118,11 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 		ended <- cmd.Wait()
 	}()
 	detach = func() error {
-		_ = cmd.Process.Signal(syscall.SIGINT) // it may have ended with the node
+		_ = cmd.Process.Signal(syscall.SIGINT) // strace may have exited along with the node
 		err := <-ended
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {
-			return nil // by the signal
+			return nil // terminated by the signal
 		}
 		return err
 	}
@@ -133,7 +136,7 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 	return nil, errors.Join(fmt.Errorf("strace does not attach to %s", m.host.Name), detach())
 }
 
-// out waits until a drive of a node is out.
+// waitDriveOffline waits until one of the node's drives is taken offline.
 func (m *member) out(ctx context.Context) error {
 	timeout := limit.Relaxed(outLimit)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -153,7 +156,7 @@ func (m *member) out(ctx context.Context) error {
 	}
 }
 
-// scrub has a node look at all that its drives hold, and waits for that.
+// scrub starts a scrub on the node and waits for it to finish.
 func (m *member) scrub(ctx context.Context) error {
 	scrubs := func() float64 {
 		_, body := m.fetch("/-/metrics")

@@ -24,7 +24,7 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
-// fleet is all nodes of a cluster.
+// fleet manages the nodes of a test cluster.
 type fleet struct {
 	net         *netns.Net
 	dir, binary string
@@ -34,15 +34,16 @@ type fleet struct {
 	seeds       []string
 	expect      int
 	drivesEach  int
-	onDisks     bool // each drive is a file system of its own, whose power can be cut
+	onDisks     bool // each drive has its own file system, which allows power cuts
 	repairAfter time.Duration
 	fronts      *load.Fronts
-	members     []*member // those with drives
-	bystanders  []*member // those without
-	ever        []*member // all that there were
+	members     []*member // storage nodes
+	bystanders  []*member // nodes without drives
+	ever        []*member // includes nodes that have been removed
 }
 
-// newFleet prepares a cluster of nodes with drives and one without, in a network of its own.
+// newFleet prepares a cluster of storage nodes and one front node in a new network. It does not
+// start them.
 func newFleet(ctx context.Context, o clusterOptions, dir string) (*fleet, error) {
 	net, err := netns.New(ctx)
 	if err != nil {
@@ -51,7 +52,8 @@ func newFleet(ctx context.Context, o clusterOptions, dir string) (*fleet, error)
 	return newFleetIn(ctx, net, "", o, dir)
 }
 
-// newFleetIn prepares a cluster whose nodes' names begin with prefix.
+// newFleetInNetwork is like newFleet, but uses an existing network and adds prefix to the node
+// names.
 func newFleetIn(ctx context.Context, net *netns.Net, prefix string, o clusterOptions, dir string) (*fleet, error) {
 	f := &fleet{net: net, dir: dir, binary: o.binary, drivesEach: o.drives, onDisks: o.disks, repairAfter: o.repairAfter}
 	if err := f.secrets(ctx); err != nil {
@@ -74,7 +76,7 @@ func newFleetIn(ctx context.Context, net *netns.Net, prefix string, o clusterOpt
 // diskBytes is the size of a drive with --disks.
 const diskBytes = 4 << 30
 
-// secrets makes the cluster's secret and the token for metrics.
+// generateSecrets creates the files that hold the cluster secret and the metrics token.
 func (f *fleet) secrets(ctx context.Context) error {
 	secret, err := exec.CommandContext(ctx, f.binary, "secret", "new").Output()
 	if err != nil {
@@ -87,7 +89,7 @@ func (f *fleet) secrets(ctx context.Context) error {
 	return errors.Join(os.WriteFile(f.secretFile, secret, 0o600), os.WriteFile(f.tokenFile, []byte(f.token+"\n"), 0o600))
 }
 
-// host makes a node that does not run yet.
+// newMember creates the network host and the drives of a node without starting it.
 func (f *fleet) host(ctx context.Context, name string, drives int) (*member, error) {
 	h, err := f.net.Add(ctx, name)
 	if err != nil {
@@ -112,7 +114,7 @@ func (f *fleet) host(ctx context.Context, name string, drives int) (*member, err
 	return m, nil
 }
 
-// form starts all nodes at once and waits until the cluster takes requests.
+// formCluster starts all nodes concurrently and waits until the cluster accepts requests.
 func (f *fleet) form(ctx context.Context) error {
 	for _, m := range f.all() {
 		if err := m.launch(); err != nil {
@@ -133,7 +135,8 @@ func (f *fleet) form(ctx context.Context) error {
 	return f.each(func(m *member) error { return m.ready(ctx) })
 }
 
-// roots are what clients trust: the same from every node, for it comes of the cluster's secret.
+// rootCAs returns the certificate pool for clients. All nodes have the same CA, because it is
+// derived from the cluster secret.
 func (f *fleet) roots(ctx context.Context) (*x509.CertPool, error) {
 	pool, m := x509.NewCertPool(), f.members[0]
 	err := m.await(ctx, "given a certificate", startTimeout, func() bool {
@@ -143,13 +146,13 @@ func (f *fleet) roots(ctx context.Context) (*x509.CertPool, error) {
 	return pool, err
 }
 
-// ca is the file of the certificate that clients trust.
+// caFile returns the path of the CA certificate for clients.
 func (f *fleet) ca() string { return filepath.Join(f.bystanders[0].dir, "certs", "ca.pem") }
 
-// all are the nodes with and without drives.
+// allNodes returns the storage nodes followed by the front nodes.
 func (f *fleet) all() []*member { return append(append([]*member{}, f.members...), f.bystanders...) }
 
-// each does something with all nodes at once.
+// forEachNode calls fn concurrently for every node and joins the errors.
 func (f *fleet) each(do func(*member) error) error {
 	all := f.all()
 	errs := make([]error, len(all))
@@ -161,7 +164,7 @@ func (f *fleet) each(do func(*member) error) error {
 	return errors.Join(errs...)
 }
 
-// join adds a node with drives to the running cluster.
+// addNode adds a storage node to the running cluster.
 func (f *fleet) join(ctx context.Context, name string) (*member, error) {
 	m, err := f.host(ctx, name, f.drivesEach)
 	if err != nil {
@@ -170,13 +173,13 @@ func (f *fleet) join(ctx context.Context, name string) (*member, error) {
 	if m.front, err = f.fronts.Add(name, m.address()); err != nil {
 		return nil, err
 	}
-	m.tell(load.Gone) // until it is ready
+	m.tell(load.Gone) // keep the load away until the node is ready
 	f.members = append(f.members, m)
 	return m, m.start(ctx)
 }
 
-// remove forgets a node that was stopped for good, and takes it out of --join, as an operator would: a node with empty drives finds its
-// cluster by no other address.
+// removeNode drops a permanently stopped node and removes it from the --join list, as an operator
+// would. A node with empty drives can find its cluster only through that list.
 func (f *fleet) remove(gone *member) {
 	var left []*member
 	f.seeds = nil
@@ -188,7 +191,7 @@ func (f *fleet) remove(gone *member) {
 	f.members = left
 }
 
-// drives are the directories of all drives.
+// drivePaths returns the directories of all drives.
 func (f *fleet) drives() (all []string) {
 	for _, m := range f.members {
 		all = append(all, m.drives...)
@@ -196,8 +199,9 @@ func (f *fleet) drives() (all []string) {
 	return all
 }
 
-// whole waits until every node says that what it looks after has full redundancy, twice in a row: what a
-// node does not lead, another does, and that may change between two questions.
+// waitFullRedundancy waits until every node reports full redundancy in two consecutive polls. One
+// poll is not enough, because each node reports only on the groups that it leads, and leadership
+// can move during a poll.
 func (f *fleet) whole(ctx context.Context, limit time.Duration) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
@@ -224,7 +228,7 @@ func (f *fleet) whole(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-// crashed is an error if a node has ended by itself.
+// checkCrashes returns an error if any node has exited unexpectedly.
 func (f *fleet) crashed() (err error) {
 	for _, m := range f.all() {
 		err = errors.Join(err, m.crashed())
@@ -248,7 +252,7 @@ func (f *fleet) unwhole() string {
 	return why
 }
 
-// troubles is what a node tells operators.
+// describeProblems returns the repair backlog and the problems listed in the node's status.
 func (m *member) troubles() string {
 	body, err := call(context.Background(), m.front.HTTP(), root(), http.MethodGet, m.address(), "status")
 	var s operate.Status
@@ -261,7 +265,8 @@ func (m *member) troubles() string {
 	return fmt.Sprintf("%d wait for repair, %v", s.Repair.Queued, s.Trouble)
 }
 
-// cut separates a node from the others: what it sends, what it is sent, or both. Clients reach it still.
+// partitionNode drops the outbound traffic, the inbound traffic or both between m and the other
+// nodes. Clients can still reach m.
 func (f *fleet) cut(ctx context.Context, m *member, sends, receives bool) error {
 	m.tell(load.Cut)
 	for _, other := range f.all() {
@@ -282,17 +287,17 @@ func (f *fleet) cut(ctx context.Context, m *member, sends, receives bool) error 
 	return nil
 }
 
-// heal ends all cuts.
+// healPartitions removes all network partitions.
 func (f *fleet) heal(ctx context.Context) error {
 	return f.each(func(m *member) error { return f.net.Heal(ctx, m.host) })
 }
 
-// end stops everything, however it stands.
+// killAll kills every running node and waits for it to exit.
 func (f *fleet) end() {
 	_ = f.each(func(m *member) error {
 		if m.done != nil {
 			if m.running() {
-				_ = m.cmd.Process.Kill() // a process that is paused too
+				_ = m.cmd.Process.Kill() // also works on a paused process
 			}
 			<-m.done
 		}
@@ -300,7 +305,7 @@ func (f *fleet) end() {
 	})
 }
 
-// dump has a node write what it does to its log, and end.
+// dumpGoroutines makes the named node write its goroutine stacks to its log and exit.
 func (f *fleet) dump(name string) {
 	for _, m := range f.all() {
 		if m.host.Name == name {
@@ -310,7 +315,7 @@ func (f *fleet) dump(name string) {
 	}
 }
 
-// admin runs a command of the program for operators, through whatever node answers.
+// runAdmin runs "holdfast admin" against the first node that responds.
 func (f *fleet) admin(ctx context.Context, args ...string) ([]byte, error) {
 	var endpoints []string
 	for _, m := range f.all() {
@@ -319,7 +324,7 @@ func (f *fleet) admin(ctx context.Context, args ...string) ([]byte, error) {
 	return operator(ctx, f.binary, strings.Join(endpoints, ","), f.ca(), args...)
 }
 
-// status is what an operator is shown.
+// status returns the output of "holdfast admin status".
 func (f *fleet) status(ctx context.Context) (*operate.Status, error) {
 	out, err := f.admin(ctx, "status", "--json")
 	if err != nil {
@@ -329,7 +334,8 @@ func (f *fleet) status(ctx context.Context) (*operate.Status, error) {
 	return s, json.Unmarshal(out, s)
 }
 
-// levelled waits until nothing is left to move, for as long as steady, and says how much was moved.
+// waitRebalanced waits until there has been nothing left to move for stableFor, and returns the
+// final status.
 func (f *fleet) levelled(ctx context.Context, limit, steady time.Duration) (*operate.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -350,8 +356,9 @@ func (f *fleet) levelled(ctx context.Context, limit, steady time.Duration) (*ope
 	}
 }
 
-// level reports whether the nodes that count have looked at everything, and found nothing to move; and whether the
-// one that answers knows of all drives: it learns of new ones a second late.
+// isRebalanced reports whether the rebalancer has completed its survey and has nothing left to
+// move. It also requires the status to list all drives, because a node learns about new drives with
+// a delay of one second.
 func (f *fleet) level(s *operate.Status) bool {
 	alive := map[string]int{}
 	for i := range s.Drives {
@@ -368,7 +375,7 @@ func (f *fleet) level(s *operate.Status) bool {
 	return s.Redundancy.Full && r.Surveyed && r.LeftShards == 0 && r.LeftReplicas == 0
 }
 
-// arriving waits until a node has been given the first replica.
+// waitFirstReplica waits until the named node has received its first metadata replica.
 func (f *fleet) arriving(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -387,7 +394,8 @@ func (f *fleet) arriving(ctx context.Context, name string) error {
 	}
 }
 
-// without waits until the cluster has given the drives of a node up, and has rebuilt all of them elsewhere.
+// waitDrivesRetired waits until the cluster has retired the node's drives and rebuilt their
+// contents elsewhere.
 func (f *fleet) without(ctx context.Context, m *member, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -407,7 +415,7 @@ func (f *fleet) without(ctx context.Context, m *member, limit time.Duration) err
 	}
 }
 
-// drain has the cluster empty a node, and waits for that.
+// drainNode drains a node and waits until it is empty.
 func (f *fleet) drain(ctx context.Context, m *member, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

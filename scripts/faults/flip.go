@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// flipRounds flips one byte of one file of one drive of a stopped server, reads everything back,
-// scrubs, waits for repair, flips another under the running server, and in the end deletes two other
-// drives: what was not healed would now be lost.
+// testBitFlips corrupts one bit in a random file of a stopped server, verifies all data, scrubs and
+// waits for repair. It then corrupts another bit while the server is running. After the last round
+// it deletes two drives, which would lose any data that was not repaired.
 func flipRounds(ctx context.Context, r *run) error {
 	r.load.Write(ctx, 60)
 	for round := range r.rounds {
 		if round%3 == 2 {
-			r.srv.kill() // an unclean stop leaves other files than a clean one
+			r.srv.kill() // a crash leaves different files behind than a clean shutdown
 		} else if err := r.srv.stop(); err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func flipRounds(ctx context.Context, r *run) error {
 	return r.srv.stop()
 }
 
-// scrub starts a scrub and waits for its end and for the repairs that it asked for.
+// scrub starts a scrub and waits until it and the resulting repairs have finished.
 func (r *run) scrub(ctx context.Context) error {
 	before := r.srv.metric("holdfast_scrubs_total")
 	if _, err := call(ctx, r.srv.http, root(), http.MethodPost, r.srv.address, "scrub"); err != nil {
@@ -79,8 +79,8 @@ func (r *run) scrub(ctx context.Context) error {
 	return r.srv.whole(ctx)
 }
 
-// flip changes one bit of one byte of a file below dir, chosen by bytes, so that large and small
-// files get their share, but every third time by file, so that small files are not forgotten.
+// flipRandomBit flips one bit in a random file under dir. Files are weighted by size, except that
+// one time in three they are chosen uniformly so that small files are covered too.
 func (r *run) flip(dir string) (what string, undo func() error, err error) {
 	var files []string
 	var total int64
@@ -90,7 +90,7 @@ func (r *run) flip(dir string) (what string, undo func() error, err error) {
 			return err
 		}
 		if d.IsDir() && strings.HasSuffix(path, ".damaged") {
-			return fs.SkipDir // was moved aside, and nobody reads it
+			return fs.SkipDir // quarantined and never read
 		}
 		if d.IsDir() {
 			return nil
@@ -123,10 +123,12 @@ func (r *run) flip(dir string) (what string, undo func() error, err error) {
 	return fmt.Sprintf("%s at %d of %d", rel, off, sizes[path]), undo, err
 }
 
-// identityFile says whose a drive is. Nobody else can tell, so a server that cannot make sense of it leaves it to the operator.
+// identityFile holds a drive's identity. It cannot be reconstructed, so if it is corrupt the server
+// exits and leaves the decision to the operator.
 const identityFile = "drive.json"
 
-// refused reports whether the server has ended because it could not use a drive, and has said which.
+// rejectedDrive reports whether the server's log ends with a startup error that identifies drive as
+// unusable.
 func (s *server) refused(drive string) bool {
 	last := tail(filepath.Join(s.dir, "holdfast.log"), 1000)
 	_, why, found := strings.Cut(last, "the data directories cannot be used")

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// fuzzMain gives each fuzz target of the repository the same time, one after the other.
+// fuzzMain runs each fuzz target in the repository in turn, for the same duration.
 func fuzzMain(args []string) error {
 	flags := flag.NewFlagSet("fuzz", flag.ExitOnError)
 	each := flags.Duration("for", 5*time.Second, "time of each target")
@@ -48,10 +48,11 @@ func fuzzMain(args []string) error {
 	return nil
 }
 
-// test is one of the repository's, or a fuzz target.
+// testFunc identifies a test or fuzz target in the repository.
 type test struct{ dir, name string }
 
-// testsIn finds those below a directory whose names begin so.
+// findTests returns the tests and fuzz targets under root whose names start with prefix, which is a
+// regular expression.
 func testsIn(root, prefix string) (all []test, err error) {
 	declared := regexp.MustCompile(`(?m)^func (` + prefix + `\w*)\(\w+ \*testing\.[TF]\)`)
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {

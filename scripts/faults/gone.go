@@ -18,22 +18,24 @@ import (
 )
 
 const (
-	// goneLimit is how long the server may take to notice that the files of a drive are gone.
+	// removalDetectTimeout is how long the server may take to detect that a drive's files have
+	// disappeared.
 	goneLimit = 10 * time.Second
-	// goneStop is how long it may take to stop then.
+	// removalStopTimeout is how long the server may take to shut down after a drive was removed.
 	goneStop = 15 * time.Second
-	// goneReason is what the status says of the drive.
+	// removalReason is the text that the status must show for a removed drive.
 	goneReason = "the files of the drive are gone"
-	// goneWrites must be acknowledged while the drive is out.
+	// minDegradedWrites is the number of writes that must be acknowledged while the drive is
+	// offline.
 	goneWrites = 20
 )
 
-// removal takes the files of a drive away from a running server.
+// A removal is a method of taking a drive's files away from a running server.
 type removal struct {
 	name    string
-	prepare func(drive string) error // while the server is stopped; nil: nothing
+	prepare func(drive string) error // optional; runs first, while the server is stopped
 	strike  func(drive string) error
-	mend    func(drive string) error // after it has stopped again; nil: nothing
+	mend    func(drive string) error // optional; runs after the server has stopped again
 }
 
 var removals = []removal{
@@ -51,14 +53,14 @@ var removals = []removal{
 	},
 }
 
-// behind is where the files of a mounted drive are.
+// backingDir returns the directory that is bind-mounted at drive.
 func behind(drive string) string { return drive + ".behind" }
 
 func mountDrive(drive string) error { return unix.Mount(behind(drive), drive, "", unix.MS_BIND, "") }
 
 func unmountDrive(drive string) error { return unix.Unmount(drive, unix.MNT_DETACH) }
 
-// removeBusy deletes a directory in which a server makes new files meanwhile.
+// removeAllWithRetry deletes a directory in which a server may be creating files concurrently.
 func removeBusy(path string) error {
 	for try := 0; ; try++ {
 		err := os.RemoveAll(path)
@@ -68,8 +70,9 @@ func removeBusy(path string) error {
 	}
 }
 
-// loseRunning takes the files of a drive away while the server writes to it. The server must notice and say so, go on without
-// the drive, stop in time, and be whole again after the next start.
+// testDriveRemoval removes a drive's files while the server is writing to it. The server must
+// detect and report the loss, keep serving requests, shut down promptly, and restore full
+// redundancy after the next start.
 func loseRunning(ctx context.Context, r *run) error {
 	r.load.Write(ctx, 20)
 	for round := range r.rounds {
@@ -87,7 +90,7 @@ func loseRunning(ctx context.Context, r *run) error {
 	return r.srv.stop()
 }
 
-// mountable says why this process cannot mount directories, or nil.
+// probeBindMount returns an error if this process cannot create bind mounts.
 func mountable(dir string) error {
 	if err := unix.Mount(dir, dir, "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount: %w", err)
@@ -103,7 +106,7 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 		if err := how.prepare(drive); err != nil {
 			return err
 		}
-		defer func() { _ = unmountDrive(drive) }() // for a run that fails before it strikes
+		defer func() { _ = unmountDrive(drive) }() // in case the run fails before the drive is unmounted
 		if err := r.srv.start(ctx); err != nil {
 			return err
 		}
@@ -134,7 +137,8 @@ func (r *run) loseOne(ctx context.Context, how removal, drive string) error {
 	return r.load.Verify(ctx, "at rest")
 }
 
-// goOnWithout strikes, and waits until the drive is out and writes have gone on for a while.
+// removeDriveUnderLoad removes the drive, and waits until it has been taken offline and further
+// writes have succeeded.
 func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error {
 	if err := how.strike(drive); err != nil {
 		return err
@@ -157,7 +161,8 @@ func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error 
 	return r.srv.await(ctx, "taking writes", time.Minute, func() bool { return acked.Load() >= enough })
 }
 
-// outFor is why a drive is out, or nothing.
+// offlineReason returns the reason why the drive was taken offline, or "" if it is online or the
+// status is unavailable.
 func (s *server) outFor(ctx context.Context, drive string) string {
 	c, err := s.client()
 	if err != nil {
@@ -176,7 +181,8 @@ func (s *server) outFor(ctx context.Context, drive string) string {
 	return ""
 }
 
-// stopWithin is stop, and kills a server that takes longer.
+// stopWithin is like stop, but kills the server and returns an error if it does not exit within
+// timeout.
 func (s *server) stopWithin(timeout time.Duration) error {
 	late := time.AfterFunc(timeout, func() { _ = s.cmd.Process.Signal(syscall.SIGKILL) })
 	err := s.stop()

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// allEvery is the number of rounds after which every key is read.
+// fullVerifyRounds is the number of rounds between verifications of all keys.
 const allEvery = 25
 
-// killRounds lets writers run, kills the server after a random while, starts it again and
-// reads back what was written since; every key now and then, and at the end.
+// testKills repeatedly kills the server at a random moment under load, restarts it and verifies the
+// recent writes. It verifies all keys every fullVerifyRounds rounds and at the end.
 func killRounds(ctx context.Context, r *run) error {
 	for round := range r.rounds {
 		burst, cancel := context.WithCancel(ctx)

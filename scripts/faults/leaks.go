@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-// level is what a process holds that it must give back.
+// resourceUsage counts the resources that a process could leak.
 type level struct {
 	goroutines int
 	sockets    int
-	files      int // open for writing, or more than once: drives keep files open that were read, each once
+	files      int // excludes the first read-only descriptor of each file, which drives cache
 }
 
 func (l level) String() string {
 	return fmt.Sprintf("%d goroutines, %d sockets, %d files", l.goroutines, l.sockets, l.files)
 }
 
-// within reports whether l is no more than a level of before, but for what comes and goes by itself: what works for groups
-// that the process did not lead before; connections to peers, kept for the next transfer; logs, of which a drive has more
-// when it holds more.
+// withinBaseline reports whether l is close enough to baseline to rule out a leak. The margins
+// allow for goroutines of newly led groups, idle peer connections, and additional log files on
+// drives that hold more data.
 func (l level) within(before level) bool {
 	const few = 10
 	return l.goroutines <= 5*before.goroutines/4+few && l.sockets <= 2*before.sockets+few && l.files <= 2*before.files+few
 }
 
-// levelOf looks at a process, whose metrics these are.
+// measureUsage returns the resource usage of a process, based on /proc and its metrics output.
 func levelOf(pid int, metrics []byte) (level, error) {
 	l := level{goroutines: int(metricOf(metrics, "go_goroutines"))}
 	if l.goroutines <= 0 {
@@ -44,10 +44,10 @@ func levelOf(pid int, metrics []byte) (level, error) {
 	for _, fd := range fds {
 		to, err := os.Readlink(fd)
 		switch {
-		case err != nil: // closed meanwhile
+		case err != nil: // closed in the meantime
 		case strings.HasPrefix(to, "socket:"):
 			l.sockets++
-		case madeAhead(fd, to): // a drive keeps dozens, fewer while it makes new ones
+		case madeAhead(fd, to): // a drive keeps dozens of these, and the number fluctuates
 		case read[to] || !readOnly(pid, filepath.Base(fd)):
 			l.files++
 		default:
@@ -57,7 +57,8 @@ func levelOf(pid int, metrics []byte) (level, error) {
 	return l, nil
 }
 
-// madeAhead reports whether an open file is one for a shard to come, which is still empty.
+// isPrecreatedShardFile reports whether an open file is an empty file that was created in advance
+// for a future shard.
 func madeAhead(fd, path string) bool {
 	if !strings.Contains(path, "/blobs/") {
 		return false
@@ -66,11 +67,11 @@ func madeAhead(fd, path string) bool {
 	return err == nil && info.Size() == 0
 }
 
-// readOnly reports whether a file of a process is open for reading alone.
+// isReadOnlyFD reports whether a file descriptor of the process was opened read-only.
 func readOnly(pid int, fd string) bool {
 	info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
 	if err != nil {
-		return true // closed meanwhile
+		return true // closed in the meantime
 	}
 	_, text, _ := strings.Cut(string(info), "flags:")
 	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
@@ -79,16 +80,18 @@ func readOnly(pid int, fd string) bool {
 }
 
 const (
-	// levelLooks are how often a level is looked at to find its least, levelEvery apart.
+	// A baseline is the minimum of baselineSamples samples, taken sampleInterval apart.
 	levelLooks, levelEvery = 8, 250 * time.Millisecond
-	// levelLimit is how long a server may take to give back what a load needed. The collector closes forgotten files in the
-	// end: they must be seen before.
+	// serverReleaseTimeout is how long a server may take to release resources after a load. It must
+	// be short enough to catch leaked files before the garbage collector closes them.
 	levelLimit = 30 * time.Second
-	// nodeLimit is that of a node, which keeps connections to its peers for a minute.
+	// nodeReleaseTimeout is the equivalent for a cluster node, which keeps idle peer connections
+	// for a minute.
 	nodeLimit = 90 * time.Second
 )
 
-// least is the lowest of some looks: what is there although nothing happens.
+// measureBaseline returns the minimum of several samples, which approximates the usage of the idle
+// process.
 func least(ctx context.Context, look func() (level, error)) (level, error) {
 	low, err := look()
 	for n := 1; n < levelLooks && err == nil; n++ {
@@ -103,7 +106,7 @@ func least(ctx context.Context, look func() (level, error)) (level, error) {
 	return low, err
 }
 
-// returns waits until a process is back at a level.
+// waitForBaseline waits until a process's resource usage has returned to its baseline.
 func returns(ctx context.Context, limit time.Duration, before level, look func() (level, error)) (level, error) {
 	var l level
 	return l, poll(ctx, limit, "LEAK: before there were "+before.String(), func() (err error) {
@@ -114,14 +117,15 @@ func returns(ctx context.Context, limit time.Duration, before level, look func()
 	})
 }
 
-// rest is how a process of a node was when it was first seen at rest, in a cluster of so many nodes.
+// usageBaseline is the first idle measurement of a node. It is valid only for the same process and
+// cluster size.
 type rest struct {
 	pid, nodes int
 	level      level
 }
 
-// leaks wants each node that has lived through a fault to be back at the level at which it was first seen at rest: what a
-// fault leaves hanging is no load that ends.
+// checkLeaks checks that every node that survived a fault has returned to its baseline resource
+// usage. It records a new baseline if the node was restarted or the cluster size has changed.
 func (s *scene) leaks(ctx context.Context) error {
 	nodes := len(s.fleet.all())
 	return s.fleet.each(func(m *member) error {
@@ -148,7 +152,7 @@ func (s *scene) leaks(ctx context.Context) error {
 	})
 }
 
-// leaks puts a load on the server, and wants it to give back afterwards what that needed.
+// checkLeaks runs a load against the server and checks that it releases its resources afterwards.
 func (r *run) leaks(ctx context.Context) error {
 	look := func() (level, error) {
 		for _, f := range r.srv.fronts.All() {
@@ -157,7 +161,7 @@ func (r *run) leaks(ctx context.Context) error {
 		_, body := r.srv.fetch("/-/metrics")
 		return levelOf(r.srv.cmd.Process.Pid, body)
 	}
-	r.load.Write(ctx, 10) // what is opened once and kept is no leak
+	r.load.Write(ctx, 10) // warm up, so that resources that are opened once do not count as leaks
 	before, err := least(ctx, look)
 	if err != nil {
 		return err
@@ -170,5 +174,6 @@ func (r *run) leaks(ctx context.Context) error {
 	return err
 }
 
-// leakOperations of each writer are enough that one leak in twenty operations is seen.
+// leakOperations is the number of operations per writer in the leak check. It is enough to detect a
+// leak that occurs in one of twenty operations.
 const leakOperations = 200

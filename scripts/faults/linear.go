@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// linearFor is how long each fault lasts: longer than it takes to elect another leader; as long the clients have
-	// between two.
+	// linearFaultDuration is the duration of each fault and of the gap between faults. It is longer
+	// than a leader election.
 	linearFor = 5 * time.Second
-	// leastRate of answers a second: less is not a history.
+	// minHistoryRate is the minimum number of operations per second for a meaningful history.
 	leastRate = 50
 )
 
-// linear strikes one node after the other while clients on all of them use a few keys at once, and looks for an order
-// of all that they were answered. Nothing is mended gently: a node that was paused is asked the moment it goes on.
+// linearizabilityScenario injects node faults one at a time while clients access a few keys
+// concurrently through all nodes, and then checks that the history is linearizable. There is no
+// grace period: a paused node receives requests as soon as it resumes.
 func (s *scene) linear(faults int) scenario {
 	name := "linearizable"
 	return scenario{name, func(ctx context.Context) error {
@@ -40,7 +41,8 @@ func (s *scene) linear(faults int) scenario {
 		if err == nil {
 			err = s.fleet.whole(ctx, s.repairAfter+wholeLimit)
 		}
-		page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed)) // which outlives the run
+		// outside the run's directory, so that it is kept
+		page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed))
 		v, errCheck := r.Check(ctx, page, int(struck.Seconds())*leastRate)
 		found := "found an order"
 		if errCheck != nil {
@@ -53,7 +55,7 @@ func (s *scene) linear(faults int) scenario {
 	}}
 }
 
-// strikeOne kills, pauses or cuts off a node by chance, and puts it right.
+// injectNodeFault kills, pauses or partitions a random node, depending on n, and then restores it.
 func (s *scene) strikeOne(ctx context.Context, n int) error {
 	m := s.fleet.members[s.rand.IntN(len(s.fleet.members))]
 	switch n % 3 {
@@ -72,7 +74,7 @@ func (s *scene) strikeOne(ctx context.Context, n int) error {
 		m.tell(load.Well)
 		return err
 	}
-	how := s.rand.IntN(3) // mute, deaf or both
+	how := s.rand.IntN(3) // outbound, inbound or both
 	s.page.Struck("cut " + [...]string{"mute", "deaf", "off"}[how])
 	if err := s.fleet.cut(ctx, m, how != 1, how != 0); err != nil {
 		return err

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// proof is a test, or several that prove one thing.
+// A guarantee is a property of the system, with the commands that test it.
 type proof struct {
-	name  string // by which documents call it
+	name  string // name used in the documentation
 	shows string
-	short string // a minute or so
-	long  string // as long as one likes; more is more
+	short string // command that takes about a minute
+	long  string // command for a longer, more thorough run
 }
 
 const harness = "go run ./scripts/faults "
 
-// proofs are all that breaks something to see what becomes of it.
+// guarantees lists all fault injection tests.
 var proofs = []proof{
 	{"drive-model", "A drive does what a simple model does, whatever the order of writes, deletes, compactions and restarts.",
 		"go test -tags integration ./node/drive -run TestADriveEqualsItsModel", "go test -tags integration ./node/drive -run TestADriveEqualsItsModel -timeout 0 -rapid.checks 100000"},
@@ -91,7 +91,7 @@ var proofs = []proof{
 		harness + "plants --few", harness + "plants"},
 }
 
-// needsOf is what a command needs from the machine.
+// requirementsFor returns the machine capabilities that a command requires.
 func needsOf(command string) (all []need) {
 	args, ours := strings.CutPrefix(command, harness)
 	switch {
@@ -109,7 +109,7 @@ func needsOf(command string) (all []need) {
 	return nil
 }
 
-// listMain tells which test proves what, how it is run, and whether this machine can.
+// listMain prints each guarantee, the commands that test it, and whether this machine can run them.
 func listMain([]string) error {
 	lacks := map[need]error{}
 	fmt.Println("This machine can:")

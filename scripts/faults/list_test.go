@@ -10,8 +10,8 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
-// TestEveryListedCommandExists looks for the tests, scenarios and targets that the list names: one that is renamed must
-// not leave a command that passes because it runs nothing.
+// TestEveryListedCommandExists checks that the tests, scenarios and make targets in guarantees
+// exist. Otherwise a rename could leave a command that passes because it runs nothing.
 func TestEveryListedCommandExists(t *testing.T) {
 	t.Chdir("../..")
 	tests, err := testsIn(".", "(?:Test|Fuzz)")
@@ -53,7 +53,8 @@ func TestEveryListedCommandExists(t *testing.T) {
 	}
 }
 
-// checkTests wants a test for each alternative of -run, in the packages of the command.
+// checkRunPattern checks that each alternative of the -run pattern matches a test in the command's
+// packages.
 func checkTests(t *testing.T, proof string, words []string, tests []test) {
 	var dirs []string
 	for len(words) > 0 && strings.HasPrefix(words[0], "./") {
@@ -85,7 +86,8 @@ func anyTest(tests []test, dirs []string, name *regexp.Regexp) bool {
 	return false
 }
 
-// checkHarness wants the subcommand, and scenarios for each word of --only.
+// checkHarnessCommand checks that the subcommand exists and that each word of --only matches a
+// scenario.
 func checkHarness(t *testing.T, words []string) {
 	if commands[words[0]] == nil && scenes[words[0]].play == nil {
 		t.Errorf("there is no faults %s", words[0])

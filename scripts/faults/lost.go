@@ -22,20 +22,21 @@ import (
 )
 
 const (
-	// lostWrites is how long clients write in each part of the scenario, and lostGap the mean pause of one of them between two writes.
+	// siteLossWriteTime is how long clients write in each phase of the test, and siteLossWriteGap
+	// is the mean delay between a client's writes.
 	lostWrites, lostGap = 2 * time.Second, 30 * time.Millisecond
 )
 
-// lostSite is two sites, of which the first is lost with everything, and comes back from the second.
+// siteLossTest runs two sites, destroys the first, and restores it from the second.
 type lostSite struct {
 	*run
 	servers [2]*server
 	sites   [2]*sites.Site
 }
 
-// loseSite loses a site as often as there are rounds.
+// testSiteLoss destroys and restores a site once per round.
 func loseSite(ctx context.Context, r *run) error {
-	r.load = nil // the sites have ledgers of their own
+	r.load = nil // each site keeps its own ledger
 	l := &lostSite{run: r, servers: [2]*server{r.srv}}
 	defer func() {
 		for _, s := range l.servers {
@@ -72,7 +73,7 @@ func loseSite(ctx context.Context, r *run) error {
 	return l.servers[0].stop()
 }
 
-// fresh starts a server that has nothing, with a secret of its own.
+// startEmptyServer starts a server with empty drives and a new secret.
 func (l *lostSite) fresh(ctx context.Context, name string) (*server, error) {
 	dir := filepath.Join(l.srv.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -94,7 +95,7 @@ func (l *lostSite) fresh(ctx context.Context, name string) (*server, error) {
 	return s, err
 }
 
-// replicate has each site replicate to the other one, as the manual says.
+// configureReplication sets up two-way replication between the sites, following the manual.
 func (l *lostSite) replicate(ctx context.Context) error {
 	for i, to := range l.servers {
 		from := l.servers[1-i]
@@ -122,7 +123,7 @@ func (l *lostSite) replicate(ctx context.Context) error {
 	return nil
 }
 
-// setting puts a setting of the bucket.
+// putBucketConfig sets a subresource of the test bucket, such as "replication" or "tagging".
 func (s *server) setting(ctx context.Context, name, text string) error {
 	ca, err := os.ReadFile(s.ca())
 	if err != nil {
@@ -137,7 +138,8 @@ func (s *server) setting(ctx context.Context, name, text string) error {
 	return err
 }
 
-// write has clients write to some sites while something is done, and for a while at least.
+// writeDuring runs writers against the given sites for siteLossWriteTime, and then for as long as
+// the optional action takes.
 func (l *lostSite) write(ctx context.Context, meanwhile func() error, to ...*sites.Site) error {
 	stop, failed := make(chan struct{}), make(chan error, len(to)*l.writers)
 	var all sync.WaitGroup
@@ -160,7 +162,8 @@ func (l *lostSite) write(ctx context.Context, meanwhile func() error, to ...*sit
 	return err
 }
 
-// round loses the first site, and brings it back by the commands of the manual while clients go on at the second.
+// runRound destroys the first site and restores it with the commands from the manual, while clients
+// keep writing to the second.
 func (l *lostSite) round(ctx context.Context, n int) error {
 	l.servers[0].kill()
 	if err := os.RemoveAll(l.servers[0].data); err != nil {
@@ -195,7 +198,8 @@ func (l *lostSite) round(ctx context.Context, n int) error {
 	return err
 }
 
-// change does at the second site what operators do after the loss: somebody new, and another setting.
+// changeSurvivorConfig creates a user and changes a bucket setting on the surviving site, as an
+// operator might during the outage. It returns the user's credentials.
 func (l *lostSite) change(ctx context.Context, n int) (c sigv4.Credentials, err error) {
 	name, away := fmt.Sprint("ann", n), l.servers[1]
 	policy := filepath.Join(away.dir, "policy.json")
@@ -222,7 +226,7 @@ func (l *lostSite) change(ctx context.Context, n int) (c sigv4.Credentials, err 
 	return c, away.setting(ctx, "tagging", "<Tagging><TagSet><Tag><Key>round</Key><Value>"+name+"</Value></Tag></TagSet></Tagging>")
 }
 
-// bring copies everything from the second site while clients write there.
+// importFromSurvivor imports the users and objects of the surviving site into the new site.
 func (l *lostSite) bring(ctx context.Context) error {
 	file := filepath.Join(l.servers[0].dir, "away.env")
 	if err := os.WriteFile(file, []byte("AWS_ACCESS_KEY_ID="+accessKey+"\nAWS_SECRET_ACCESS_KEY="+secretKey+"\n"), 0o600); err != nil {
@@ -239,8 +243,8 @@ func (l *lostSite) bring(ctx context.Context) error {
 	return nil
 }
 
-// admin runs an import command at the new site. It repeats verify while data is still being copied
-// in the background, for at most equalLimit.
+// runImportCommand runs an import subcommand on the new site. It retries "verify" for up to
+// convergenceTimeout while data is still being copied in the background.
 func (l *lostSite) admin(ctx context.Context, args ...string) error {
 	for deadline := time.Now().Add(equalLimit); ; {
 		out, err := l.servers[0].admin(ctx, append([]string{"import"}, args...)...)
@@ -256,13 +260,14 @@ func (l *lostSite) admin(ctx context.Context, args ...string) error {
 	}
 }
 
-// finish lets clients write to the new site, and looks whether it is the same as the second.
+// finishImport switches over to the new site, checks that it matches the surviving site, and
+// finishes the import.
 func (l *lostSite) finish(ctx context.Context, user sigv4.Credentials) error {
 	if err := errors.Join(l.admin(ctx, "switch", "away", "--compare"), l.admin(ctx, "verify", "away")); err != nil {
 		return err
 	}
 	for _, s := range l.sites {
-		s.Waits = true // versions of the second site wait for the lost one
+		s.Waits = true // the surviving site has versions pending for the lost site
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
 	if err != nil {

@@ -1,50 +1,55 @@
-// Command faults breaks a running Holdfast on purpose and checks afterwards that nothing which
-// was acknowledged is lost, nothing which was refused appears, and no wrong byte is read.
+// Command faults injects faults into a running Holdfast and then checks that no acknowledged write
+// is lost, no rejected write is visible, and no corrupt data is returned.
 //
-//	go run ./scripts/faults --list               which test proves what, and whether this machine can run it
+//	go run ./scripts/faults --list               list the tests, what they check, and whether this machine can run them
 //
-//	go run ./scripts/faults kill   --rounds 50   kill -9 at random moments of a write load
-//	go run ./scripts/faults drives               lose any m drives, repair, lose any others
-//	go run ./scripts/faults gone   --rounds 3    delete, replace and unmount drives under a running server
-//	go run ./scripts/faults flip   --rounds 30   flip a byte of any file of one drive
-//	go run ./scripts/faults events --rounds 8    kill a server, and the webhook that gets its events
-//	go run ./scripts/faults receivers            strike each receiver of events, another site and another kind of store in
-//	                                             five ways, and compare what the server says of them with what they have
-//	go run ./scripts/faults lost   --rounds 1    lose one of two sites that replicate to each other, and bring it back from
-//	                                             the other one as the manual says
-//	go run ./scripts/faults walk                 cut the power at each step of each operation, then fail steps with ENOSPC. --short: a sample
+// Tests on a single server:
 //
-//	go run ./scripts/faults cluster              six nodes and a front in network namespaces: each
-//	                                             killed, paused, cut off, wiped; one added, one damaged, one
-//	                                             drained; all restarted in turn, all killed. --short: one of a kind
-//	go run ./scripts/faults cluster --disks      power cuts of single nodes and of all; file systems that are full;
-//	                                             system calls that fail or lie (needs strace)
-//	go run ./scripts/faults cluster --only clock clocks of nodes that are set ahead and back
-//	go run ./scripts/faults refill               fill a cluster on small ext4 and btrfs file systems, one with a quota, until
-//	                                             writes fail, and empty it, three times; then exhaust a hidden quota
-//	go run ./scripts/faults bytes  --for 10m     bursts of many clients before, during and after each fault; every byte
-//	                                             that was stored is compared, and all shards with each other
-//	go run ./scripts/faults upgrade              from the last release to this version, node by node under load, half of
-//	                                             the way back in between. --short: four nodes instead of six
-//	go run ./scripts/faults sites                two clusters that replicate to each other, whose link is cut for minutes.
-//	                                             --upgrade: they go from the last release to this version, one after the other
-//	go run ./scripts/faults rescue --rounds 8    kill a cluster, take drives away, and rescue the objects from the others.
-//	                                             --old release: drives that the last release wrote
-//	go run ./scripts/faults plants               plant bugs, one after the other, and see each found by its test
-//	go run ./scripts/faults fuzz   --for 1m      give each fuzz target that long
-//	go run ./scripts/faults census DRIVE…        count what is on all drives of a cluster that is stopped
+//	go run ./scripts/faults kill   --rounds 50   kill -9 the server at random moments under a write load
+//	go run ./scripts/faults drives               delete any m drives, wait for repair, and repeat
+//	go run ./scripts/faults gone   --rounds 3    delete, replace and unmount drives while the server runs
+//	go run ./scripts/faults flip   --rounds 30   flip a bit in a random file of one drive
+//	go run ./scripts/faults events --rounds 8    kill the server and the webhook that receives its events
+//	go run ./scripts/faults receivers            fail each event receiver, a second site and a third-party store in five
+//	                                             ways, and compare the reported status with what was delivered
+//	go run ./scripts/faults lost   --rounds 1    destroy one of two replicating sites and restore it from the other
+//	go run ./scripts/faults walk                 cut the power at each step of each operation, then fail steps with
+//	                                             ENOSPC (--short: a random sample)
 //
-// After its scenarios, cluster captures what travels between nodes, searches every file, and takes the
-// census: no secret may be found, every shard must be on disk, all replicas of a group must be equal. It
-// needs Linux with iproute2 and iptables, and root or user namespaces; what it makes is in namespaces of its
-// own and vanishes with it. scripts/compose/run does the like with containers.
+// Tests on clusters, and other commands:
 //
-// Every run ends with the same page, which --summary also appends to a file: its seed, which --seed repeats,
-// what was done and at which rate, which faults struck, which this machine cannot do, and what was lost or
-// wrong. It works in a temporary directory, talks to loopback or to its own network only, and ends the
-// servers that it started.
+//	go run ./scripts/faults cluster              run six storage nodes and a front node in network namespaces; kill, pause,
+//	                                             partition and wipe each; add, corrupt and drain one; restart and kill all
+//	                                             (--short: one scenario of each kind)
+//	go run ./scripts/faults cluster --disks      cut the power of one or all nodes, fill file systems, and make system calls
+//	                                             fail or falsely succeed (requires strace)
+//	go run ./scripts/faults cluster --only clock move the clocks of nodes forward and backward
+//	go run ./scripts/faults refill               fill and empty a cluster on small ext4 and btrfs file systems, one with a
+//	                                             quota, three times; then exhaust a hidden quota
+//	go run ./scripts/faults bytes  --for 10m     run bursts of clients before, during and after each fault; verify every
+//	                                             stored byte and cross-check all shards
+//	go run ./scripts/faults upgrade              perform a rolling upgrade from the previous release under load, with a
+//	                                             rollback halfway (--short: four nodes instead of six)
+//	go run ./scripts/faults sites                cut the link between two replicating clusters for minutes
+//	                                             (--upgrade: upgrade them from the previous release, one at a time)
+//	go run ./scripts/faults rescue --rounds 8    kill a cluster, remove drives, and recover objects from the rest
+//	                                             (--old release: use drives written by the previous release)
+//	go run ./scripts/faults plants               inject known bugs one at a time and check that a test catches each
+//	go run ./scripts/faults fuzz   --for 1m      run each fuzz target for the given time
+//	go run ./scripts/faults census DRIVE…        verify the contents of all drives of a stopped cluster
 //
-// Pauses, latencies and rates are reported, but they fail a run only with TEST_LIMITS=1: see
+// After its scenarios, the cluster command captures the traffic between nodes, searches every file,
+// and takes a census of the drives. No secret may be found, every shard must be on disk, and all
+// replicas of a group must be identical. The command requires Linux with iproute2 and iptables, and
+// either root or user namespaces. Everything it creates lives in its own namespaces and disappears
+// when it exits. scripts/compose/run runs similar tests with containers.
+//
+// Every run ends with a report, which --summary also appends to a file. The report shows the seed
+// (pass it to --seed to reproduce the run), the operations and their rate, the injected and skipped
+// faults, and any lost or corrupt data. A run works in a temporary directory, connects only to
+// loopback or its own network, and stops the servers that it started.
+//
+// Pauses, latencies and rates are reported, but they fail a run only with TEST_LIMITS=1. See
 // package limit.
 package main
 
@@ -65,7 +70,7 @@ import (
 	"holdfast/scripts/faults/steps"
 )
 
-// options are the flags that all kinds of faults share.
+// options holds the flags shared by all single-server tests.
 type options struct {
 	rounds  int
 	seed    uint64
@@ -75,7 +80,7 @@ type options struct {
 	summary string
 }
 
-// run is one run of the harness: a server, a ledger and chance.
+// serverTest holds the state of a test against a single server.
 type run struct {
 	options
 	srv  *server
@@ -84,8 +89,8 @@ type run struct {
 	page *report.Page
 }
 
-// scenes are what is done to one server. least is how many writes a second must be acknowledged while there is a load:
-// less than a tenth of what two cores do.
+// serverTests maps command names to single-server tests. The number is the minimum rate of
+// acknowledged writes per second under load, which is less than a tenth of what two cores achieve.
 var scenes = map[string]struct {
 	play  func(context.Context, *run) error
 	least float64
@@ -100,7 +105,7 @@ func main() {
 	}
 }
 
-// commands are what can be done besides the scenes.
+// commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
 	"cluster": clusterMain, "bytes": bytesMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": worstMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Verb: steps.Exec, receivers.KafkaVerb: receivers.RunKafka,
@@ -175,7 +180,7 @@ func (r *run) perform(ctx context.Context, name, dir string) error {
 	return scenes[name].play(ctx, r)
 }
 
-// newLoad makes a load on one server.
+// newLoad creates a load generator for a single server.
 func newLoad(ctx context.Context, srv *server, o options) (*load.Load, error) {
 	if err := srv.meet(); err != nil {
 		return nil, err

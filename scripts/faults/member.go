@@ -22,32 +22,33 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
-// member is a node of the cluster: a host of the network with drives of its own, or none.
+// A member is a cluster node that runs on its own network host, with or without drives.
 type member struct {
 	rest   rest
 	f      *fleet
 	host   *netns.Host
 	dir    string
-	binary string // that it runs; "": the fleet's
+	binary string // if empty, the fleet's binary is used
 	drives []string
-	disks  []*disk.Disk // that they are on, one each; none without --disks
+	disks  []*disk.Disk // one per drive; empty without --disks
 	front  *load.Front
 	cmd    *exec.Cmd
-	done   chan struct{} // closed when the process has ended
-	ending bool          // by a fault or in order
+	done   chan struct{} // closed when the process has exited
+	ending bool          // the process was killed or stopped on purpose
 }
 
 const (
 	s3Port = "9000"
-	// startTimeout is generous: the machine may be busy with other work.
+	// startTimeout is generous because the machine may be busy with other work.
 	startTimeout = 90 * time.Second
-	// stopTimeout is how long a node may take to stop: longer than its requests may.
+	// stopTimeout is how long a node may take to shut down. It exceeds the time allowed for
+	// draining requests.
 	stopTimeout = 60 * time.Second
 )
 
 func (m *member) address() string { return m.host.IP + ":" + s3Port }
 
-// launch starts the process, and does not wait for it.
+// launch starts the process without waiting for it to become ready.
 func (m *member) launch() error {
 	log, err := os.OpenFile(m.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -69,7 +70,8 @@ func (m *member) launch() error {
 	m.cmd = m.host.Command(cmp.Or(m.binary, m.f.binary), args...)
 	m.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this program, which stops it in order
+	// keep Ctrl-C from reaching the node; the harness stops it
+	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := m.cmd.Start(); err != nil {
 		return err
 	}
@@ -84,7 +86,7 @@ func (m *member) launch() error {
 
 func (m *member) logPath() string { return filepath.Join(m.f.dir, m.host.Name+".log") }
 
-// start starts the process and waits until it takes requests.
+// start starts the process and waits until it accepts requests.
 func (m *member) start(ctx context.Context) error {
 	if err := m.launch(); err != nil {
 		return err
@@ -92,7 +94,8 @@ func (m *member) start(ctx context.Context) error {
 	return m.ready(ctx)
 }
 
-// ready waits until the node takes requests, and lets the load use it.
+// waitReady waits until the node accepts requests and then marks it as healthy for the load
+// generator.
 func (m *member) ready(ctx context.Context) error {
 	err := m.await(ctx, "ready", startTimeout, func() bool {
 		code, body := m.fetch("/-/ready")
@@ -104,10 +107,11 @@ func (m *member) ready(ctx context.Context) error {
 	return err
 }
 
-// tell says to the load how the node is.
+// setCondition notifies the load generator of the node's condition.
 func (m *member) tell(how load.Condition) { m.f.fronts.Set(m.host.Name, how) }
 
-// await polls until ok or the process's end.
+// waitUntil polls until cond returns true. It fails if the process exits or the timeout expires.
+// The state argument describes the condition in error messages.
 func (m *member) await(ctx context.Context, what string, limit time.Duration, ok func() bool) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
@@ -128,10 +132,11 @@ func (m *member) await(ctx context.Context, what string, limit time.Duration, ok
 	return nil
 }
 
-// lookTimeout bounds one look at a node.
+// fetchTimeout is the timeout for one health or metrics request to a node.
 const lookTimeout = 30 * time.Second
 
-// fetch asks the node for what is not S3; 0 if there was no answer.
+// fetch sends a GET request for a non-S3 path and returns the status code and body. The code is 0
+// if the request failed.
 func (m *member) fetch(path string) (int, []byte) {
 	c := m.front.HTTP()
 	c.Timeout = lookTimeout
@@ -152,7 +157,7 @@ func (m *member) fetch(path string) (int, []byte) {
 	return resp.StatusCode, body
 }
 
-// metricOf is the sum of a metric over its labels; -1 when it is not there.
+// sumMetric returns the sum of a metric over all of its labels, or -1 if body does not contain it.
 func metricOf(body []byte, name string) float64 {
 	sum, found := 0.0, false
 	for sc := bufio.NewScanner(bytes.NewReader(body)); sc.Scan(); {
@@ -170,7 +175,7 @@ func metricOf(body []byte, name string) float64 {
 	return sum
 }
 
-// running reports whether the process has not ended.
+// isRunning reports whether the process has been started and has not exited.
 func (m *member) running() bool {
 	if m.done == nil {
 		return false
@@ -183,7 +188,8 @@ func (m *member) running() bool {
 	}
 }
 
-// crashed is an error, once, if the process has ended by itself. It shows why.
+// checkCrash returns an error with the crash output if the process has exited unexpectedly. Each
+// crash is reported only once.
 func (m *member) crashed() error {
 	if m.done == nil || m.ending || m.running() {
 		return nil
@@ -192,7 +198,8 @@ func (m *member) crashed() error {
 	return fmt.Errorf("%s ended by itself (%s):\n%s", m.host.Name, m.cmd.ProcessState, lastWords(m.logPath()))
 }
 
-// lastWords is the part of a log where the runtime of Go says why a process ends.
+// crashOutput returns the last panic or fatal error in a log file, or the end of the file if there
+// is none.
 func lastWords(path string) string {
 	const most = 3000
 	text, err := os.ReadFile(path)
@@ -206,7 +213,7 @@ func lastWords(path string) string {
 	return string(text[at+1 : min(len(text), at+most)])
 }
 
-// kill ends the process at once.
+// kill sends SIGKILL and waits for the process to exit.
 func (m *member) kill() {
 	m.ending = true
 	m.tell(load.Dead)
@@ -216,7 +223,7 @@ func (m *member) kill() {
 	}
 }
 
-// pause stops the process where it stands; its sockets stay open.
+// pause suspends the process with SIGSTOP. Its sockets stay open.
 func (m *member) pause() {
 	m.tell(load.Dead)
 	m.signal(syscall.SIGSTOP)
@@ -226,11 +233,11 @@ func (m *member) resume() { m.signal(syscall.SIGCONT) }
 
 func (m *member) signal(s syscall.Signal) {
 	if m.running() {
-		_ = m.cmd.Process.Signal(s) // it may be ending just now
+		_ = m.cmd.Process.Signal(s) // the process may be exiting
 	}
 }
 
-// stop ends the process in order, and says whether it ended so.
+// stop shuts the process down gracefully and returns an error unless it exits cleanly.
 func (m *member) stop() error {
 	if !m.running() {
 		return m.crashed()
@@ -253,7 +260,7 @@ func (m *member) stop() error {
 	return nil
 }
 
-// wipe deletes all that the node keeps. It must not run.
+// wipe deletes the node's drives and certificates.
 func (m *member) wipe() error {
 	var errs []error
 	for _, d := range m.drives {
@@ -262,7 +269,7 @@ func (m *member) wipe() error {
 	return errors.Join(append(errs, os.RemoveAll(filepath.Join(m.dir, "certs")))...)
 }
 
-// cpu is the time (user and system) that the process has used.
+// cpuTime returns the user and system CPU time that the process has used.
 func (m *member) cpu() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.cmd.Process.Pid))
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"sync"
 )
 
-// flipOnline flips a bit of a database table or of a raft log under the running server, while it is
-// written to, and has it scrub. The server must heal the drive without a restart: what
-// was flipped is moved aside, and the next scrub finds nothing.
+// flipBitOnline flips a bit in a database table or Raft log of the running server, and triggers a
+// scrub while clients write. The server must heal the drive without a restart: the corrupt
+// directory must be quarantined, and a second scrub must find nothing.
 func (r *run) flipOnline(ctx context.Context, round int) error {
 	pick, part := r.table, "badger"
 	if round%2 == 1 {
@@ -37,7 +37,7 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 		return err
 	}
 	r.page.Struck("bit flipped under the server")
-	flipped, err := os.Stat(filepath.Dir(path)) // the file itself may be compacted away
+	flipped, err := os.Stat(filepath.Dir(path)) // the file itself may be removed by a compaction
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 			return fmt.Errorf("%s was flipped, but the %s of that drive was not replaced: %w", what, part, statErr)
 		}
 		if look == 0 {
-			if err := r.scrub(ctx); err != nil { // finds what was not healed
+			if err := r.scrub(ctx); err != nil { // detects any remaining corruption
 				return err
 			}
 		}
@@ -73,7 +73,8 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 	return nil
 }
 
-// healed is how many drives the server has healed since its start, and its process.
+// healedDriveCount returns the number of drives that the server has healed since it started, and
+// its process ID.
 func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
 	body, err := call(ctx, r.srv.http, root(), http.MethodGet, r.srv.address, "status")
 	if err != nil {
@@ -89,7 +90,7 @@ func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
 	return *status.Healed, r.srv.cmd.Process.Pid, nil
 }
 
-// anyDrive chooses a drive that has files of a pattern.
+// randomDriveWith returns a random drive that has a file matching pattern.
 func (r *run) anyDrive(pattern string) (string, error) {
 	names, err := filepath.Glob(filepath.Join(r.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
@@ -114,7 +115,8 @@ func (r *run) raftLog() (path string, off int64, err error) {
 	return raftByte(r.rand, drive)
 }
 
-// tableByte chooses a byte of a table of a drive: each is covered by a checksum.
+// randomTableByte picks a random byte in one of the drive's tables. Every byte of a table is
+// covered by a checksum.
 func tableByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	tables, err := filepath.Glob(filepath.Join(drive, "badger", "*.sst"))
 	if err != nil || len(tables) == 0 {
@@ -128,8 +130,9 @@ func tableByte(rnd *rand.Rand, drive string) (path string, off int64, err error)
 	return path, rnd.Int64N(info.Size()), nil
 }
 
-// raftByte chooses a byte of the header of a record: behind the last record there are none, and between
-// two there may be a few bytes. It takes the oldest segment of a drive: a later one may be empty yet.
+// randomRaftByte picks a random byte in a record header of the drive's Raft log, which avoids
+// padding and the unused space after the last record. It uses the oldest segment, because newer
+// ones may still be empty.
 func raftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
@@ -141,7 +144,7 @@ func raftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) 
 		return "", 0, err
 	}
 	const headerLen = 40
-	b = b[:len(bytes.TrimRight(b, "\x00"))/2] // certainly synced
+	b = b[:len(bytes.TrimRight(b, "\x00"))/2] // the first half has certainly been synced
 	last := bytes.LastIndex(b[:rnd.IntN(len(b))+1], []byte("HFL1"))
 	return path, int64(max(last, 0) + rnd.IntN(headerLen)), nil
 }

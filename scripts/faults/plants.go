@@ -16,25 +16,28 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// plant is a bug that somebody could make, and the test that must find it.
+// A plantedBug is a plausible bug, expressed as a source edit, together with the test that must
+// catch it.
 type plant struct {
 	name     string
 	file     string
-	from, to string // the first occurrence is replaced
+	from, to string // the first occurrence of from is replaced with to
 	pkg      string
-	test     string // for -run, and flags of the test; or what this harness is to do, where pkg is byHarness
+	test     string // -run pattern and test flags, or harness arguments if pkg is byHarness
 }
 
-// byHarness marks bugs that only a whole server shows.
+// byHarness is the pkg value for bugs that only show up in a complete server.
 const byHarness = ""
 
-// randomRights is where random requests by random users are judged.
+// permissionTestPkg is the package that checks authorization with random requests from random
+// users.
 const randomRights = "./api/storetest"
 
-// simulated is where whole clusters run in one process.
+// simulationPkg is the package that simulates complete clusters in one process.
 const simulated = "./internal/sim"
 
-// planted are bugs of kinds that other stores have had. Each is a change of one place.
+// plantedBugs lists bugs of the kinds found in other object stores. Each is a single source edit,
+// unless secondEdits adds another.
 var planted = []plant{
 	{"an answer without fsync", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
 		"./node/drive", "TestNothingAcknowledgedIsLostInPowerCuts"},
@@ -148,7 +151,7 @@ var planted = []plant{
 	{"two who make the same key through two nodes", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 
-// further are the second changes of bugs that take two, by the bug's name.
+// secondEdits holds the second edit of bugs that need two, keyed by bug name.
 var further = map[string]change{
 	"a new leader that takes all members for well":               {"meta/replica/spare.go", "l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks", "false"},
 	"a group that is whole before its members know who they are": {"meta/replica/parcels.go", "r.config.joint() || r.unsettled.open {", "false {"},
@@ -157,7 +160,7 @@ var further = map[string]change{
 	"a message that is sent again after it gave its memory away": {"internal/rpc/codec.go", "pool, b.spent = buffer.Pool{}, true\n\t\tb.Given = nil\n", "pool = buffer.Pool{}\n"},
 }
 
-// change replaces the first occurrence of a text.
+// A sourceEdit replaces the first occurrence of a string in a file.
 type change struct{ file, from, to string }
 
 func (p *plant) changes() []change {
@@ -168,7 +171,8 @@ func (p *plant) changes() []change {
 	return all
 }
 
-// plantsMain plants each bug, in an overlay that leaves the files as they are, and sees whether its test finds it.
+// plantsMain injects each bug through a build overlay, which leaves the source files unchanged, and
+// checks that its test catches it.
 func plantsMain(args []string) error {
 	fs := flag.NewFlagSet("plants", flag.ExitOnError)
 	only := fs.String("only", "", "plants whose names contain one of these words, separated by commas")
@@ -212,7 +216,8 @@ func plantsMain(args []string) error {
 	return nil
 }
 
-// caught is the first test that fails with the bug.
+// runDetectingTest runs the bug's tests with the bug injected, and returns the name of the first
+// test that fails.
 func (p *plant) caught(ctx context.Context, dir string) (string, error) {
 	overlay, err := p.overlay(dir)
 	if err != nil {
@@ -239,7 +244,8 @@ func (p *plant) caught(ctx context.Context, dir string) (string, error) {
 	return "", errors.New("all tests passed with it")
 }
 
-// overlay makes a file that has the compiler read the changed sources instead of the real ones.
+// writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns
+// the overlay's path.
 func (p *plant) overlay(dir string) (string, error) {
 	replace := map[string]string{}
 	for n, c := range p.changes() {
@@ -267,7 +273,7 @@ func (p *plant) overlay(dir string) (string, error) {
 	return overlay, os.WriteFile(overlay, list, 0o600)
 }
 
-// lacks says what this machine lacks for finding the bug.
+// probeRequirements returns an error if this machine cannot run the bug's test.
 func (p *plant) lacks() error {
 	if p.pkg != byHarness {
 		return nil
@@ -280,7 +286,8 @@ func (p *plant) lacks() error {
 	return nil
 }
 
-// failed builds the program with the bug, and has this one break it: the page must say that it failed.
+// runHarnessTest builds the server with the bug and runs this harness against it. It returns an
+// error unless the harness reports a failure.
 func (p *plant) failed(ctx context.Context, dir, overlay string) (string, error) {
 	binary := filepath.Join(dir, "holdfast")
 	if err := build(ctx, binary, "-overlay="+overlay); err != nil {

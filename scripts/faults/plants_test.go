@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestPlantsFitTheSource: a change of the code that a bug is planted in must not go unnoticed until all are planted again.
+// TestPlantedBugsMatchSource checks that every source edit still applies, so that outdated edits
+// are caught without running the slow plants command.
 func TestPlantsFitTheSource(t *testing.T) {
 	for _, p := range planted {
 		for _, c := range p.changes() {

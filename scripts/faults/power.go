@@ -8,7 +8,8 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// powerCuts cuts the power of each node, and between them that of the whole cluster at once.
+// powerCutScenarios returns scenarios that alternate between cutting the power of one node and of
+// the whole cluster.
 func (s *scene) powerCuts(rounds int) (all []scenario) {
 	for n := range rounds {
 		m := s.fleet.members[n%len(s.fleet.members)]
@@ -22,7 +23,8 @@ func (s *scene) powerCuts(rounds int) (all []scenario) {
 	return all
 }
 
-// powerCut loses what some nodes had not synced, in the middle of whatever they did, and starts them again.
+// powerCutScenario cuts the power of the given nodes at a random moment, discarding their unsynced
+// data, and restarts them.
 func (s *scene) powerCut(struck ...*member) scenario {
 	name := "power " + struck[0].host.Name
 	everyone := len(struck) > 1
@@ -49,10 +51,12 @@ func (s *scene) powerCut(struck ...*member) scenario {
 	}}
 }
 
-// restoreLimit is how long a quorum may take to be back after the whole cluster lost its power.
+// maxPowerRecoveryTime is how long the cluster may take to regain quorum after all nodes have lost
+// power.
 const restoreLimit = 10 * time.Second
 
-// cut loses what nodes had not synced, and starts them again. It returns how long they took to be ready.
+// powerCycle discards the nodes' unsynced data and restarts them. It returns how long they took to
+// become ready.
 func (s *scene) cut(ctx context.Context, struck []*member) (time.Duration, error) {
 	for _, m := range struck {
 		m.tell(load.Dead)

@@ -16,30 +16,34 @@ import (
 )
 
 const (
-	// toldBucket is the bucket whose changes others get. The other site has one of the same name.
+	// sourceBucket is the bucket whose changes are delivered. The remote site has a bucket with the
+	// same name.
 	toldBucket = "told"
-	// keysEach is how many keys there are for each receiver of events.
+	// keysPerReceiver is the number of keys written for each event receiver.
 	keysEach = 4
-	// toldGap is the mean pause of a writer. There is one for each receiver of events.
+	// sourceWriteGap is the mean delay between a writer's operations. Each event receiver has one
+	// writer.
 	toldGap = 250 * time.Millisecond
-	// arriveLimit is how long anything may take that must come about: far longer than the longest pause between two attempts.
+	// deliveryTimeout limits each wait for an expected outcome. It is much longer than the server's
+	// maximum retry backoff.
 	arriveLimit = 2 * time.Minute
-	// lookEvery is the time between two looks.
+	// statusPollInterval is the time between status checks.
 	lookEvery = 200 * time.Millisecond
 )
 
-// party is one that gets changes: a receiver of events, or the other site.
+// A destination is an event receiver or a replication target.
 type party struct {
 	receivers.Receiver
-	name  string // of the target. Keys whose events a receiver gets begin with it
-	every bool   // it gets the changes of all keys
-	// newest: it gets the newest version of a key alone, and what it has can always be seen.
+	name  string // target name, and the prefix of the keys that it receives
+	every bool   // receives the changes of all keys
+	// newestOnly is set if the destination receives only the newest version of each key. Its
+	// contents can be inspected in any mode.
 	newest bool
 	way    receivers.Way
-	since  time.Time // when it began to behave so
+	since  time.Time // when the current mode was set
 }
 
-// become has a party behave in another way.
+// setMode switches the destination to the given failure mode.
 func (p *party) become(ctx context.Context, w receivers.Way) error {
 	if err := p.Become(ctx, w); err != nil {
 		return fmt.Errorf("have %s be %s: %w", p.name, w, err)
@@ -48,7 +52,7 @@ func (p *party) become(ctx context.Context, w receivers.Way) error {
 	return nil
 }
 
-// is says how the party is.
+// describeMode returns the destination's mode as a verb phrase, such as "is full".
 func (p *party) is() string {
 	if p.way == receivers.Works {
 		return "works"
@@ -56,7 +60,7 @@ func (p *party) is() string {
 	return "is " + p.way.String()
 }
 
-// share is what a party is to get.
+// expectedChanges returns the subset of changes that the destination should receive.
 func (p *party) share(all map[string][]receivers.Change) map[string][]receivers.Change {
 	if p.every {
 		return all
@@ -70,7 +74,8 @@ func (p *party) share(all map[string][]receivers.Change) map[string][]receivers.
 	return mine
 }
 
-// missing are changes that a party certainly has not got. Of one that is gone or hangs, only those are known that are younger than that.
+// missingChanges returns the changes that the destination has definitely not received. If it is
+// down or hung and cannot be inspected, these are the changes made since it entered that mode.
 func (p *party) missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
 	if !p.way.Silent() || p.newest {
 		if missing, err = p.Missing(ctx, p.share(all)); err != nil {
@@ -88,19 +93,20 @@ func (p *party) missing(ctx context.Context, all map[string][]receivers.Change) 
 	return missing, nil
 }
 
-// relay is a server whose changes others get.
+// deliveryTest checks that a server delivers its changes to destinations that fail in various ways.
 type relay struct {
 	*run
 	ledger  receivers.Ledger
 	parties []*party
 	away    *site
 	store   *store
-	behind  map[string]int // looks at which a target lacked something, and the server said so
-	last    string         // that was waited for
+	behind  map[string]int // per target, the number of checks that found undelivered changes
+	last    string         // the last condition that waitUntilDone waited for
 }
 
-// receiverRounds strikes each receiver of events, the other site and another kind of store in each way: one half at a time, each of them in
-// another way. Ten rounds have all ways.
+// testReceivers applies each failure mode to each event receiver, a remote site and a third-party
+// store. Each round fails half of the destinations, each in a different mode. Ten rounds cover all
+// modes.
 func receiverRounds(ctx context.Context, r *run) (err error) {
 	t := &relay{run: r, behind: map[string]int{}}
 	defer t.end()
@@ -125,12 +131,12 @@ func receiverRounds(ctx context.Context, r *run) (err error) {
 	for _, changes := range t.ledger.Keys() {
 		count += len(changes)
 	}
-	r.load = nil // it did nothing
+	r.load = nil // unused by this test
 	r.page.Done(report.Done{Writes: int64(count), Under: under})
 	return r.srv.stop()
 }
 
-// end stops what was started.
+// stopAll stops the processes that the test started.
 func (t *relay) end() {
 	if t.away != nil {
 		t.away.End()
@@ -145,7 +151,8 @@ func (t *relay) end() {
 	}
 }
 
-// write has clients change the keys of all receivers, until stop is closed. The function that it returns waits for them.
+// startWriters modifies the keys of all receivers until stop is closed. The returned function waits
+// for the writers to finish.
 func (t *relay) write(ctx context.Context, stop <-chan struct{}) (wait func() error) {
 	var (
 		all    sync.WaitGroup
@@ -171,7 +178,8 @@ func (t *relay) write(ctx context.Context, stop <-chan struct{}) (wait func() er
 	return func() error { all.Wait(); return failed }
 }
 
-// round strikes one half, and puts the other one right again: that must get everything meanwhile.
+// runRound fails half of the destinations and restores the other half, which must then receive all
+// of their changes.
 func (t *relay) round(ctx context.Context, n int) error {
 	var struck, well []*party
 	var change []func(context.Context) error
@@ -210,7 +218,7 @@ func (t *relay) round(ctx context.Context, n int) error {
 	return errors.Join(err, tests())
 }
 
-// grown reports whether each key of a party has changed since.
+// allHaveNewChanges reports whether every destination has more changes in now than in before.
 func grown(before, now map[string][]receivers.Change) bool {
 	was, is := map[string]int{}, map[string]int{}
 	for _, one := range []struct {
@@ -230,7 +238,8 @@ func grown(before, now map[string][]receivers.Change) bool {
 	return len(is) > 0
 }
 
-// lacks says what some parties have not got.
+// describeMissing describes the undelivered changes of the first destination that has any. It
+// returns "" if there are none.
 func (t *relay) lacks(ctx context.Context, some []*party, all map[string][]receivers.Change) (string, error) {
 	for _, p := range some {
 		missing, err := p.missing(ctx, all)
@@ -244,7 +253,8 @@ func (t *relay) lacks(ctx context.Context, some []*party, all map[string][]recei
 	return "", nil
 }
 
-// await looks until nothing is left to wait for. Each look compares the status of all parties with what they have.
+// waitUntilDone polls until pending returns "". Each poll also compares the reported status of
+// every destination with its actual contents.
 func (t *relay) await(ctx context.Context, what string, left func(*said) (string, error)) error {
 	t.last = ""
 	for end := time.Now().Add(arriveLimit); ; {
@@ -268,7 +278,8 @@ func (t *relay) await(ctx context.Context, what string, left func(*said) (string
 	}
 }
 
-// complete waits until all have everything, and checks the orders.
+// verifyDelivery restores all destinations, waits until they have received every change, and checks
+// the delivery order.
 func (t *relay) complete(ctx context.Context) error {
 	for _, p := range t.parties {
 		if err := p.become(ctx, receivers.Works); err != nil {

@@ -18,25 +18,28 @@ import (
 	"holdfast/scripts/faults/receivers"
 )
 
-// said is what the server says of its targets.
+// reportedStatus holds the status that the server reports for its targets.
 type said struct {
-	errors map[string]string // the last one, by target
+	errors map[string]string // last error, by target
 }
 
-// askedVersions is how many of the newest versions of a key are asked for their replication status at each look.
+// versionsToCheck is how many of each key's newest versions have their replication status checked
+// per poll.
 const askedVersions = 2
 
-// look asks the server how its targets do, as operators and clients do it, and compares that with what the targets have. What was
-// acknowledged before is there, or waits.
+// checkStatus fetches the target status through the admin API, the metrics and the S3 API, and
+// compares it with what the targets have received. Every acknowledged change must be either
+// delivered or reported as pending.
 func (t *relay) look(ctx context.Context) (*said, error) {
 	began, before := time.Now(), t.ledger.Keys()
 	c, err := t.srv.client()
 	if err != nil {
 		return nil, err
 	}
-	out, err := call(ctx, c, root(), http.MethodGet, t.srv.address, "targets") // which "target status" and "replication status" print
+	// the data behind "target status" and "replication status"
+	out, err := call(ctx, c, root(), http.MethodGet, t.srv.address, "targets")
 	if err != nil {
-		return nil, err // whatever a target does, its status is to be had
+		return nil, err // the status must be available however a target fails
 	}
 	var all []targets.Status
 	if err := json.Unmarshal(out, &all); err != nil {
@@ -61,7 +64,7 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.newest { // what is newer has the place of the event
+		if p.newest { // a newer change supersedes the event
 			missing = slices.DeleteFunc(missing, func(c receivers.Change) bool { return status[c.Version] == "FAILED" || len(t.ledger.Newer(c)) > 0 })
 		}
 		if len(missing) == 0 {
@@ -77,7 +80,8 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes are not there, for example %s", p.name, p.is(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
-		lag := began.Sub(oldest.Acked).Truncate(time.Second) // at least: the change is older than its answer
+		// a lower bound, because a change precedes its acknowledgment
+		lag := began.Sub(oldest.Acked).Truncate(time.Second)
 		if all[at].Backlog == 0 {
 			lies("its status says that nothing waits")
 		}
@@ -94,7 +98,7 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 	return s, errors.Join(wrong...)
 }
 
-// replicated is the replication status of the newest versions.
+// replicationStatuses returns the replication status of each key's newest versions, by version ID.
 func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Change) (map[string]string, error) {
 	status := map[string]string{}
 	for _, changes := range all {
@@ -109,7 +113,8 @@ func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Chang
 				return nil, fmt.Errorf("ask for %s: %w", changes[i], err)
 			}
 			switch s := info.ReplicationStatus; {
-			case s == "COMPLETED", s == "PENDING", s == "FAILED" && strings.HasPrefix(changes[i].Key, storeName+"/"): // it answered that it never takes such a version
+			// the store rejected the version permanently
+			case s == "COMPLETED", s == "PENDING", s == "FAILED" && strings.HasPrefix(changes[i].Key, storeName+"/"):
 				status[changes[i].Version] = s
 			default:
 				return nil, fmt.Errorf("%s has the replication status %q", changes[i], s)
@@ -119,8 +124,9 @@ func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Chang
 	return status, nil
 }
 
-// test sends a test event to each target. The function that it returns is to be called while the parties are as they are now: it says
-// which answers were wrong, and waits for no other.
+// startTargetTests sends a test event to each target in the background. The returned function
+// cancels any unfinished tests and reports the results that contradict a target's mode. It must be
+// called before the modes change.
 func (t *relay) test(ctx context.Context) (result func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var (
@@ -129,7 +135,8 @@ func (t *relay) test(ctx context.Context) (result func() error) {
 		wrong error
 	)
 	for _, p := range t.parties {
-		if p.way == receivers.Slow || (p.every || p.newest) && p.way == receivers.Full { // a test writes nothing to another site
+		// testing a replication target does not write to it
+		if p.way == receivers.Slow || (p.every || p.newest) && p.way == receivers.Full {
 			continue
 		}
 		all.Go(func() {

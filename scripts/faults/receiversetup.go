@@ -21,14 +21,14 @@ import (
 	"holdfast/scripts/faults/receivers"
 )
 
-// admin runs a command of the program for operators.
+// runAdmin runs "holdfast admin" against the server.
 func (s *server) admin(ctx context.Context, args ...string) ([]byte, error) {
 	return operator(ctx, s.binary, "https://"+s.address, s.ca(), args...)
 }
 
 func (s *server) ca() string { return filepath.Join(s.data, "certs", "ca.pem") }
 
-// meet makes a client of a server that has started.
+// connect creates the S3 client for a server that has started.
 func (s *server) meet() error {
 	roots, err := s.roots()
 	if err != nil {
@@ -39,9 +39,9 @@ func (s *server) meet() error {
 	return err
 }
 
-// queues are the receivers of events that are programs.
+// brokers lists the event receivers that run as separate processes.
 var queues = []struct {
-	kind, program string // "": this one plays it
+	kind, program string // program is empty if the harness emulates the broker
 	make          func(dir, port string) (receivers.Receiver, error)
 }{
 	{"redis", "redis-server", func(dir, port string) (receivers.Receiver, error) { return receivers.NewRedis(dir, port), nil }},
@@ -50,14 +50,14 @@ var queues = []struct {
 	{"amqp", "rabbitmq-server", func(dir, port string) (receivers.Receiver, error) { return receivers.NewRabbitMQ(dir, port) }},
 }
 
-// prepare starts all parties at the same time, and has the server tell them what changes.
+// setUp starts all destinations concurrently and configures the server to send changes to them.
 func (t *relay) prepare(ctx context.Context) error {
 	hook, err := receivers.NewWebhook()
 	if err != nil {
 		return err
 	}
 	t.parties = []*party{{Receiver: hook, name: "webhook"}}
-	add := [][]string{{"--url", "http://" + hook.Address}} // for each of them
+	add := [][]string{{"--url", "http://" + hook.Address}} // "target add" arguments for each destination
 	for _, q := range queues {
 		if q.program != "" {
 			if _, err := exec.LookPath(q.program); err != nil {
@@ -66,7 +66,8 @@ func (t *relay) prepare(ctx context.Context) error {
 			}
 		}
 		dir := filepath.Join(t.srv.dir, q.kind)
-		address, _, err := ports.Reserve("127.0.0.1") // until this process ends, because the receiver is restarted
+		// held until this process exits, because the receiver is restarted
+		address, _, err := ports.Reserve("127.0.0.1")
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
@@ -106,7 +107,7 @@ func (t *relay) prepare(ctx context.Context) error {
 	return t.addStores(ctx)
 }
 
-// atOnce does several things at the same time.
+// runConcurrently calls all funcs concurrently and joins their errors.
 func atOnce(ctx context.Context, all []func(context.Context) error) error {
 	errs := make([]error, len(all))
 	var done sync.WaitGroup
@@ -117,7 +118,7 @@ func atOnce(ctx context.Context, all []func(context.Context) error) error {
 	return errors.Join(errs...)
 }
 
-// addStores has changes replicated to the other site, and to the other kind of store.
+// addReplicationTargets configures replication to the remote site and the third-party store.
 func (t *relay) addStores(ctx context.Context) error {
 	t.parties = append(t.parties, &party{Receiver: t.store, name: storeName, newest: true}, &party{Receiver: t.away, name: siteName, every: true})
 	if err := errors.Join(t.away.introduce(ctx), t.store.introduce(ctx, receivers.StoreRegion)); err != nil {
@@ -126,7 +127,7 @@ func (t *relay) addStores(ctx context.Context) error {
 	return t.put(ctx, "replication", storeRules())
 }
 
-// putEvents has each receiver get the events of its keys.
+// configureNotifications subscribes each receiver to the events of its keys.
 func (t *relay) putEvents(ctx context.Context) error {
 	var b strings.Builder
 	b.WriteString("<NotificationConfiguration>")
@@ -138,7 +139,7 @@ func (t *relay) putEvents(ctx context.Context) error {
 	return t.put(ctx, "notification", b.String())
 }
 
-// put stores a setting of the bucket.
+// putBucketConfig sets a subresource of the source bucket, such as "notification".
 func (t *relay) put(ctx context.Context, setting, text string) error {
 	ca, err := os.ReadFile(t.srv.ca())
 	if err != nil {

@@ -13,18 +13,18 @@ import (
 	"holdfast/scripts/faults/receivers"
 )
 
-// site is another Holdfast, to which the bucket is replicated.
+// replicaSite is a second Holdfast server to which the bucket is replicated.
 type site struct {
 	*receivers.Program
 	srv, from *server
-	there     map[string]int // by key: how many of its first changes are known to have arrived
+	there     map[string]int // per key, the number of leading changes known to be delivered
 	was       receivers.Way
 }
 
-// siteName is that of the target here, and of the source there.
+// siteName is the name of the replication target for the remote site.
 const siteName = "away"
 
-// startSite starts the other site. A cluster needs some seconds before it takes replicas.
+// startSite starts the remote site. A new cluster needs a few seconds before it accepts replicas.
 func (t *relay) startSite(ctx context.Context) error {
 	dir := filepath.Join(t.srv.dir, siteName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -51,7 +51,8 @@ func (t *relay) startSite(ctx context.Context) error {
 	return t.makeBucket(ctx, srv)
 }
 
-// introduce lets the server replicate to the site, with new credentials.
+// registerTarget creates new replication credentials on the site and adds it as a target on the
+// source server.
 func (s *site) introduce(ctx context.Context) error {
 	made, err := s.srv.admin(ctx, "replication", "source", "add", "home", "--buckets", toldBucket)
 	if err != nil {
@@ -65,7 +66,8 @@ func (s *site) introduce(ctx context.Context) error {
 	return err
 }
 
-// Become implements receivers.Receiver. A site that is full has a quota, and one that refuses does not know the server any more.
+// SetMode implements receivers.Receiver. It simulates a full site with a bucket quota, and a
+// rejecting site by revoking the source's credentials.
 func (s *site) Become(ctx context.Context, w receivers.Way) error {
 	was := s.was
 	s.was = w
@@ -102,7 +104,7 @@ func (s *site) call(ctx context.Context, path string) ([]byte, error) {
 // Missing implements receivers.Receiver.
 func (s *site) Missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
 	for key, changes := range all {
-		first := true // that is missing
+		first := true // no missing change has been found yet
 		for i := s.there[key]; i < len(changes); i++ {
 			there, err := s.has(ctx, &changes[i])
 			if err != nil {
@@ -118,7 +120,8 @@ func (s *site) Missing(ctx context.Context, all map[string][]receivers.Change) (
 	return missing, nil
 }
 
-// has reports whether a change has arrived, or a later one of the same version.
+// hasChange reports whether the site has received the change, or a later change to the same
+// version.
 func (s *site) has(ctx context.Context, c *receivers.Change) (bool, error) {
 	core := s.srv.fronts.All()[0].Core()
 	if c.Event == receivers.Tagged {

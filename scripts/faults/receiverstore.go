@@ -14,27 +14,29 @@ import (
 	"holdfast/scripts/faults/receivers"
 )
 
-// store is another kind of store, which gets the newest versions of its keys.
+// thirdPartyStore emulates an S3 store other than Holdfast. It receives only the newest version of
+// each key.
 type store struct {
 	*receivers.Store
 	t       *relay
-	behind  *server // the Holdfast behind the imitation
+	behind  *server // the Holdfast server behind the emulator
 	address string
 	was     receivers.Way
-	refused int // times
+	refused int // number of times the rejecting mode was set
 }
 
-// storeName is that of the target, and of the keys that it gets.
+// storeName is the store's target name and the prefix of the keys that it receives.
 const storeName = "store"
 
-// storeRules replicate everything to the other site, and the keys of the other kind of store to that one, too.
+// storeRules returns a configuration that replicates all keys to the remote site, and the keys
+// under storeName to the third-party store as well.
 func storeRules() string {
 	return strings.NewReplacer("arn:aws:s3::other:"+siteBucket, "arn:aws:s3::"+siteName+":"+toldBucket, "</ReplicationConfiguration>",
 		`<Rule><ID>store</ID><Priority>2</Priority><Filter><Prefix>`+storeName+`/</Prefix></Filter><Status>Enabled</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>`+
 			`<Destination><Bucket>arn:aws:s3::`+storeName+`:`+toldBucket+`</Bucket></Destination></Rule></ReplicationConfiguration>`).Replace(siteRules)
 }
 
-// startStore starts the Holdfast and what makes it look like another store.
+// startStore starts a Holdfast server and the proxy that makes it look like a third-party store.
 func (t *relay) startStore(ctx context.Context) error {
 	dir := filepath.Join(t.srv.dir, storeName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -55,7 +57,7 @@ func (t *relay) startStore(ctx context.Context) error {
 	if err := core.MakeBucket(ctx, toldBucket, minio.MakeBucketOptions{}); err != nil {
 		return err
 	}
-	address, _, err := ports.Reserve("127.0.0.1") // until this process ends, because the imitation is restarted
+	address, _, err := ports.Reserve("127.0.0.1") // held until this process exits, because the emulator is restarted
 	if err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func (t *relay) startStore(ctx context.Context) error {
 	return t.store.Store.Become(ctx, receivers.Works)
 }
 
-// end kills both processes.
+// stop kills the emulator and its backend.
 func (s *store) end() {
 	if s.Store != nil {
 		s.End()
@@ -75,7 +77,8 @@ func (s *store) end() {
 	s.behind.kill()
 }
 
-// introduce stores the target as its operator does it, with the right region or a wrong one.
+// registerTarget adds the store as a replication target with the given region, which may be wrong
+// on purpose.
 func (s *store) introduce(ctx context.Context, region string) error {
 	file := filepath.Join(s.behind.dir, "user.env")
 	if err := os.WriteFile(file, []byte("AWS_ACCESS_KEY_ID=anyone\nAWS_SECRET_ACCESS_KEY=of-the-harness\n"), 0o600); err != nil {
@@ -85,8 +88,9 @@ func (s *store) introduce(ctx context.Context, region string) error {
 	return err
 }
 
-// Become implements receivers.Receiver. Every other time, it refuses because the target has a wrong region. When it takes everything again, its
-// operators put the rules again: what had failed for good is sent once more.
+// SetMode implements receivers.Receiver. Every second rejection is caused by configuring the wrong
+// region. When the store stops rejecting, the replication rules are put again, as an operator would
+// do, so that permanently failed versions are resent.
 func (s *store) Become(ctx context.Context, w receivers.Way) error {
 	was, region, behave := s.was, receivers.StoreRegion, w
 	s.was = w
@@ -104,7 +108,8 @@ func (s *store) Become(ctx context.Context, w receivers.Way) error {
 	return s.t.put(ctx, "replication", storeRules())
 }
 
-// compare is what differs from the newest versions of the server that the store gets from.
+// compareWithSource checks that the store holds exactly the newest versions on the source server,
+// and returns their number.
 func (s *store) compare(ctx context.Context) (n int, err error) {
 	var all [2]map[string]string
 	for i, at := range []*server{s.t.srv, s.behind} {

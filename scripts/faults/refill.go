@@ -24,21 +24,23 @@ import (
 
 const (
 	refillBucket = "filler"
-	// refillDiskBytes is just enough for an emptied drive to accept writes again: that takes 320 MiB
-	// of free space, while its logs, its ballast and the metadata of btrfs can keep 400 MiB.
+	// refillDiskBytes is just large enough for an emptied drive to accept writes again. That
+	// requires 320 MiB of free space, and logs, ballast and btrfs metadata can occupy 400 MiB.
 	refillDiskBytes = 768 << 20
-	// refillWorkers is the number of concurrent requests that fill, read and delete.
+	// refillWorkers is the number of concurrent requests used to write and read objects.
 	refillWorkers = 8
-	// inlineBytes is the size of objects that are stored in the metadata, shardedBytes of others.
+	// inlineBytes is the size of the objects stored inline in the metadata, and shardedBytes is the
+	// size of those stored as shards.
 	inlineBytes, shardedBytes = 8000, 2 << 20
-	// fullAfter is the number of consecutive rejected writes after which the cluster counts as full.
+	// fullAfterRejections is the number of consecutive rejected writes after which the cluster is
+	// considered full.
 	fullAfter = 50
-	// fillLimit limits the time to fill the cluster, and resumeLimit the time until it accepts
-	// writes again. The shards of deleted objects stay for a minute if they were just read.
+	// fillTimeout limits the time to fill the cluster, and resumeTimeout the time until it accepts
+	// writes again. The shards of deleted objects are kept for a minute if they were read recently.
 	fillLimit, resumeLimit = 5 * time.Minute, 2 * time.Minute
 )
 
-// refill is a run that fills and empties a cluster on small file systems.
+// refillTest repeatedly fills and empties a cluster on small file systems.
 type refill struct {
 	*scene
 	quota  *disk.Btrfs // the file system whose subvolume has a quota
@@ -46,10 +48,10 @@ type refill struct {
 	next   atomic.Uint64
 
 	mu      sync.Mutex
-	objects []filler // every write, also the rejected ones
+	objects []filler // all attempted writes, including rejected ones
 }
 
-// filler is an object whose content derives from its number.
+// A filler is an object whose content is derived from its number.
 type filler struct {
 	number uint64
 	size   int
@@ -116,7 +118,7 @@ func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
 	return r.fleet.whole(ctx, wholeLimit)
 }
 
-// makeDisks gives each node one drive, each on a different kind of file system.
+// createDisks gives each node one drive, each on a different kind of file system.
 func (r *refill) makeDisks() (err error) {
 	m := r.fleet.members
 	dir := func(n int) string { return filepath.Join(m[n].dir, "d1") }
@@ -138,13 +140,13 @@ func (r *refill) makeDisks() (err error) {
 	return r.quota.SetQuota(refillDiskBytes * 9 / 10) // about the usable size of the others
 }
 
-// underLoad calls do while the ledger's writers run, and then verifies the ledger.
+// runUnderLoad calls fn while the load generator runs, and then verifies the ledger.
 func (r *refill) underLoad(ctx context.Context, do func() error) error {
 	r.load.Start(ctx)
 	err := do()
 	r.load.Stop()
 	if err = errors.Join(err, r.fleet.crashed()); err != nil {
-		out, _ := r.fleet.admin(ctx, "status") // it exits with an error while there is a problem
+		out, _ := r.fleet.admin(ctx, "status") // the command exits with an error if the cluster has a problem
 		return fmt.Errorf("%w\n%s", err, out)
 	}
 	return r.load.Verify(ctx, "at rest")
@@ -184,7 +186,7 @@ func (r *refill) exhaustHiddenQuota(ctx context.Context) error {
 	}
 	filling, stop := context.WithCancel(ctx)
 	var done sync.WaitGroup
-	done.Go(func() { _ = r.fill(filling, 1000) }) // it is canceled
+	done.Go(func() { _ = r.fill(filling, 1000) }) // always ends with a cancellation error
 	err := poll(ctx, fillLimit, "the drive did not go offline", func() error { return r.fleet.members[2].out(ctx) })
 	stop()
 	done.Wait()
@@ -199,7 +201,8 @@ func (r *refill) exhaustHiddenQuota(ctx context.Context) error {
 
 func (r *refill) client() *minio.Core { return r.fleet.fronts.Next().Core() }
 
-// inParallel calls do concurrently with increasing numbers, until it returns false or an error.
+// runWorkers calls fn concurrently with increasing numbers. Each worker stops when fn returns false
+// or an error.
 func inParallel(do func(n int) (more bool, err error)) error {
 	var next atomic.Int64
 	var workers sync.WaitGroup
@@ -252,7 +255,7 @@ func (r *refill) verify(ctx context.Context) error {
 		err := poll(ctx, resumeLimit, "cannot read "+f.key(), func() error {
 			body, _, _, err := r.client().GetObject(ctx, refillBucket, f.key(), minio.GetObjectOptions{})
 			if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
-				return nil // a loss must not be retried
+				return nil // do not retry; the comparison below reports the loss
 			} else if err != nil {
 				return err
 			}
@@ -267,7 +270,7 @@ func (r *refill) verify(ctx context.Context) error {
 	})
 }
 
-// empty deletes every object that fill tried to write.
+// deleteAll deletes every object that fill tried to write.
 func (r *refill) empty(ctx context.Context) error {
 	err := poll(ctx, resumeLimit, "cannot delete the objects", func() (err error) {
 		keys := make(chan minio.ObjectInfo, len(r.objects))

@@ -25,7 +25,8 @@ import (
 	"holdfast/scripts/faults/stock"
 )
 
-// rescueOptions are the flags of a run that takes objects from the drives of a cluster that is gone.
+// rescueOptions holds the flags of the rescue command, which recovers objects from the drives of a
+// dead cluster.
 type rescueOptions struct {
 	clusterOptions
 	rounds, changes int
@@ -33,9 +34,10 @@ type rescueOptions struct {
 }
 
 const (
-	// mostLost is how many of six drives may go: fewer than four are left then, so that large objects are lost with 4+2.
+	// maxLostDrives is the maximum number of the six drives to remove. It is high enough to leave
+	// fewer than four, which makes large objects unrecoverable with a 4+2 scheme.
 	mostLost = 5
-	// leastCame is how many versions must have been compared.
+	// minRecovered is the minimum number of versions that a run must recover and compare.
 	leastCame = 100
 )
 
@@ -66,7 +68,7 @@ func rescueMain(args []string) error {
 	})
 }
 
-// wreck is a cluster that does not run any more.
+// rescueTest runs "holdfast rescue" on subsets of the drives of a killed cluster.
 type wreck struct {
 	rescueOptions
 	dir      string
@@ -104,7 +106,8 @@ func (w *wreck) perform(ctx context.Context) error {
 	return nil
 }
 
-// fill writes objects of every kind, kills the cluster, and notes where all is.
+// populateAndKill writes objects of every kind, kills the cluster, and records where each version
+// is stored.
 func (w *wreck) fill(ctx context.Context) error {
 	f, err := newFleet(ctx, w.clusterOptions, w.dir)
 	if err != nil {
@@ -130,7 +133,7 @@ func (w *wreck) fill(ctx context.Context) error {
 	if err := f.whole(ctx, wholeLimit); err != nil {
 		return err
 	}
-	for _, m := range f.all() { // what was written last is in the logs alone
+	for _, m := range f.all() { // leaves the latest writes only in the logs
 		m.kill()
 	}
 	w.page.Struck("all killed")
@@ -138,7 +141,8 @@ func (w *wreck) fill(ctx context.Context) error {
 	return w.locate(ctx, f.drives())
 }
 
-// locate asks copies of the drives: a server's code would change them.
+// locateVersions finds the drives that hold each version. It works on copies, because opening a
+// drive modifies it.
 func (w *wreck) locate(ctx context.Context, drives []string) error {
 	w.drives = map[id.Drive]string{}
 	var copies []string
@@ -181,7 +185,8 @@ func copyTree(ctx context.Context, from, to string) error {
 	return nil
 }
 
-// round rescues some of the drives: all of them, as few as the scheme allows, and then any number.
+// runRound runs the rescue command on a subset of the drives. The first three rounds remove zero,
+// two and three drives, and later rounds remove a random number.
 func (w *wreck) round(ctx context.Context, round int) error {
 	ids := make([]id.Drive, 0, len(w.drives))
 	for d := range w.drives {
@@ -217,7 +222,8 @@ func (w *wreck) round(ctx context.Context, round int) error {
 	if err != nil {
 		return fmt.Errorf("%d of %d drives were gone: %w\n%s", lost, len(ids), err, out)
 	}
-	// With two of the three replicas of a group gone, the last changes may be, too: then the command does not call it all.
+	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
+	// may report an incomplete result even though it recovered everything.
 	if whole := came == len(w.versions); whole != (runErr == nil) && (!whole || lost < 2) {
 		return fmt.Errorf("%d of %d versions came, and the command said: %w", came, len(w.versions), runErr)
 	}
@@ -229,7 +235,8 @@ func (w *wreck) round(ctx context.Context, round int) error {
 	return errors.Join(err, os.RemoveAll(to))
 }
 
-// compare holds what came against the ledger, and against what the drives that are left allow.
+// verifyRecovered checks the rescue output against the ledger and against what is recoverable from
+// the remaining drives.
 func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
 	list, err := os.Open(filepath.Join(dir, rescue.Aside, rescue.ListName))
 	if err != nil {
@@ -281,7 +288,8 @@ func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
 	return came, errors.Join(errs[:min(len(errs), 10)]...)
 }
 
-// expected is the state that a version must have, by its records and shards; "" if nothing is left of its record.
+// expectedState returns the state that the rescue command must report for a version, given the
+// surviving drives. It returns "" if no copy of the version's metadata survives.
 func expected(v *stock.Version, p census.Place, there func(id.Drive) bool, named bool) string {
 	if !slices.ContainsFunc(p.Records, there) {
 		return ""
@@ -303,7 +311,7 @@ func expected(v *stock.Version, p census.Place, there func(id.Drive) bool, named
 	return string(rescue.Came)
 }
 
-// same compares a version with the ledger.
+// compareVersion checks a recovered version against its ledger entry.
 func same(dir string, v *stock.Version, e *rescue.Entry) error {
 	if e.DeleteMarker != v.Marker || e.Newest != v.Newest {
 		return fmt.Errorf("a marker: %v, the newest: %v", e.DeleteMarker, e.Newest)
@@ -325,7 +333,8 @@ func same(dir string, v *stock.Version, e *rescue.Entry) error {
 	return nil
 }
 
-// fingerprint is a checksum of all files with their names and times.
+// hashDirectories returns a checksum of the contents, names, modes and modification times of all
+// files in dirs.
 func fingerprint(dirs []string) (string, error) {
 	sum := sha256.New()
 	for _, dir := range dirs {

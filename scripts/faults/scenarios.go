@@ -10,13 +10,13 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// scenario is a step of a run.
+// A scenario is one named step of a cluster test.
 type scenario struct {
 	name string
 	run  func(context.Context) error
 }
 
-// shortScenarios are what CI runs.
+// shortScenarios returns the scenarios that CI runs.
 func (s *scene) shortScenarios() []scenario {
 	m := s.fleet.members
 	return []scenario{
@@ -25,7 +25,7 @@ func (s *scene) shortScenarios() []scenario {
 	}
 }
 
-// longScenarios are all.
+// longScenarios returns the full set of node and network scenarios.
 func (s *scene) longScenarios() (all []scenario) {
 	members := s.fleet.members
 	for _, m := range members {
@@ -53,8 +53,8 @@ func (s *scene) freeze(m *member) scenario {
 	}}
 }
 
-// partition cuts a node off: "off" in both directions, "mute" so that nobody hears it, "deaf" so that it
-// hears nobody.
+// partitionScenario partitions a node from its peers. The direction "off" drops all traffic, "mute"
+// drops outbound traffic, and "deaf" drops inbound traffic.
 func (s *scene) partition(m *member, how string) scenario {
 	name := "cut " + m.host.Name + " " + how
 	return scenario{name, func(ctx context.Context) error {
@@ -70,8 +70,9 @@ func (s *scene) partition(m *member, how string) scenario {
 	}}
 }
 
-// wiped loses all that some nodes kept; they come back empty, as new nodes at the same addresses.
-// With two of them lost, too few drives may be left for writes: then there are reads alone.
+// wipeScenario deletes all data of the given nodes, which then rejoin as new nodes at the same
+// addresses. If more than one node is wiped, the load is read-only, because too few drives may
+// remain for writes.
 func (s *scene) wiped(lost ...*member) scenario {
 	name := "wipe"
 	for _, m := range lost {
@@ -101,8 +102,8 @@ func (s *scene) wiped(lost ...*member) scenario {
 	}}
 }
 
-// gone deletes all that a node keeps while it runs. Its drives must be out at once, and it must stop in time; then it comes back
-// as a new node.
+// driveRemovalScenario deletes a node's data while it is running. Its drives must be taken offline
+// immediately, and it must shut down promptly. It then rejoins as a new node.
 func (s *scene) gone(m *member) scenario {
 	name := "drives gone " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
@@ -118,8 +119,8 @@ func (s *scene) gone(m *member) scenario {
 	}}
 }
 
-// blackout kills every node at once and starts them again. The raft log of one of them was damaged meanwhile: its
-// replicas must not vote, and are rebuilt from those of the others.
+// killAllScenario kills all nodes at the same time, corrupts the Raft log of one, and restarts
+// them. The corrupted node's replicas must not vote, and must be rebuilt from their peers.
 func (s *scene) blackout(rotten *member) scenario {
 	name := "all killed"
 	return scenario{name, func(ctx context.Context) error {
@@ -143,7 +144,7 @@ func (s *scene) blackout(rotten *member) scenario {
 	}}
 }
 
-// added starts another node, which the cluster levels itself onto.
+// addNodeScenario adds a node and waits for the cluster to rebalance.
 func (s *scene) added(name string) scenario {
 	title := "add " + name
 	return scenario{title, func(ctx context.Context) error {
@@ -157,8 +158,8 @@ func (s *scene) added(name string) scenario {
 	}}
 }
 
-// addedAmid adds a node, and pauses another when replicas have begun to move: in the middle of some moves other
-// leaders come, and go on with them.
+// interruptedAddScenario adds a node and pauses another once replicas have started to move, so that
+// new leaders must take over moves that are in progress.
 func (s *scene) addedAmid(name string, other *member) scenario {
 	title := "add " + name + " amid"
 	return scenario{title, func(ctx context.Context) error {
@@ -184,14 +185,16 @@ func (s *scene) addedAmid(name string, other *member) scenario {
 	}}
 }
 
-// amidFor is longer than others wait for a leader.
+// interruptDuration is how long interruptedAddScenario pauses a node. It exceeds the election
+// timeout.
 const amidFor = 4 * time.Second
 
-// levelFor is how long nothing must have been left to move: what a leader that is gone has found out the next
-// has to find out again.
+// rebalanceStableTime is how long the cluster must report nothing left to move. After a leader
+// change, the new leader needs time to rediscover pending moves.
 const levelFor = time.Second
 
-// level waits until the cluster has levelled itself onto a node.
+// checkRebalance waits until rebalancing has finished and checks that the new node m has received
+// shards.
 func (s *scene) level(ctx context.Context, title string, m *member) error {
 	begin := time.Now()
 	status, err := s.fleet.levelled(ctx, wholeLimit, levelFor)
@@ -214,7 +217,7 @@ func (s *scene) level(ctx context.Context, title string, m *member) error {
 	return nil
 }
 
-// drained empties a node, stops it and forgets it.
+// drainScenario drains a node, removes it from the fleet and stops it.
 func (s *scene) drained(m *member) scenario {
 	title := "drain " + m.host.Name
 	return scenario{title, func(ctx context.Context) error {
@@ -229,7 +232,8 @@ func (s *scene) drained(m *member) scenario {
 	}}
 }
 
-// rolling restarts every node in turn, under clients that retry as SDKs do.
+// rollingRestartScenario restarts the nodes one at a time while SDK clients run with their default
+// retries.
 func (s *scene) rolling() scenario {
 	const name = "rolling restart"
 	return scenario{name, func(ctx context.Context) error {

@@ -16,7 +16,7 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// scene is a run of scenarios on one cluster.
+// scenarioRunner runs scenarios against one cluster and collects their results.
 type scene struct {
 	clusterOptions
 	fleet *fleet
@@ -26,35 +26,36 @@ type scene struct {
 	rows  []row
 
 	canaries *canaries
-	survived atomic.Int64 // how often a node was back at its level after a fault
+	survived atomic.Int64 // number of leak checks passed by nodes that survived a fault
 }
 
-// row is what one scenario showed.
+// scenarioResult holds the measurements and failures of one scenario.
 type row struct {
 	name        string
 	lasted      time.Duration
-	calm, fault load.Report // before, and from the blow until everything was well again
+	calm, fault load.Report // before the fault, and from the fault until recovery
 	recovered   time.Duration
 	failures    []string
 }
 
-// settings of a scenario.
+// Scenario timing.
 const (
-	// calmFor is how long the load runs before a blow, for comparison.
+	// warmupDuration is how long the load runs before a fault, to establish a baseline.
 	calmFor = 3 * time.Second
-	// wholeLimit is how long redundancy may take to be full again, beyond --repair-after.
+	// redundancyTimeout is how long restoring full redundancy may take, in addition to
+	// --repair-after.
 	wholeLimit = 3 * time.Minute
 )
 
-// act is what happens in a scenario.
+// A faultPlan describes how a scenario injects a fault and recovers from it.
 type act struct {
-	strike func(context.Context) error // breaks something
-	mend   func(context.Context) error // puts it right after a while; nil: nothing is to be done
-	down   bool                        // nobody can be served while it lasts, so that pauses prove nothing
-	pause  time.Duration               // the most that an operation may take, if not --max-pause
+	strike func(context.Context) error // starts the fault
+	mend   func(context.Context) error // optional; ends the fault after --fault-for
+	down   bool                        // the whole cluster is down, so latency and errors are not checked
+	pause  time.Duration               // overrides --max-pause if nonzero
 }
 
-// play runs one scenario: load, blow, load, recovery, and then everything is read.
+// runScenario starts the load, injects the fault, waits for recovery, and then verifies all data.
 func (s *scene) play(ctx context.Context, name string, a act) error {
 	r := row{name: name}
 	begin := time.Now()
@@ -105,7 +106,8 @@ func (s *scene) play(ctx context.Context, name string, a act) error {
 	return err
 }
 
-// judge compares a part of the scenario with what is promised.
+// checkPhase records a failure if a phase had failed operations, hung requests or excessive
+// latency.
 func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
 	fail := func(format string, args ...any) {
 		r.failures = append(r.failures, when+": "+fmt.Sprintf(format, args...))
@@ -124,7 +126,7 @@ func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
 	}
 }
 
-// kindOf is the name of a scenario without those of the nodes that it strikes.
+// scenarioKind returns a scenario's name without the node names.
 func kindOf(name string) string {
 	words := slices.DeleteFunc(strings.Fields(name), func(w string) bool {
 		number, ok := strings.CutPrefix(w, "n")

@@ -22,19 +22,19 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// server is a `holdfast dev` in a directory of its own.
+// server manages a "holdfast dev" process in its own directory.
 type server struct {
 	dir, binary, address string
 	data                 string
 	cmd                  *exec.Cmd
 	done                 chan struct{}
 	http                 *http.Client
-	fronts               *load.Fronts          // once there is a load
-	args                 []string              // besides those that all have
-	run                  func(*exec.Cmd) error // starts the process; nil: as usual
+	fronts               *load.Fronts          // nil until connect is called
+	args                 []string              // additional command-line arguments
+	run                  func(*exec.Cmd) error // starts the process; defaults to exec.Cmd.Start
 }
 
-// tell says to the load how the server is.
+// setCondition notifies the load generator of the server's condition.
 func (s *server) tell(how load.Condition) {
 	if s.fronts != nil {
 		s.fronts.Set(s.address, how)
@@ -44,7 +44,7 @@ func (s *server) tell(how load.Condition) {
 const (
 	accessKey = "faults"
 	secretKey = "faults-secret-of-the-harness"
-	// readyTimeout is generous: the machine may be busy with other work.
+	// readyTimeout is generous because the machine may be busy with other work.
 	readyTimeout = 90 * time.Second
 )
 
@@ -55,7 +55,7 @@ func newServer(ctx context.Context, dir, binary string) (*server, error) {
 			return nil, err
 		}
 	}
-	address, _, err := ports.Reserve("127.0.0.1") // until this process ends, because the server is restarted
+	address, _, err := ports.Reserve("127.0.0.1") // held until this process exits, because the server is restarted
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (s *server) start(ctx context.Context) error {
 	args := append([]string{"dev", "--dir", s.data, "--address", s.address, "--log-level", "info", "--reclaim-after", "2s"}, s.args...)
 	s.cmd = exec.Command(s.binary, args...)
 	s.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+accessKey, "HOLDFAST_ROOT_PASSWORD="+secretKey)
-	s.cmd.Stderr = log // the standard output is the banner, which has an SSE-C key
+	s.cmd.Stderr = log // discard standard output, whose banner contains an SSE-C key
 	run := s.run
 	if run == nil {
 		run = (*exec.Cmd).Start
@@ -92,7 +92,8 @@ func (s *server) start(ctx context.Context) error {
 	return nil
 }
 
-// await polls until ok or the server's end.
+// waitUntil polls until cond returns true. It fails if the server exits or the timeout expires. The
+// state argument describes the condition in error messages.
 func (s *server) await(ctx context.Context, what string, limit time.Duration, ok func() bool) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
@@ -124,7 +125,8 @@ func (s *server) roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// client trusts the server's CA; it is made when the CA is there.
+// client returns an HTTP client that trusts the server's CA. It fails until the server has written
+// the CA certificate.
 func (s *server) client() (*http.Client, error) {
 	if s.http != nil {
 		return s.http, nil
@@ -160,7 +162,8 @@ func (s *server) status(path string) int {
 	return code
 }
 
-// metric reads one unlabelled metric, or the sum over its labels; -1 when it is not there.
+// metric returns the sum of a metric over all of its labels, or -1 if the server does not export
+// it.
 func (s *server) metric(name string) float64 {
 	_, body := s.fetch("/-/metrics")
 	sum, found := 0.0, false
@@ -180,15 +183,15 @@ func (s *server) metric(name string) float64 {
 	return sum
 }
 
-// whole waits until the server says that everything has full redundancy.
+// waitFullRedundancy waits until the server reports full redundancy.
 func (s *server) whole(ctx context.Context) error {
 	return s.await(ctx, "at full redundancy", 3*time.Minute, func() bool { return s.metric("holdfast_full_redundancy") == 1 })
 }
 
-// kill ends the server as a power cut of the process would.
+// kill sends SIGKILL and waits for the server to exit.
 func (s *server) kill() { s.end(syscall.SIGKILL) }
 
-// stop ends the server cleanly and says whether it ended so.
+// stop shuts the server down gracefully and returns an error unless it exits cleanly.
 func (s *server) stop() error {
 	s.end(syscall.SIGTERM)
 	if s.cmd.ProcessState.ExitCode() != 0 {
@@ -202,7 +205,7 @@ func (s *server) end(sig syscall.Signal) {
 		return
 	}
 	s.tell(load.Dead)
-	_ = s.cmd.Process.Signal(sig) // it may have ended already
+	_ = s.cmd.Process.Signal(sig) // the process may have exited already
 	<-s.done
 	if s.http != nil {
 		s.http.CloseIdleConnections()

@@ -21,27 +21,29 @@ import (
 	"holdfast/scripts/faults/sites"
 )
 
-// sitesOptions are the flags of a run on two clusters.
+// sitesOptions holds the flags of the sites command.
 type sitesOptions struct {
 	clusterOptions
 	cutFor  time.Duration
 	upgrade bool
-	old     string // binary of the last release; "": build it
+	old     string // binary of the previous release; built if empty
 }
 
 const (
 	siteBucket = "everywhere"
-	// siteCalm is how long clients write after the link is restored.
+	// siteRecoveryTime is how long clients keep writing after the link is restored.
 	siteCalm = 10 * time.Second
-	// equalLimit is how long the sites may take to be equal after the last write.
+	// convergenceTimeout is how long the sites may take to converge after the last write.
 	equalLimit = 2 * time.Minute
-	// lagShort and lagLong are by how much the reported lag may differ from the age of the oldest version that is missing. It also counts
-	// changes of tags and locks, of which the sites keep no ledger. What has arrived is acknowledged once a second,
-	// and a target that failed is tried again after 15 s at the latest.
+	// maxLagUnderreport and maxLagOverreport limit how far the reported lag may differ from the age
+	// of the oldest missing version. The reported lag can be higher because it includes tag and
+	// lock changes, which the ledger omits, because deliveries are acknowledged once per second,
+	// and because a failed target is retried after up to 15 s.
 	lagShort, lagLong = 3 * time.Second, 45 * time.Second
 )
 
-// sitesMain has two clusters replicate to each other, and cuts the link between them.
+// sitesMain implements the sites command, which cuts the link between two clusters that replicate
+// to each other.
 func sitesMain(args []string) error {
 	o := sitesOptions{clusterOptions: clusterOptions{nodes: 3, drives: 1, repairAfter: time.Minute}}
 	fs := flag.NewFlagSet("sites", flag.ContinueOnError)
@@ -69,7 +71,7 @@ func sitesMain(args []string) error {
 	})
 }
 
-// pair is two clusters that replicate to each other.
+// sitePair manages two clusters that replicate to each other.
 type pair struct {
 	sitesOptions
 	net    *netns.Net
@@ -136,7 +138,8 @@ const siteRules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><
 	`<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>` +
 	`<Destination><Bucket>arn:aws:s3::other:` + siteBucket + `</Bucket></Destination></Rule></ReplicationConfiguration>`
 
-// connect has one cluster replicate to the other, as their operators do it.
+// addReplicationTarget registers one cluster as a replication target of the other, using the admin
+// commands.
 func (p *pair) connect(ctx context.Context, from, to *fleet) error {
 	credentials, err := to.admin(ctx, "replication", "source", "add", "other", "--buckets", siteBucket, "--lift-locks")
 	if err != nil {
@@ -153,7 +156,7 @@ func (p *pair) connect(ctx context.Context, from, to *fleet) error {
 	return err
 }
 
-// putSiteRules is what the owner of the bucket does.
+// putSiteRules sets the replication configuration of the test bucket.
 func putSiteRules(ctx context.Context, f *fleet) error {
 	ca, err := os.ReadFile(f.ca())
 	if err != nil {
@@ -168,7 +171,8 @@ func putSiteRules(ctx context.Context, f *fleet) error {
 	return err
 }
 
-// play writes to both sites, cuts the link, has a node of each killed meanwhile, and compares the sites in the end.
+// testPartition writes to both sites, cuts the link, kills a node in each site during the
+// partition, and finally compares the sites.
 func (p *pair) play(ctx context.Context) error {
 	var (
 		stop     = make(chan struct{})
@@ -219,7 +223,7 @@ func (p *pair) play(ctx context.Context) error {
 	return nil
 }
 
-// strike is what happens while clients write.
+// injectFaults partitions the sites, kills and restarts nodes, and restores the link.
 func (p *pair) strike(ctx context.Context) error {
 	err := pauseFor(ctx, calmFor)
 	if err == nil {
@@ -245,7 +249,7 @@ func (p *pair) strike(ctx context.Context) error {
 	if err == nil {
 		err = pauseFor(ctx, siteCalm)
 	}
-	if err == nil { // the one that the other site sends to
+	if err == nil { // kill the node that receives the replicas
 		p.fleets[1].bystanders[0].kill()
 		p.page.Struck("kill of the target")
 		err = p.fleets[1].bystanders[0].start(ctx)
@@ -256,7 +260,7 @@ func (p *pair) strike(ctx context.Context) error {
 	return err
 }
 
-// cut separates the sites. Clients reach both.
+// partitionSites drops all traffic between the sites. Clients can still reach both.
 func (p *pair) cut(ctx context.Context) error {
 	for _, m := range p.fleets[0].all() {
 		for _, other := range p.fleets[1].all() {
@@ -268,7 +272,7 @@ func (p *pair) cut(ctx context.Context) error {
 	return nil
 }
 
-// lag is how far the other site is behind, by the metrics of all nodes.
+// replicationLag returns the highest replication lag in the metrics of all nodes.
 func (f *fleet) lag(context.Context) (time.Duration, error) {
 	var mu sync.Mutex
 	most, answers := 0.0, 0

@@ -10,8 +10,8 @@ import (
 	"holdfast/scripts/faults/sites"
 )
 
-// playUpgrade upgrades the sites one after the other while clients write to both.
-// Replication must continue without any change to its configuration.
+// testUpgrade upgrades the sites one at a time while clients write to both. Replication must
+// continue without any change to its configuration.
 func (p *pair) playUpgrade(ctx context.Context) error {
 	began := time.Now()
 	for i, site := range p.sites {
@@ -37,7 +37,7 @@ func (p *pair) playUpgrade(ctx context.Context) error {
 	return nil
 }
 
-// write has clients write to both sites until the function that it returns is called.
+// startWriters writes to both sites until the returned function is called.
 func (p *pair) write(ctx context.Context, seed uint64) (stop func() error) {
 	end, done, all := make(chan struct{}), make(chan error), 0
 	for i, s := range p.sites {
@@ -56,7 +56,7 @@ func (p *pair) write(ctx context.Context, seed uint64) (stop func() error) {
 	}
 }
 
-// replaceSite upgrades one site node by node.
+// upgradeSite performs a rolling upgrade of one site.
 func (p *pair) replaceSite(ctx context.Context, i int) error {
 	f := p.fleets[i]
 	for _, m := range f.all() {

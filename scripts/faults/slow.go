@@ -14,27 +14,31 @@ import (
 )
 
 const (
-	// slowBy is how much later everything arrives at a slow node, and comes back from it.
+	// injectedDelay is the latency added to a slow node's traffic, in each direction, or to its
+	// disk I/O.
 	slowBy = 300 * time.Millisecond
-	// slowLimit and slowFloor bound what reads through the others may take, at the 99th percentile: so many times what
-	// they took before, or the floor, which is what two cores that run everything sometimes take.
+	// The 99th percentile read latency through the healthy nodes may rise to maxSlowdownFactor
+	// times its baseline or to latencyFloor, whichever is higher. The floor allows for noise when
+	// everything shares two cores.
 	slowLimit, slowFloor = 3, 100 * time.Millisecond
-	// settleFor is how long peers may take to connect again: through the proxy, which is quick at first.
+	// reconnectDelay is the time that peers get to reconnect through the proxy before it starts
+	// adding latency.
 	settleFor = time.Second
-	// handOver is how long the groups of the slow node have to go elsewhere before reads are measured: who reads them waits for it.
+	// leaderTransferDelay is the time that the slow node gets to transfer its leaderships before
+	// reads are measured. Until then, reads from its groups are slow.
 	handOver = 3 * time.Second
-	// readFor is how long reads are measured, before and meanwhile.
+	// measureDuration is how long read latency is measured, both before and during the fault.
 	readFor              = 5 * time.Second
 	peerPort, grayPort   = "9001", "9901"
 	slowName, slowBucket = "slow", "slow"
 )
 
-// hindrance makes a node slow.
+// A slowdown holds the functions that set up, start and stop a fault that makes a node slow.
 type hindrance struct {
 	prepare, slow, end func(context.Context) error
 }
 
-// slow has a node answer its peers late.
+// slowNetworkScenario adds latency to the connections from peers to one node.
 func (s *scene) slow() scenario {
 	return s.beside(slowName, func(ctx context.Context, m *member) (*hindrance, error) {
 		l, err := m.host.Listen(ctx, "tcp", ":"+grayPort)
@@ -62,7 +66,7 @@ func (s *scene) slow() scenario {
 	})
 }
 
-// slowDisk has whatever a node reads from its disks, writes and syncs take long.
+// slowDiskScenario adds latency to one node's disk reads, writes and syncs.
 func (s *scene) slowDisk() scenario {
 	return s.beside("slow disk", func(ctx context.Context, m *member) (*hindrance, error) {
 		if err := injects(ctx); err != nil {
@@ -80,7 +84,8 @@ func (s *scene) slowDisk() scenario {
 	})
 }
 
-// beside hinders the node that leads most groups: reads through the others must not wait for it.
+// newSlowNodeScenario returns a scenario that slows down the node that leads the most groups. Reads
+// through the other nodes must not be affected.
 func (s *scene) beside(name string, hinder func(context.Context, *member) (*hindrance, error)) scenario {
 	return scenario{name, func(ctx context.Context) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -140,7 +145,8 @@ func (s *scene) beside(name string, hinder func(context.Context, *member) (*hind
 	}}
 }
 
-// leading is the node that leads most metadata groups, and how many.
+// busiestLeader returns the node that leads the most metadata groups, and the number of those
+// groups.
 func (f *fleet) leading(ctx context.Context) (most *member, n int, err error) {
 	s, err := f.status(ctx)
 	if err != nil {
@@ -157,7 +163,7 @@ func (f *fleet) leading(ctx context.Context) (most *member, n int, err error) {
 	return most, n, nil
 }
 
-// leads is how many metadata groups a node leads.
+// countLedGroups returns the number of metadata groups that a node leads.
 func leads(s *operate.Status, m *member) int {
 	i := slices.IndexFunc(s.Nodes, func(n operate.NodeStatus) bool { return n.Name == m.host.Name })
 	if i < 0 {

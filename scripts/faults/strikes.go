@@ -10,7 +10,8 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// upgrade has every node run this version, while the clients wait: the earlier one may have faults that were found since.
+// upgradeNodes restarts every node with the current version. The clients are stopped during the
+// upgrade, because the old version may have bugs that have since been fixed.
 func (p *pressure) upgrade(ctx context.Context, _ *member) error {
 	for _, m := range p.fleet.all() {
 		if err := m.stop(); err != nil {
@@ -27,13 +28,13 @@ func (p *pressure) upgrade(ctx context.Context, _ *member) error {
 	return nil
 }
 
-// strike is a fault that meets bursts, and is over when play returns.
+// A burstFault is a fault used by the bytes command. The fault has ended when inject returns.
 type strike struct {
 	name string
 	play func(context.Context, *member) error
 }
 
-// all are the faults that were asked for.
+// selectedFaults returns the faults selected by --only.
 func (p *pressure) all() (asked []strike) {
 	for _, s := range []strike{
 		{"rolling", p.rollingRestart},
@@ -52,13 +53,16 @@ func (p *pressure) all() (asked []strike) {
 }
 
 const (
-	// resetFor is how long connections are reset: idle ones have something to send by then.
+	// resetDuration is how long connections are reset. It is long enough for idle connections to
+	// send a packet.
 	resetFor = 1500 * time.Millisecond
-	// haltFor is the longest that a node stands still: some requests outlast it, and others do not.
+	// maxPauseDuration is the longest time for which a node is paused. It is chosen so that some
+	// requests time out and others do not.
 	haltFor = 6 * time.Second
 )
 
-// rollingRestart restarts all nodes in turn but the one that most requests go through: each stream that it keeps has ended then.
+// rollingRestart restarts every storage node except the one that receives most requests, which
+// breaks all of that node's open streams.
 func (p *pressure) rollingRestart(ctx context.Context, _ *member) error {
 	for _, m := range p.fleet.members {
 		if m == p.through {
@@ -71,7 +75,7 @@ func (p *pressure) rollingRestart(ctx context.Context, _ *member) error {
 	return nil
 }
 
-// reset ends all connections between nodes, which go on.
+// resetConnections resets all connections between nodes without stopping the nodes.
 func (p *pressure) reset(ctx context.Context, _ *member) error {
 	if err := p.fleet.each(func(m *member) error { m.tell(load.Cut); return p.fleet.net.Reset(ctx, m.host, peerPort) }); err != nil {
 		return err
@@ -82,7 +86,7 @@ func (p *pressure) reset(ctx context.Context, _ *member) error {
 	return errors.Join(p.fleet.heal(ctx), p.fleet.each(func(m *member) error { return m.ready(ctx) }))
 }
 
-// halt has a node stand still for a while that chance decides.
+// pauseNode suspends a node for a random duration.
 func (p *pressure) halt(ctx context.Context, m *member) error {
 	m.pause()
 	err := pauseFor(ctx, time.Duration(p.rand.Int64N(int64(haltFor))))
@@ -90,7 +94,7 @@ func (p *pressure) halt(ctx context.Context, m *member) error {
 	return errors.Join(err, m.ready(ctx))
 }
 
-// isolate drops all that a node sends and is sent.
+// isolateNode temporarily drops all traffic between a node and its peers.
 func (p *pressure) isolate(ctx context.Context, m *member) error {
 	if err := p.fleet.cut(ctx, m, true, true); err != nil {
 		return err
@@ -99,7 +103,7 @@ func (p *pressure) isolate(ctx context.Context, m *member) error {
 	return errors.Join(err, p.fleet.heal(ctx), m.ready(ctx))
 }
 
-// exchange adds a node, and empties another.
+// replaceNode adds a new node and drains m.
 func (p *pressure) exchange(ctx context.Context, m *member) error {
 	if _, err := p.fleet.join(ctx, fmt.Sprintf("n%d", len(p.fleet.ever))); err != nil {
 		return err
@@ -108,5 +112,5 @@ func (p *pressure) exchange(ctx context.Context, m *member) error {
 		return err
 	}
 	p.fleet.remove(m)
-	return errors.Join(m.stop(), m.wipe()) // its disk is needed for the next one
+	return errors.Join(m.stop(), m.wipe()) // free the disk space for the next node
 }

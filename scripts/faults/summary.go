@@ -10,20 +10,21 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// say is a line of the page.
+// logf adds a line to the report.
 func (s *scene) say(format string, args ...any) { s.page.Say(format, args...) }
 
-// note is a failure that no row has.
+// recordFailure adds a failure to the report that is not part of a scenarioResult.
 func (s *scene) note(where, what string) { s.page.Fail(where, what) }
 
-// missed reports a measurement outside its limit, which is a failure if limits are enforced.
+// recordMissedLimit reports a measurement outside its limit, which is a failure if limits are
+// enforced.
 func (s *scene) missed(where, format string, args ...any) {
 	if err := limit.Missed(format, args...); err != nil {
 		s.note(where, err.Error())
 	}
 }
 
-// String is a row as it is told while the run goes on.
+// String formats the result as a progress message.
 func (r *row) String() string {
 	text := fmt.Sprintf("%-16s %5.1fs  %5d ops  longest %6s  p99 get %s → %s, put %s → %s  whole after %s",
 		r.name, r.lasted.Seconds(), r.fault.Operations, ms(r.fault.Longest),
@@ -42,7 +43,7 @@ func ms(d time.Duration) string {
 	return fmt.Sprintf("%.1fs", d.Seconds())
 }
 
-// table has a line for each scenario.
+// formatResults returns a table with one row per scenario.
 func (s *scene) table() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-16s %8s %7s %8s %8s %6s %5s %14s %14s %8s",
@@ -60,7 +61,7 @@ func (s *scene) table() string {
 	return b.String()
 }
 
-// close ends the page and says whether all was well.
+// closeReport completes and prints the report. It returns an error if the run failed.
 func (s *scene) close(err error) error {
 	for _, r := range s.rows {
 		for _, f := range r.failures {
@@ -79,7 +80,7 @@ func (s *scene) close(err error) error {
 	return s.page.Close(s.summary, err)
 }
 
-// diagnose shows the ends of the nodes' logs.
+// printLogTails prints the end of each node's log to standard error.
 func (s *scene) diagnose() {
 	for _, m := range s.fleet.all() {
 		fmt.Fprintf(os.Stderr, "--- %s\n%s\n", m.host.Name, tail(m.logPath(), 1500))

@@ -7,7 +7,8 @@ import (
 	"os"
 )
 
-// reign is a line of a node's log that says that a drive leads a group.
+// leaderLogEntry is the log line that a node writes when one of its replicas becomes the leader of
+// a group.
 type reign struct {
 	Message string `json:"msg"`
 	Group   uint32 `json:"group"`
@@ -18,7 +19,8 @@ type reign struct {
 
 const reignMessage = "a replica leads its group"
 
-// terms reads the logs of all nodes, of all their starts: no term of a group has two leaders.
+// checkOneLeaderPerTerm reads the complete logs of all nodes and checks that no group had two
+// leaders in the same term.
 func (s *scene) terms() error {
 	type term struct {
 		group uint32

@@ -19,18 +19,20 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// previousRelease is the commit of the last release, 0.3.0, from which the upgrade scenarios start.
+// previousRelease is the commit of the latest release, 0.3.0, from which the upgrade scenarios
+// start.
 const previousRelease = "4623a155"
 
-// upgradeOptions are the flags of an upgrade.
+// upgradeOptions holds the flags of the upgrade command.
 type upgradeOptions struct {
 	clusterOptions
-	from string // commit
-	old  string // binary
-	next string // binary; "": build it
+	from string // commit to upgrade from
+	old  string // binary to upgrade from
+	next string // binary to upgrade to; built if empty
 }
 
-// upgradeMain upgrades a cluster node by node under load: forward half-way, back, forward to the end.
+// upgradeMain implements the upgrade command. Under load, it upgrades half of the nodes, rolls them
+// back, and then upgrades all nodes.
 func upgradeMain(args []string) error {
 	o := upgradeOptions{clusterOptions: clusterOptions{drives: 1, gap: 40 * time.Millisecond, repairAfter: time.Minute, faultFor: 0}}
 	fs := flag.NewFlagSet("upgrade", flag.ContinueOnError)
@@ -70,19 +72,20 @@ func (o *upgradeOptions) kind() string {
 	return "upgrade"
 }
 
-// upgrade is a scene in which nodes change their version.
+// upgradeTest runs scenarios in which nodes switch between two versions.
 type upgrade struct {
 	*scene
-	old string // binary
+	old string // path of the old binary
 }
 
-// buildOld makes the binary of a commit.
+// buildOld builds the binary of the given commit, unless an old binary was specified.
 func (u *upgrade) buildOld(ctx context.Context, dir, commit string) (err error) {
 	if u.old != "" {
 		return nil
 	}
 	u.old, err = buildCommit(ctx, dir, commit)
-	if errors.Is(err, errNoCommit) && commit == previousRelease { // a shallow clone; this version with one level more is the next best
+	// in a shallow clone, upgrade from HEAD to HEAD with an extra level
+	if errors.Is(err, errNoCommit) && commit == previousRelease {
 		u.say("%s is not in this clone: the upgrade begins at HEAD", commit)
 		u.old, err = buildCommit(ctx, dir, "HEAD")
 	}
@@ -111,13 +114,13 @@ func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (e
 		u.diagnose()
 		return err
 	}
-	if u.short { // faults cluster has the rest of that
+	if u.short { // the cluster command covers the remaining checks
 		return u.census(ctx)
 	}
 	return u.finale(ctx)
 }
 
-// census stops all nodes, and counts what is on their drives.
+// stopAndCheckDrives stops all nodes and verifies the contents of their drives.
 func (u *upgrade) census(ctx context.Context) error {
 	var errs []error
 	for _, m := range u.fleet.all() {
@@ -126,8 +129,8 @@ func (u *upgrade) census(ctx context.Context) error {
 	return errors.Join(append(errs, u.count(ctx))...)
 }
 
-// steps is the way from one version to the next. extraLevel reports whether the new binary was
-// built with an extra protocol level.
+// runUpgradeSteps performs the partial upgrade, the rollback and the full upgrade. extraLevel
+// reports whether the new binary was built with an extra protocol level.
 func (u *upgrade) steps(ctx context.Context, extraLevel bool) error {
 	all := u.fleet.all()
 	half := all[:len(all)/2]
@@ -146,8 +149,8 @@ func (u *upgrade) steps(ctx context.Context, extraLevel bool) error {
 	return u.finish(ctx, extraLevel)
 }
 
-// replace has nodes run another binary, one after the other, under clients that retry as SDKs do, and others whose
-// answers must fit into one order.
+// switchBinary restarts the given nodes with another binary, one at a time. Meanwhile, SDK clients
+// must see no errors and the history of a second set of clients must be linearizable.
 func (u *upgrade) replace(ctx context.Context, name string, members []*member, binary string) error {
 	sdks, err := u.load.SDKs(ctx)
 	if err != nil {
@@ -178,7 +181,8 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 	if len(told.Failed) > 0 {
 		u.note(name, "SDKs' requests failed: "+told.Failed[0])
 	}
-	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.rows), u.seed)) // which outlives the run
+	// outside the run's directory, so that it is kept
+	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.rows), u.seed))
 	v, errCheck := r.Check(ctx, page, int(time.Since(began).Seconds())*leastRate/5)
 	if errCheck != nil {
 		u.note(name, errCheck.Error())
@@ -188,7 +192,8 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 	return errors.Join(err, ctx.Err())
 }
 
-// compare stops all nodes between two loads, and compares the replicas of each group while versions are mixed.
+// compareReplicas stops the mixed-version cluster, checks that the replicas of each group are
+// identical, and restarts it.
 func (u *upgrade) compare(ctx context.Context) error {
 	if err := u.census(ctx); err != nil {
 		return fmt.Errorf("half-way: %w", err)
@@ -202,8 +207,9 @@ func (u *upgrade) compare(ctx context.Context) error {
 	return u.fleet.each(func(m *member) error { return m.ready(ctx) })
 }
 
-// finish ends the upgrade. If that raises the protocol level, the old version must be rejected from
-// then on, with the reason. Only a binary from --holdfast may leave the level unchanged.
+// finishUpgrade finalizes the upgrade. If that raises the protocol level, a node with the old
+// version must be rejected and must report why. Only a binary from --holdfast may leave the level
+// unchanged.
 func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	state, err := u.fleet.upgradeState(ctx)
 	if err != nil {
@@ -244,17 +250,17 @@ func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	return u.fleet.whole(ctx, wholeLimit)
 }
 
-// upgradeState is what operators are told of an upgrade.
+// upgradeState returns the output of "holdfast admin upgrade status".
 func (f *fleet) upgradeState(ctx context.Context) (*operate.Upgrade, error) {
 	out, err := f.admin(ctx, "upgrade", "status", "--json")
 	u := &operate.Upgrade{}
-	if json.Unmarshal(out, u) == nil { // it exits with 1 while no node may be stopped
+	if json.Unmarshal(out, u) == nil { // ignore err: the command exits with 1 while it is unsafe to stop a node
 		return u, nil
 	}
 	return nil, err
 }
 
-// mayStop waits until operators are told that a node may be stopped.
+// waitSafeToStop waits until the upgrade status reports that a node can be stopped safely.
 func (f *fleet) mayStop(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

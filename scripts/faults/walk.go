@@ -27,18 +27,18 @@ import (
 const (
 	walkDrives    = 4
 	walkDiskBytes = 1 << 30
-	// walkShort is how long points are tried in the short form.
+	// shortWalkDuration is how long crash points are tested with --short.
 	walkShort = 45 * time.Second
-	// walkLeast is how many writes a second must be acknowledged, all restarts included: less than a tenth of what two
-	// cores do.
+	// minWalkWriteRate is the minimum number of acknowledged writes per second, including the time
+	// for restarts. It is less than a tenth of what two cores achieve.
 	walkLeast = 0.2
-	// settled is how long a server takes no step when it is through with an operation, and quietLimit how long that may
-	// take.
+	// The server is considered idle once it has taken no step for idleThreshold. idleTimeout limits
+	// the wait for that.
 	settled, quietLimit = 40 * time.Millisecond, 90 * time.Second
 )
 
-// walk is a run that ends the server before each step of each operation, and cuts the power of its drives there.
-// It then fails single steps for lack of space; see walkspace.go.
+// crashWalk kills the server before each step of each operation and cuts the power of its drives at
+// that point. It then fails individual steps with out-of-space errors; see enospc.go.
 type walk struct {
 	short bool
 	only  string
@@ -50,15 +50,15 @@ type walk struct {
 	core  *minio.Core
 	rand  *rand.Rand
 	done  report.Done
-	deeds []*deed // as they must have ended
+	deeds []*deed // operations whose final state is verified again at the end
 
-	starting int // how many steps a start takes, as the last one did
-	startAt  int // the step of the next start before which the power goes; 0: none
+	starting int // number of steps in the previous startup
+	startAt  int // step of the next startup before which to cut the power; 0 for none
 
-	startFailure steps.Failure // the step of the next start that fails
+	startFailure steps.Failure // step of the next startup to fail
 }
 
-// walkMain walks in namespaces of its own.
+// walkMain implements the walk command, which runs in isolated namespaces.
 func walkMain(args []string) error {
 	var w walk
 	e := &enclosure{kind: "walk", needs: walkNeeds()}
@@ -129,7 +129,7 @@ func (w *walk) withServer(ctx context.Context, dir, binary string, drives int, i
 			return err
 		}
 		w.disks = append(w.disks, d)
-		if err := os.Remove(filepath.Join(d.Dir, "lost+found")); err != nil { // or it is no new drive
+		if err := os.Remove(filepath.Join(d.Dir, "lost+found")); err != nil { // a new drive must be empty
 			return err
 		}
 	}
@@ -163,12 +163,12 @@ func (w *walk) cutAtSteps(ctx context.Context) error {
 	return w.all(ctx, points)
 }
 
-// selected reports whether --only includes an operation.
+// isSelected reports whether --only includes the named operation.
 func (w *walk) selected(name string) bool {
 	return w.only == "" || containsAny(name, strings.Split(w.only, ","))
 }
 
-// The buckets: one keeps versions.
+// The names of the unversioned and versioned test buckets.
 const plainBucket, versionedBucket = "plain", "versioned"
 
 func (w *walk) buckets(ctx context.Context) error {
@@ -185,14 +185,14 @@ func (w *walk) buckets(ctx context.Context) error {
 		c.EnableVersioning(ctx, versionedBucket))
 }
 
-// point is a step of an operation.
+// A crashPoint identifies one step of an operation.
 type point struct {
 	operation operation
 	step      int
 }
 
-// points does each operation once, undisturbed, and counts its steps. They are in an order of chance, in which the
-// operations take turns.
+// findCrashPoints runs each operation once without faults to count its steps. It returns the crash
+// points in random order, interleaved across operations.
 func (w *walk) points(ctx context.Context) ([]point, error) {
 	var of [][]point
 	total, most := 0, 0
@@ -219,7 +219,7 @@ func (w *walk) points(ctx context.Context) ([]point, error) {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
 		var all []point
-		for step := range n + 1 { // and once after the last
+		for step := range n + 1 { // include a point after the last step
 			all = append(all, point{o, step + 1})
 		}
 		w.rand.Shuffle(n+1, func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -237,7 +237,7 @@ func (w *walk) points(ctx context.Context) ([]point, error) {
 	return turns, nil
 }
 
-// quiet waits until the server takes no steps any more.
+// waitIdle waits until the server has stopped taking steps.
 func (w *walk) quiet(ctx context.Context) error {
 	return w.srv.await(ctx, "quiet", quietLimit, func() bool {
 		_, since := w.watch.Count()
@@ -245,7 +245,7 @@ func (w *walk) quiet(ctx context.Context) error {
 	})
 }
 
-// all goes to one point after the other, for as long as there is time.
+// testCrashPoints tests each crash point in turn. With --short it stops after shortWalkDuration.
 func (w *walk) all(ctx context.Context, points []point) error {
 	begin, tried := time.Now(), map[string]int{}
 	came := map[string]int{}
@@ -273,8 +273,8 @@ func (w *walk) all(ctx context.Context, points []point) error {
 	return nil
 }
 
-// strike does an operation, ends the server before a step of it, cuts the power of all drives, and judges what is there
-// after a restart.
+// crashAt runs an operation, kills the server before the given step, cuts the power of all drives,
+// and checks the state after a restart.
 func (w *walk) strike(ctx context.Context, p point) (became, where string, err error) {
 	d, err := p.operation.prepare(ctx, w)
 	if err != nil {
@@ -293,7 +293,7 @@ func (w *walk) strike(ctx context.Context, p point) (became, where string, err e
 	}
 	where = w.watch.Struck()
 	if err != nil && where == "" {
-		return "", "", err // nobody did anything to it
+		return "", "", err // the operation failed without an injected fault
 	}
 	acknowledged := d.acknowledged
 	if err := w.recover(ctx); err != nil {
@@ -303,7 +303,8 @@ func (w *walk) strike(ctx context.Context, p point) (became, where string, err e
 	return became, where, err
 }
 
-// recover cuts the power and starts the server again; every other time the power goes once more, while it starts.
+// powerCycle cuts the power and restarts the server. Half of the time it cuts the power again
+// during startup.
 func (w *walk) recover(ctx context.Context) error {
 	w.startAt = 0
 	if w.starting > 0 && w.rand.IntN(2) == 0 {
@@ -327,8 +328,8 @@ func (w *walk) recover(ctx context.Context) error {
 	}
 }
 
-// cut cuts the power of all drives. What a drive had been given and not been told to keep is lost in half of the cuts; in
-// the others by chance, for a drive may have written it all the same.
+// cutPower cuts the power of all drives. In half of the cuts, all unsynced data is lost. In the
+// others, each drive keeps it at random, because a real disk may write data without being asked to.
 func (w *walk) cut() error {
 	lucky := w.rand.IntN(2) == 0
 	errs := make([]error, len(w.disks))
@@ -346,8 +347,9 @@ func (w *walk) cut() error {
 	return errors.Join(errs...)
 }
 
-// judge says what an operation that may have been cut short has left: all of it, if it was acknowledged, or else all or
-// nothing; in the latter case it is done again, as its client would, and must succeed.
+// checkAtomicity verifies the result of a possibly interrupted operation. An acknowledged operation
+// must be fully applied, and any other must be applied fully or not at all. If it was not applied,
+// it is retried, as a client would do, and must succeed.
 func (w *walk) judge(ctx context.Context, d *deed, acknowledged bool) (became string, err error) {
 	got, err := w.look(ctx, d)
 	if err != nil {
@@ -374,7 +376,7 @@ func (w *walk) judge(ctx context.Context, d *deed, acknowledged bool) (became st
 	return "old", err
 }
 
-// finale looks at everything once more, and counts what is on the disks.
+// runFinalChecks verifies all keys again, stops the server and takes a census of the drives.
 func (w *walk) finale(ctx context.Context) error {
 	for _, d := range w.deeds {
 		got, err := w.look(ctx, d)

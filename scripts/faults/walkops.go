@@ -17,28 +17,30 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// deed is one operation on a key of its own, with what the key's versions are before and after it, the newest first.
+// A keyOperation is an operation on a dedicated key, with the key's expected versions before and
+// after it, newest first.
 type deed struct {
 	bucket, key   string
-	before, after []string // digests, or marker
+	before, after []string // content digests or deleteMarker
 	sse           encrypt.ServerSide
-	do            func(context.Context) error // may be called again
+	do            func(context.Context) error // can be retried
 	acknowledged  bool
 }
 
-// marker stands for a delete marker among versions.
+// deleteMarker represents a delete marker in a list of versions.
 const marker = "marker"
 
-// Sizes of bodies: in the record itself; in shards of a log; over several stripes.
+// Body sizes that are stored inline, in the shard log, and across several stripes, respectively.
 const smallBody, middleBody, largeBody = 3 << 10, 200 << 10, 3<<20 + 17
 
-// operation prepares its deed, undisturbed.
+// An operation is a named kind of request. Its prepare function sets up a keyOperation while no
+// faults are injected.
 type operation struct {
 	name    string
 	prepare func(context.Context, *walk) (*deed, error)
 }
 
-// operations are what the power goes in.
+// operations lists the operations that the walk command interrupts.
 var operations = []operation{
 	{"put small", func(ctx context.Context, w *walk) (*deed, error) {
 		return w.putting(ctx, versionedBucket, nil, smallBody)
@@ -57,7 +59,7 @@ var operations = []operation{
 	{"delete version", func(ctx context.Context, w *walk) (*deed, error) { return w.deleting(ctx, versionedBucket, true) }},
 }
 
-// begin makes a key with some versions, sealed under a client's key by chance.
+// newKeyOperation creates a key with one version of each size. Half of the keys use SSE-C.
 func (w *walk) begin(ctx context.Context, bucket string, sizes ...int) (d *deed, err error) {
 	d = &deed{bucket: bucket, key: fmt.Sprintf("k%06d", len(w.deeds))}
 	if w.rand.IntN(2) == 0 {
@@ -91,7 +93,7 @@ func digest(body []byte) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// with is the versions after another was put on top.
+// versionsAfterPut returns the key's expected versions after a new one has been written.
 func (d *deed) with(top string) []string {
 	if d.bucket == plainBucket {
 		return []string{top}
@@ -99,7 +101,7 @@ func (d *deed) with(top string) []string {
 	return append([]string{top}, d.before...)
 }
 
-// acts makes a deed of what is done to a key.
+// setAction sets the request to perform and the versions expected afterwards, and returns d.
 func (d *deed) acts(after []string, do func(context.Context) error) *deed {
 	d.after = after
 	d.do = func(ctx context.Context) error {
@@ -118,7 +120,7 @@ func (w *walk) put(ctx context.Context, d *deed, body []byte) error {
 	return err
 }
 
-// putting puts a body over some others.
+// preparePut prepares a PutObject on a key that already has versions of the given sizes.
 func (w *walk) putting(ctx context.Context, bucket string, over []int, size int) (*deed, error) {
 	d, err := w.begin(ctx, bucket, over...)
 	if err != nil {
@@ -128,7 +130,7 @@ func (w *walk) putting(ctx context.Context, bucket string, over []int, size int)
 	return d.acts(d.with(digest(body)), func(ctx context.Context) error { return w.put(ctx, d, body) }), nil
 }
 
-// completing ends an upload of two parts.
+// prepareComplete prepares the completion of a two-part upload.
 func completing(ctx context.Context, w *walk) (*deed, error) {
 	d, err := w.begin(ctx, versionedBucket, smallBody)
 	if err != nil {
@@ -153,10 +155,10 @@ func completing(ctx context.Context, w *walk) (*deed, error) {
 	}), nil
 }
 
-// partBytes is the least that a part may have that is not the last.
+// partBytes is the minimum size of any part except the last.
 const partBytes = 5 << 20
 
-// copying copies a large object over a small one.
+// prepareCopy prepares copying a large object over a small one.
 func copying(ctx context.Context, w *walk) (*deed, error) {
 	source, err := w.begin(ctx, versionedBucket, largeBody)
 	if err != nil {
@@ -178,7 +180,8 @@ func copying(ctx context.Context, w *walk) (*deed, error) {
 	}), nil
 }
 
-// deleting deletes an object, or the newer of two versions by its ID.
+// prepareDelete prepares the deletion of an object or, if version is set, of the newer of its two
+// versions.
 func (w *walk) deleting(ctx context.Context, bucket string, version bool) (*deed, error) {
 	d, err := w.begin(ctx, bucket, largeBody, middleBody)
 	if err != nil {
@@ -199,8 +202,8 @@ func (w *walk) deleting(ctx context.Context, bucket string, version bool) (*deed
 	return d.acts(after, func(ctx context.Context) error { return w.core.RemoveObject(ctx, d.bucket, d.key, opts) }), nil
 }
 
-// look reads all versions of a key, and says so if listings, sizes, ETags and what is read without a version do not
-// agree with them.
+// readVersions returns the digests of all versions of a key. It returns an error if they are
+// inconsistent with the listings, sizes, ETags or an unversioned read.
 func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 	defer func(began time.Time) { w.done.Checked += time.Since(began) }(time.Now())
 	all := []string{}
@@ -245,7 +248,8 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 	return all, err
 }
 
-// read is the digest of a version, "" for the newest, whose size and ETag must be as listed.
+// readVersion returns the digest of a version, or of the newest one if version is "". The size and
+// ETag must match the listing.
 func (w *walk) read(ctx context.Context, d *deed, listed minio.ObjectInfo, version string) (string, error) {
 	body, info, _, err := w.core.GetObject(ctx, d.bucket, d.key, minio.GetObjectOptions{ServerSideEncryption: d.sse, VersionID: version})
 	if err != nil {
@@ -263,7 +267,7 @@ func (w *walk) read(ctx context.Context, d *deed, listed minio.ObjectInfo, versi
 	return digest(content), nil
 }
 
-// count takes the census of the stopped drives.
+// checkDrives takes a census of the drives. The server must be stopped.
 func (w *walk) count(ctx context.Context) error {
 	var drives []string
 	for _, d := range w.disks {

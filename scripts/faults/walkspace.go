@@ -25,16 +25,18 @@ import (
 // file system or a quota can while statfs reports free space.
 
 const (
-	// spaceShort is the time after which the short form starts no further step, setup included.
+	// shortSpaceDuration is the time, including setup, after which a --short run fails no further
+	// steps.
 	spaceShort = 14 * time.Second
-	// spaceShortOperations is the number of operations that the short form chooses.
+	// spaceShortOperations is the number of operations that a --short run tests.
 	spaceShortOperations = 4
-	// spaceRepeats is the maximum number of steps of one kind that fail in an activity.
+	// maxStepsPerKind is the maximum number of steps of one kind to fail in an activity.
 	spaceRepeats = 8
-	// rejectTime is how long a step takes to fail. Later records queue up behind it meanwhile.
+	// failureDelay is how long a step blocks before it fails, so that later records queue up behind
+	// it.
 	rejectTime = 150 * time.Millisecond
-	// burstWrites is the number of small objects that are written in that time. With so many, the
-	// metadata group of a rejected record almost always has another one behind it.
+	// burstWrites is the number of small objects written during failureDelay. It is high enough
+	// that the metadata group of a rejected record almost always has another record queued.
 	burstWrites = 48
 	// raftWrite is the kind of step that appends to the Raft log.
 	raftWrite = "pwrite raft/N.log"
@@ -44,20 +46,20 @@ const (
 	// replacedMessage is logged by a server that discards a metadata database. Clients cannot detect
 	// that either, as long as the Raft log has not been truncated.
 	replacedMessage = "metadata on the drive cannot be opened"
-	// lostTableMessage is the one accepted reason for that: Badger ignores a failure to write a table
-	// in a compaction. See docs/decisions/badger.md.
+	// lostTableMessage identifies the only acceptable reason for discarding a database: Badger
+	// ignores a failure to write a table during compaction. See docs/decisions/badger.md.
 	lostTableMessage = "were to make"
 )
 
-// activity is an operation, a stop or a start of the server.
+// An activity is an operation, a shutdown or a startup of the server.
 type activity struct {
 	name string
 	// run arms f and performs the activity. It returns the operation to verify.
 	run    func(ctx context.Context, f steps.Failure) (*deed, error)
-	serves bool // the server accepts requests meanwhile
+	serves bool // the server accepts requests during the activity
 }
 
-// spacePoint is the n-th step of a kind in an activity.
+// A spacePoint identifies the n-th step of one kind in an activity.
 type spacePoint struct {
 	activity activity
 	kind     string
@@ -81,7 +83,7 @@ func (w *walk) activities() (all []activity) {
 			return d, w.quiet(ctx)
 		}})
 	}
-	if w.short && w.only == "" { // stops and starts have too many kinds of steps for a sample
+	if w.short && w.only == "" { // shutdown and startup have too many kinds of steps to sample
 		w.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		return all[:spaceShortOperations]
 	}
@@ -96,7 +98,7 @@ func (w *walk) activities() (all []activity) {
 	return slices.DeleteFunc(all, func(a activity) bool { return !w.selected(a.name) })
 }
 
-// written returns an acknowledged write.
+// writeTestObject writes an object and returns the acknowledged operation.
 func (w *walk) written(ctx context.Context) (*deed, error) {
 	d, err := w.putting(ctx, plainBucket, nil, middleBody)
 	if err != nil {
@@ -105,7 +107,8 @@ func (w *walk) written(ctx context.Context) (*deed, error) {
 	return d, d.do(ctx)
 }
 
-// failInStop leaves the server stopped. It may report the error, but must not crash.
+// failInStop injects f during shutdown and leaves the server stopped. The server may report the
+// error, but must not crash.
 func (w *walk) failInStop(ctx context.Context, f steps.Failure) (*deed, error) {
 	d, err := w.written(ctx)
 	if err != nil {
@@ -139,7 +142,7 @@ func (w *walk) powerOff() error {
 	return w.cut()
 }
 
-// running reports whether the server's process exists.
+// isRunning reports whether the server process has not yet exited.
 func (s *server) running() bool {
 	select {
 	case <-s.done:
@@ -149,8 +152,8 @@ func (s *server) running() bool {
 	}
 }
 
-// spacePoints performs each activity once and returns its steps in random order, except that each
-// kind occurs once before any is repeated, and that a write to the Raft log comes first.
+// findSpacePoints performs each activity once and returns its steps in random order, except that
+// each kind occurs once before any is repeated, and that a write to the Raft log comes first.
 func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
 	byKind := map[string][]spacePoint{}
 	activities := w.activities()
@@ -195,7 +198,7 @@ func (w *walk) spacePoints(ctx context.Context) ([]spacePoint, error) {
 	return points, nil
 }
 
-// failSteps fails one step after the other. The short form stops at the deadline.
+// failSteps fails each step in turn. With --short it stops at the deadline.
 func (w *walk) failSteps(ctx context.Context, deadline time.Time) error {
 	points, err := w.spacePoints(ctx)
 	if err != nil {
@@ -266,11 +269,11 @@ func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) 
 	return occurred, w.checkLog()
 }
 
-// checkLog returns an error if the server has logged damage that it concealed from clients.
+// checkLog returns an error if the server has logged corruption that is invisible to clients.
 func (w *walk) checkLog() error {
 	log, err := os.ReadFile(filepath.Join(w.srv.dir, "holdfast.log"))
 	for line := range strings.Lines(string(log)) {
-		// The short form fails none of the database's steps.
+		// A --short run does not fail any database steps.
 		replaced := !w.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
 		if replaced || strings.Contains(line, gapMessage) {
 			return fmt.Errorf("the failure caused damage: %s", strings.TrimSpace(line))
@@ -314,7 +317,7 @@ type writeBurst struct {
 	acked  [burstWrites]bool
 }
 
-// start starts the writes, and returns after rejectTime.
+// start starts the writes and returns after failureDelay.
 func (b *writeBurst) start(ctx context.Context) {
 	for i := range burstWrites {
 		b.all.Go(func() {

@@ -19,8 +19,8 @@ import (
 	"holdfast/scripts/faults/stock"
 )
 
-// worstMain plays the days on which a cluster loses more than it survives: half of its nodes for good, the cluster secret, and a node that is
-// restored from an old copy.
+// worstMain implements the worst command, which tests disaster recovery: losing the cluster secret,
+// restoring a node from an old backup, and permanently losing half of the nodes.
 func worstMain(args []string) error {
 	o := clusterOptions{drives: 1, repairAfter: 20 * time.Second}
 	sizes, changes := []int{4, 6}, 0
@@ -53,7 +53,7 @@ func worstMain(args []string) error {
 	})
 }
 
-// worstDay is that of one cluster.
+// disasterTest runs the disaster recovery scenarios on one cluster.
 type worstDay struct {
 	options clusterOptions
 	changes int
@@ -100,7 +100,8 @@ func (d *worstDay) perform(ctx context.Context, dir string) error {
 	return nil
 }
 
-// loseSecret deletes the file of the secret while the nodes run, and gives them a new one.
+// testLostSecret deletes the cluster secret file while the nodes are running, and rotates to a new
+// secret.
 func (d *worstDay) loseSecret(ctx context.Context) error {
 	f := d.fleet
 	if err := os.Remove(f.secretFile); err != nil {
@@ -124,10 +125,12 @@ func (d *worstDay) loseSecret(ctx context.Context) error {
 	return d.compare(ctx, nil)
 }
 
-// startNoted is for how long a node runs until a copy from before its start counts as old.
+// restoreDetectionDelay is how long a node must run before a backup taken before its start is
+// detected as stale.
 const startNoted = 40 * time.Second
 
-// mixCopies restores a node from a copy that is older than the others. It must not start; with an empty drive it does.
+// testStaleRestore restores one node from an outdated backup. The node must refuse to start, and
+// must then start with an empty drive.
 func (d *worstDay) mixCopies(ctx context.Context) error {
 	f := d.fleet
 	m := f.members[d.rand.IntN(len(f.members))]
@@ -151,7 +154,8 @@ func (d *worstDay) mixCopies(ctx context.Context) error {
 	return d.compare(ctx, nil)
 }
 
-// loseHalf loses half of the nodes for good. The others are restarted, and the operator lets them go on.
+// testQuorumLoss permanently destroys half of the nodes, restarts the others, and recovers the
+// cluster with "holdfast admin revive".
 func (d *worstDay) loseHalf(ctx context.Context) error {
 	f := d.fleet
 	half := len(f.members) / 2
@@ -177,7 +181,7 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range f.members[:half] { // new machines with the names of the old ones
+	for _, m := range f.members[:half] { // replacement machines with the same names
 		if err := m.launch(); err != nil {
 			return err
 		}
@@ -209,7 +213,8 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 	return d.compare(ctx, lost)
 }
 
-// revive lets the metadata go on, and returns the cluster's ID.
+// reviveMetadata forces a quorum in the metadata groups that lost theirs, and returns the cluster
+// ID.
 func (d *worstDay) revive(ctx context.Context, missing int) (string, error) {
 	var l revive.Losses
 	look := func(args ...string) error {
@@ -236,7 +241,7 @@ func (d *worstDay) revive(ctx context.Context, missing int) (string, error) {
 	return id, nil
 }
 
-// lost is what `admin lost` lists.
+// listLostVersions returns the set of versions listed by "holdfast admin lost".
 func (d *worstDay) lost(ctx context.Context, args ...string) (map[string]bool, error) {
 	out, err := d.fleet.admin(ctx, append([]string{"lost", "--json"}, args...)...)
 	var page admin.LostPage
@@ -250,7 +255,8 @@ func (d *worstDay) lost(ctx context.Context, args ...string) (map[string]bool, e
 	return all, nil
 }
 
-// compare reads all versions: those that are lost cannot be read, and the others have the right bytes.
+// verifyVersions checks that the versions in lost are unreadable and that all others have the
+// correct content.
 func (d *worstDay) compare(ctx context.Context, lost map[string]bool) error {
 	core := d.fleet.bystanders[0].front.Core()
 	var errs []error

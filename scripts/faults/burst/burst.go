@@ -19,18 +19,18 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// Config says what a Load is made of.
+// Config configures a Load.
 type Config struct {
 	Fronts *load.Fronts
 	Bucket string
 	Seed   uint64
-	// Clients is how many do one operation at a time each.
+	// Clients is the number of concurrent clients. Each performs one operation at a time.
 	Clients int
-	// DataShards is the k of the cluster's scheme: the lengths of objects follow from it.
+	// DataShards is the k of the cluster's erasure scheme. It determines the object sizes.
 	DataShards int
 }
 
-// Load is the clients, and all that they know.
+// Load runs bursts of concurrent clients and tracks the expected state of their keys.
 type Load struct {
 	cfg        Config
 	generator  generator
@@ -40,18 +40,18 @@ type Load struct {
 	aim        atomic.Pointer[load.Front]
 
 	mu     sync.Mutex
-	writes []*key         // the key of each write: its number is the place here, from 1 on
-	wrong  []string       // what must not be
-	done   map[string]int // operations that went well
-	failed map[string]int // the others, by operation and error
+	writes []*key         // key of each write, indexed by write number minus 1
+	wrong  []string       // descriptions of the first maxViolations violations
+	done   map[string]int // successful operations, by operation
+	failed map[string]int // failed operations, by operation and error
 
-	acked, refused, doubtful atomic.Int64 // writes by their answer
-	reads, objects, bytes    atomic.Int64 // compared: during bursts, and whole objects and their bytes while nobody wrote
-	lost                     atomic.Int64 // all that is wrong; the first are in wrong
+	acked, refused, doubtful atomic.Int64 // writes, by outcome
+	reads, objects, bytes    atomic.Int64 // reads verified during bursts; objects and bytes checked by Verify
+	lost                     atomic.Int64 // total number of violations
 	bursting, verifying      atomic.Int64 // nanoseconds
 }
 
-// New makes the bucket. No client runs yet.
+// New creates the bucket and the clients, but does not start them.
 func New(ctx context.Context, cfg Config) (*Load, error) {
 	l := &Load{cfg: cfg, boundaries: boundaries(cfg.DataShards), done: map[string]int{}, failed: map[string]int{}}
 	var err error
@@ -67,20 +67,20 @@ func New(ctx context.Context, cfg Config) (*Load, error) {
 	return l, l.retry(ctx, func(ctx context.Context) error {
 		err := cfg.Fronts.Next().Core().MakeBucket(ctx, cfg.Bucket, minio.MakeBucketOptions{})
 		if err != nil && minio.ToErrorResponse(err).Code == "BucketAlreadyOwnedByYou" {
-			return nil // an attempt without an answer had made it
+			return nil // created by an earlier attempt whose response was lost
 		}
 		return err
 	})
 }
 
 const (
-	// patience is how long a request is repeated while no node is struck.
+	// retryTimeout is how long a request is retried while no fault is active.
 	patience = 90 * time.Second
-	// retryPause lies between two attempts.
+	// retryInterval is the delay between attempts.
 	retryPause = 200 * time.Millisecond
 )
 
-// retry repeats a request until it has a clear answer.
+// retry calls fn until it succeeds, is definitely rejected, or retryTimeout expires.
 func (l *Load) retry(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -89,7 +89,7 @@ func (l *Load) retry(ctx context.Context, do func(context.Context) error) error 
 		if err == nil || load.Refused(err) {
 			return err
 		}
-		if last == nil || ctx.Err() == nil { // the end of patience says less than the error before
+		if last == nil || ctx.Err() == nil { // the previous error is more informative than the timeout
 			last = err
 		}
 		select {
@@ -100,8 +100,9 @@ func (l *Load) retry(ctx context.Context, do func(context.Context) error) error 
 	}
 }
 
-// Start lets all clients run at the same moment. Most requests go through one node, whose buffers are then shared by many; nil: all
-// nodes in turn. stop lets each client end its operation, and waits for that.
+// Start starts all clients at the same moment. Most requests go through the preferred node, so that
+// many of them share its buffers. If preferred is nil, requests rotate over all nodes. The returned
+// function waits for each client to finish its current operation.
 func (l *Load) Start(ctx context.Context, through *load.Front) (stop func()) {
 	l.aim.Store(through)
 	began, over := time.Now(), atomic.Bool{}
@@ -120,7 +121,7 @@ func (l *Load) Start(ctx context.Context, through *load.Front) (stop func()) {
 	}
 }
 
-// write is the number of another write of a key.
+// nextWriteNumber allocates a number for a new write to k.
 func (l *Load) write(k *key) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +129,7 @@ func (l *Load) write(k *key) uint64 {
 	return uint64(len(l.writes))
 }
 
-// owner names a write for those who find its bytes.
+// keyOfWrite returns the name of the key that a write went to, or "" if there is no such write.
 func (l *Load) owner(write uint64) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,10 +139,11 @@ func (l *Load) owner(write uint64) string {
 	return l.writes[write-1].name
 }
 
-// maxWrong is how many wrong objects are described.
+// maxViolations is the maximum number of violations that are described in detail.
 const maxWrong = 30
 
-// violate notes that a key has something that must not be: once, and then the key is left as it is.
+// recordViolation records that a key has invalid content. Each key is reported once and is never
+// written again.
 func (l *Load) violate(k *key, format string, args ...any) {
 	if !k.condemn() {
 		return
@@ -155,7 +157,7 @@ func (l *Load) violate(k *key, format string, args ...any) {
 	}
 }
 
-// count counts an operation by what became of it.
+// recordOperation counts an operation as succeeded or failed.
 func (l *Load) count(op string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -166,7 +168,7 @@ func (l *Load) count(op string, err error) {
 	}
 }
 
-// Judge is an error if anything was found that must not be.
+// Err returns an error that lists the violations found so far, or nil if there are none.
 func (l *Load) Judge() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,8 +178,9 @@ func (l *Load) Judge() error {
 	return errors.New(strings.Join(l.wrong, "\n"))
 }
 
-// Operations returns the number of operations of each kind. It fails if every attempt of one kind
-// failed. A kind that was never attempted only misses a limit: slow clients may not get to it.
+// OperationSummary returns the number of operations of each kind. It fails if every attempt of one
+// kind failed. A kind that was never attempted counts only as a missed limit, because slow clients
+// may not reach it.
 func (l *Load) Operations() (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,7 +207,7 @@ func (l *Load) Operations() (string, error) {
 	return list(l.done) + "; failed: " + list(l.failed), nil
 }
 
-// Done is the clients' part of the page of a run.
+// Stats returns the client statistics for the report.
 func (l *Load) Done() report.Done {
 	return report.Done{
 		Writes: l.acked.Load(), Refused: l.refused.Load(), Doubtful: l.doubtful.Load(), Reads: l.reads.Load() + l.objects.Load(),
@@ -212,7 +215,8 @@ func (l *Load) Done() report.Done {
 	}
 }
 
-// Compared is how many whole objects were read while nobody wrote, and their bytes.
+// VerifiedTotals returns the number of complete objects that Verify has checked, and their total
+// size.
 func (l *Load) Compared() (objects, bytes int64) { return l.objects.Load(), l.bytes.Load() }
 
 func (l *Load) chance(n int) *rand.Rand { return rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)) }

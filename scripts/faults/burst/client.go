@@ -15,26 +15,27 @@ import (
 )
 
 const (
-	// slots is how many keys a client overwrites, again and again.
+	// keysPerClient is the number of keys that each client overwrites repeatedly.
 	slots = 16
-	// opening is how many uploads each client begins a burst with.
+	// initialUploads is the number of uploads with which most clients start a burst.
 	opening = 8
-	// requestTimeout is generous: many clients share the machine with the servers.
+	// requestTimeout is generous because many clients share the machine with the servers.
 	requestTimeout = 30 * time.Second
-	// breakOffWithin is how soon a request is broken off, of those that are: most are under way then.
+	// maxCancelDelay is the maximum delay before a request chosen for cancellation is canceled. It
+	// is short enough that most such requests are still in flight.
 	breakOffWithin = 80 * time.Millisecond
 )
 
-// client does one operation after the other, without a pause.
+// A client performs operations back to back, without pausing.
 type client struct {
 	l     *Load
 	n     int
 	rand  *rand.Rand
-	names int // keys so far
+	names int // number of keys created so far
 	body  bytes.Buffer
 
 	mu   sync.Mutex
-	keys []*key // the slots, and then the keys that are not written any more
+	keys []*key // keysPerClient active keys, followed by retired keys
 }
 
 func newClient(l *Load, n int) *client {
@@ -45,15 +46,18 @@ func newClient(l *Load, n int) *client {
 	return c
 }
 
-// newKey is a key of any kind. Half have plain objects, in which wrong bytes can be traced; others become unreadable.
+// newKey creates a key with a random encryption type. At least half of the keys are unencrypted,
+// because corrupt bytes can be traced to their source only there. In encrypted objects they just
+// cause read errors.
 func (c *client) newKey() *key {
 	c.names++
 	k := c.l.kinds[c.rand.IntN(2)*c.rand.IntN(len(c.l.kinds))]
 	return newKey(fmt.Sprintf("c%02d/%s/%05d", c.n, k.name, c.names), k)
 }
 
-// next does operation n of a burst. Most clients begin with uploads, which suffer most from a fault. The others begin with one operation
-// of each other kind, so that no burst is without them.
+// runOperation performs the n-th operation of a burst. Most clients start with uploads, which are
+// the most sensitive to faults. The rest start with the other kinds of operation, so that every
+// burst includes them all.
 func (c *client) next(ctx context.Context, n int) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -79,7 +83,8 @@ func (c *client) next(ctx context.Context, n int) {
 	}
 }
 
-// slot is a key that may be written. One whose last write had no clear answer gets a successor.
+// pickWritableKey returns a random active key. A key whose last write had an unknown outcome is
+// replaced with a new key.
 func (c *client) slot() *key {
 	i := c.rand.IntN(slots)
 	c.mu.Lock()
@@ -91,14 +96,14 @@ func (c *client) slot() *key {
 	return c.keys[i]
 }
 
-// all are the client's keys.
+// allKeys returns the client's active and retired keys.
 func (c *client) all() []*key {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.keys)
 }
 
-// forget drops a key that was deleted and is not written any more.
+// dropKey removes a retired key whose object has been deleted.
 func (c *client) forget(k *key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +114,7 @@ func (c *client) forget(k *key) {
 	}
 }
 
-// front is the node for the next request: most go through the one that the burst is aimed at.
+// pickFront returns the node for the next request, which is usually the burst's preferred node.
 func (c *client) front() *load.Front {
 	if f := c.l.aim.Load(); f != nil && c.rand.IntN(4) > 0 {
 		return f
@@ -117,7 +122,7 @@ func (c *client) front() *load.Front {
 	return c.l.cfg.Fronts.Next()
 }
 
-// fresh is new content for a key.
+// newContent returns unique content of the given size for a write to k.
 func (c *client) fresh(k *key, size int64) content {
 	if size == 0 {
 		return content{}
@@ -125,7 +130,7 @@ func (c *client) fresh(k *key, size int64) content {
 	return content{{write: c.l.write(k), len: size}}
 }
 
-// write has a node change a key, and remembers the answer.
+// write sends a request that modifies k and records its outcome.
 func (c *client) write(ctx context.Context, op string, k *key, o object, do func(context.Context, *minio.Core) error) {
 	o.through = c.front()
 	k.begin(&o)
@@ -153,7 +158,8 @@ func (c *client) put(ctx context.Context) {
 	})
 }
 
-// copy copies one of the client's objects to another key, which may have another encryption.
+// copy copies one of the client's objects to another key, which may use a different encryption
+// type.
 func (c *client) copy(ctx context.Context) {
 	from, to := c.slot(), c.slot()
 	o := from.settled()
@@ -176,7 +182,7 @@ func (c *client) remove(ctx context.Context) {
 	})
 }
 
-// get reads a key of any client, or a range of it, while its writer may write.
+// get reads all or part of a random client's object, possibly while it is being overwritten.
 func (c *client) get(ctx context.Context) {
 	keys := c.l.clients[c.rand.IntN(len(c.l.clients))].all()
 	k := keys[c.rand.IntN(len(keys))]

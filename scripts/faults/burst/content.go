@@ -11,16 +11,17 @@ import (
 	"slices"
 )
 
-// cellLen is the length in bytes of the smallest piece of content that names its write.
+// cellLen is the size in bytes of the smallest unit of content that identifies its write.
 const cellLen = aes.BlockSize
 
-// piece is a range of the bytes of one write.
+// A piece is a byte range of one write.
 type piece struct {
 	write     uint64
 	from, len int64
 }
 
-// content is the bytes of an object: those of one write, or pieces of several when parts were copied.
+// content describes an object's bytes. It has pieces of several writes if the object was assembled
+// from copied parts.
 type content []piece
 
 func (c content) size() (n int64) {
@@ -30,7 +31,7 @@ func (c content) size() (n int64) {
 	return n
 }
 
-// slice is the range [from, to) of the content.
+// slice returns the byte range [from, to) of the content.
 func (c content) slice(from, to int64) (s content) {
 	at := int64(0)
 	for _, p := range c {
@@ -43,7 +44,7 @@ func (c content) slice(from, to int64) (s content) {
 	return s
 }
 
-// generator makes the bytes of all writes of a run.
+// generator produces the bytes of every write deterministically from the seed.
 type generator struct{ cell cipher.Block }
 
 func newGenerator(seed uint64) (generator, error) {
@@ -52,7 +53,7 @@ func newGenerator(seed uint64) (generator, error) {
 	return generator{b}, err
 }
 
-// fill writes the bytes of a write from an offset on.
+// fill fills dst with the bytes of a write, starting at offset off.
 func (g generator) fill(dst []byte, write uint64, off int64) {
 	var cell [cellLen]byte
 	for len(dst) > 0 {
@@ -64,7 +65,8 @@ func (g generator) fill(dst []byte, write uint64, off int64) {
 	}
 }
 
-// reader yields content. It shares no memory with other readers: a canceled request may still read its body.
+// reader generates content on demand. It shares no memory with other readers, because a canceled
+// request may still be reading its body.
 type reader struct {
 	generator
 	rest content
@@ -89,14 +91,14 @@ func (r *reader) Read(dst []byte) (n int, err error) {
 	return n, nil
 }
 
-// equal reports whether b begins the content, and is all of it if whole.
+// equal reports whether b is a prefix of the content or, if complete is set, all of it.
 func (g generator) equal(b []byte, c content, whole bool) bool {
 	if size := c.size(); int64(len(b)) > size || whole && int64(len(b)) != size {
 		return false
 	}
 	r, want := g.reader(c), make([]byte, 32<<10)
 	for len(b) > 0 {
-		n, _ := r.Read(want[:min(len(want), len(b))]) // there is as much
+		n, _ := r.Read(want[:min(len(want), len(b))]) // cannot fall short, because the size was checked above
 		if !bytes.Equal(b[:n], want[:n]) {
 			return false
 		}
@@ -105,10 +107,11 @@ func (g generator) equal(b []byte, c content, whole bool) bool {
 	return true
 }
 
-// difference says where b is not the content, and whose bytes are there. owner names a write, or is "" for one that never was.
+// describeMismatch describes where b differs from the content and which write the differing bytes
+// came from. keyOfWrite returns the key of a write, or "" if there is no such write.
 func (g generator) difference(b []byte, c content, owner func(write uint64) string) string {
 	want := make([]byte, c.size())
-	_, _ = io.ReadFull(g.reader(c), want) // it never fails
+	_, _ = io.ReadFull(g.reader(c), want) // never fails
 	first, last, n := -1, 0, 0
 	for i := range min(len(b), len(want)) {
 		if b[i] != want[i] {
@@ -124,7 +127,7 @@ func (g generator) difference(b []byte, c content, owner func(write uint64) stri
 	return fmt.Sprintf("%d wrong bytes between %d and %d of %d: %s", n, first, last, len(want), g.trace(b[first:last+1], owner))
 }
 
-// trace says whose bytes these are.
+// identifySource describes which write the bytes in b came from.
 func (g generator) trace(b []byte, owner func(write uint64) string) string {
 	var cell [cellLen]byte
 	for i := 0; i < min(cellLen, len(b)-cellLen+1); i++ {

@@ -26,7 +26,7 @@ func bytesOf(t *testing.T, g generator, c content) []byte {
 	return b
 }
 
-// TestWrongBytesNameTheirOwner puts bytes of one write into another's, at any alignment.
+// TestMismatchIdentifiesSourceWrite copies bytes from one write into another at every alignment.
 func TestWrongBytesNameTheirOwner(t *testing.T) {
 	g := testGenerator(t)
 	mine, other := content{{write: 1, len: 1000}}, content{{write: 2, len: 5000}}
@@ -59,7 +59,8 @@ func TestSliceIsARangeOfTheBytes(t *testing.T) {
 	}
 }
 
-// TestReadersMayFindWhatWasPossibleMeanwhile follows a key through an answer, a refusal and a request without an answer.
+// TestKeyTracksPossibleStates follows a key through a successful write and a write with an unknown
+// outcome.
 func TestReadersMayFindWhatWasPossibleMeanwhile(t *testing.T) {
 	k := newKey("k", kind{})
 	a, b := &object{content: content{{write: 1, len: 1}}}, &object{content: content{{write: 2, len: 1}}}

@@ -1,18 +1,21 @@
-// Package burst finds wrong bytes that only appear under pressure: many clients start at the same moment and never pause, so that
-// memory which a server hands to two owners is in use twice.
+// Package burst detects data corruption that appears only under heavy concurrency. Many clients
+// start at the same moment and never pause, so a buffer that the server wrongly shares between two
+// requests is likely to be used by both.
 //
 // # Contents
 //
-// Content is made of cells of 16 bytes. A cell is the number of its write and its place there, encrypted with a key that derives from
-// the seed. So every 16 bytes found in the wrong place name the write that they belong to.
+// Object content consists of 16-byte cells. Each cell holds a write number and the cell's position
+// in that write, encrypted with a key derived from the seed. Any misplaced cell therefore
+// identifies the write that it came from.
 //
 // # Keys
 //
-// A key has one writer. It remembers every content that the key may have: a write without a clear answer may have happened, or may
-// happen later. Reads come from all clients at any time, and must find a content that was possible while they ran.
+// Each key has a single writer and tracks every content that it may have. A write with an unknown
+// outcome may have been applied, or may be applied later. Any client may read a key at any time,
+// and must get a content that was possible during the read.
 //
 // # Checks
 //
-// Clients compare what they read during a burst. Verify reads whole objects while nobody writes, each through another node than the
-// one that stored it.
+// Clients verify what they read during a burst. Verify reads complete objects while there are no
+// writes, each through a different node from the one that stored it.
 package burst

@@ -7,39 +7,39 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// object is what a write makes of a key.
+// object is the state that a write gives a key.
 type object struct {
 	content content
-	absent  bool        // it was a deletion
-	through *load.Front // the node that was asked
-	refused bool        // clearly: it never happened
+	absent  bool        // the write was a deletion
+	through *load.Front // node that received the write
+	refused bool        // the write was definitely not applied
 }
 
-// key has one writer and many readers.
+// key tracks the possible states of an object key that has one writer and many readers.
 type key struct {
 	name string
 	kind kind
 
 	mu      sync.Mutex
-	states  []*object // in the order of the writes
-	first   int       // of the states that are possible now
-	retired bool      // it is not written any more: a write had no clear answer, or its object is wrong
-	wrong   bool      // that was reported
-	checked bool      // read while nobody wrote, since the last write
+	states  []*object // in write order
+	first   int       // index of the oldest state that is still possible
+	retired bool      // no longer written, after an unknown outcome or a violation
+	wrong   bool      // a violation has been reported
+	checked bool      // checked by Verify since the last write
 }
 
 func newKey(name string, k kind) *key {
 	return &key{name: name, kind: k, states: []*object{{absent: true}}}
 }
 
-// begin makes a state possible.
+// beginWrite adds o to the key's possible states.
 func (k *key) begin(o *object) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.states, k.checked = append(k.states, o), false
 }
 
-// end enters the answer to the last write.
+// endWrite records the outcome of the most recent write.
 func (k *key) end(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -54,21 +54,23 @@ func (k *key) end(err error) {
 	}
 }
 
-// now is the position of the first state that a read may find which begins now.
+// firstPossibleState returns the index of the oldest state that a read starting now may observe.
 func (k *key) now() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.first
 }
 
-// since are the states that a read may have found which began at a position.
+// statesSince returns the states that a read may have observed, given the result of
+// firstPossibleState when it started.
 func (k *key) since(first int) []*object {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(k.states[first:]), func(o *object) bool { return o.refused })
 }
 
-// settled is the object that the key must have, or nil if that is open. Its writer asks.
+// definiteObject returns the object that the key must hold, or nil if it is absent or uncertain.
+// Only the key's writer may call it.
 func (k *key) settled() *object {
 	if o := k.since(k.now()); len(o) == 1 && !o[0].absent {
 		return o[0]
@@ -76,7 +78,8 @@ func (k *key) settled() *object {
 	return nil
 }
 
-// condemn says that the key has an object which must not be, and reports whether that is news. The object stays as it is.
+// markInvalid retires the key after a violation, which preserves its object. It reports whether
+// this is the key's first violation.
 func (k *key) condemn() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -85,21 +88,21 @@ func (k *key) condemn() bool {
 	return !was
 }
 
-// unchecked reports whether the key was not verified since its last write.
+// needsVerification reports whether the key has been written since it was last verified.
 func (k *key) unchecked() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return !k.checked
 }
 
-// closed reports whether the key is not written any more, and whether its object is wrong.
+// status reports whether the key is retired and whether it has had a violation.
 func (k *key) closed() (retired, wrong bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.retired, k.wrong
 }
 
-// settle enters the object that Verify found: from now on it must stay.
+// setVerified records the object that Verify found as the key's only possible state.
 func (k *key) settle(o *object) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

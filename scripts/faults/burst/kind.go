@@ -8,10 +8,10 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// kind is how an object is encrypted.
+// encryptionType describes how an object is encrypted.
 type kind struct {
 	name string
-	sse  encrypt.ServerSide // nil: as the server does by itself
+	sse  encrypt.ServerSide // nil for the server's default
 }
 
 func kinds(seed uint64) ([]kind, error) {
@@ -23,7 +23,7 @@ func kinds(seed uint64) ([]kind, error) {
 	return []kind{{"plain", nil}, {"sse-c", customer}, {"sse-s3", encrypt.NewSSE()}, {"sse-kms", kms}}, err
 }
 
-// customer is the key that a reader has to bring, if any.
+// customerKey returns the SSE-C key that a reader must supply, or nil if none is needed.
 func (k kind) customer() encrypt.ServerSide {
 	if k.sse != nil && k.sse.Type() == encrypt.SSEC {
 		return k.sse
@@ -31,7 +31,8 @@ func (k kind) customer() encrypt.ServerSide {
 	return nil
 }
 
-// copying are the headers of a copy from an object of a kind to one that is encrypted with sse.
+// copyHeaders returns the headers for copying an object of type from to an object encrypted with
+// sse.
 func copying(from kind, sse encrypt.ServerSide) map[string]string {
 	h := http.Header{}
 	if customer := from.customer(); customer != nil {

@@ -7,13 +7,14 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// partLen is the least length in bytes of a part that is not the last.
+// minPartSize is the minimum size in bytes of any part except the last.
 const partLen = 5 << 20
 
-// errInBody stands for an error that S3 sends after a status of 200.
+// errInBody represents an error that S3 sends in the body of a 200 response.
 var errInBody = errors.New("burst: the answer is 200 without an ETag")
 
-// multipart ends an upload of two parts. Each is sent or copied, through another node.
+// multipart performs a two-part upload. Each part is either uploaded or copied, and each request
+// picks its node independently.
 func (c *client) multipart(ctx context.Context) {
 	k := c.slot()
 	opts := minio.PutObjectOptions{ServerSideEncryption: k.kind.sse}
@@ -27,7 +28,7 @@ func (c *client) multipart(ctx context.Context) {
 	for i, least := range []int64{partLen, 0} {
 		part, err := c.part(ctx, k, id, i+1, least, &parts[i])
 		if err != nil {
-			return // the upload stays, as uploads do
+			return // abandon the upload, as real clients do
 		}
 		body = append(body, part...)
 	}
@@ -37,7 +38,8 @@ func (c *client) multipart(ctx context.Context) {
 	})
 }
 
-// source finds an object of more than so many bytes that a part of k can be copied from; nil: there is none.
+// findCopySource returns an object larger than minSize from which a part of k can be copied, or nil
+// if it finds none.
 func (c *client) source(k *key, least int64) (*key, *object) {
 	for range slots {
 		if from := c.slot(); from != k {
@@ -49,7 +51,8 @@ func (c *client) source(k *key, least int64) (*key, *object) {
 	return nil, nil
 }
 
-// part stores a part of at least so many bytes: a range of another object if there is one that is long enough, or new bytes.
+// uploadPart stores a part of at least minSize bytes. It copies a range of another object if one is
+// large enough, and uploads new content otherwise.
 func (c *client) part(ctx context.Context, k *key, upload string, number int, least int64, done *minio.CompletePart) (content, error) {
 	core, customer := c.front().Core(), k.kind.customer()
 	if source, o := c.source(k, least); o != nil {

@@ -7,16 +7,18 @@ import (
 	"holdfast/erasure"
 )
 
-// The lengths in bytes at which a server begins to do something else, besides those of package erasure.
+// Size thresholds, in bytes, at which the server switches to a different code path. Package erasure
+// defines further ones.
 const (
-	inlineLimit  = 8 << 10   // up to it, data travels in the record
-	copiedBlock  = 32 << 10  // up to it, a block is copied on its way to another node
-	loggedShard  = 256 << 10 // from it on, a shard has a file of its own
-	sealedChunk  = 64 << 10  // of plaintext
+	inlineLimit  = 8 << 10   // largest object stored inline in the metadata
+	copiedBlock  = 32 << 10  // largest block that is copied when sent to another node
+	loggedShard  = 256 << 10 // smallest shard that gets its own file
+	sealedChunk  = 64 << 10  // plaintext bytes per encrypted chunk
 	sealOverhead = erasure.SealedChunk - sealedChunk
 )
 
-// boundaries are the lengths of objects, ascending, around which the way of their bytes changes with k data shards.
+// sizeBoundaries returns, in ascending order, the object sizes at which the data path changes for a
+// scheme with k data shards.
 func boundaries(k int) []int64 {
 	stripe := k * erasure.BlockLen(k)
 	stored := []int{
@@ -26,13 +28,14 @@ func boundaries(k int) []int64 {
 	var all []int64
 	for _, n := range stored {
 		chunks := (n + erasure.SealedChunk - 1) / erasure.SealedChunk
-		all = append(all, int64(n), int64(max(0, n-chunks*sealOverhead))) // as it is, and when it is sealed
+		all = append(all, int64(n), int64(max(0, n-chunks*sealOverhead))) // without and with encryption overhead
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// size draws a length: a boundary, one byte less or more, or anything between two. Short ones are drawn more often.
+// randomSize returns a size that is either within one byte of a boundary or anywhere between two
+// boundaries. Small sizes are more likely.
 func size(r *rand.Rand, boundaries []int64) int64 {
 	i := min(r.IntN(len(boundaries)), r.IntN(len(boundaries)), r.IntN(len(boundaries)))
 	if i > 0 && r.IntN(4) == 0 {

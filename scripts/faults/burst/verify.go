@@ -14,10 +14,10 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// span is a range [from, to) of an object; to is -1 for all of it.
+// byteRange is the range [from, to) of an object. If to is -1, it covers the entire object.
 type span struct{ from, to int64 }
 
-// of is what the content has of the range.
+// apply returns the part of c that lies in the range.
 func (s span) of(c content) content {
 	if s.to < 0 {
 		return c
@@ -25,8 +25,9 @@ func (s span) of(c content) content {
 	return c.slice(s.from, s.to)
 }
 
-// read reads a key through a node and compares what came with every state that was possible meanwhile. The state is nil if the read
-// was broken off, or if none fits: then that is noted.
+// readAndCheck reads a key through a node and returns the matching state among those that were
+// possible during the read. It returns nil if the read failed without data, or if no state matches,
+// in which case it records a violation.
 func (l *Load) read(ctx context.Context, body *bytes.Buffer, k *key, front *load.Front, r span) (*object, error) {
 	first := k.now()
 	opts := minio.GetObjectOptions{ServerSideEncryption: k.kind.customer()}
@@ -75,9 +76,10 @@ func nameOf(f *load.Front) string {
 	return f.Name
 }
 
-// Verify reads whole objects while nobody writes, each through another node than the one that stored it, and compares every byte:
-// all objects, or those that were written since the last time. It returns how many there were. What is wrong is for Judge; once that is
-// much, Verify reads no more.
+// Verify reads complete objects and compares every byte, using a different node from the one that
+// stored each object. No writes may be in progress. Unless all is set, it reads only the objects
+// written since the previous call. It returns the number of objects read. Violations are reported
+// by Err, and Verify stops reading after maxViolations of them.
 func (l *Load) Verify(ctx context.Context, all bool) (int, error) {
 	defer func(began time.Time) { l.verifying.Add(int64(time.Since(began))) }(time.Now())
 	type task struct {
@@ -128,7 +130,7 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 		l.violate(k, "UNREADABLE: %s: %v", k.name, err)
 	}
 	if found == nil {
-		return // noted
+		return // the violation has been recorded
 	}
 	if !found.absent {
 		l.objects.Add(1)
@@ -136,7 +138,7 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 	}
 	k.settle(found)
 	if retired, _ := k.closed(); retired {
-		// Its object only takes room from now on. If it cannot be deleted, it does no harm.
+		// The object of a retired key only wastes space. Failing to delete it is harmless.
 		_ = l.cfg.Fronts.Next().Core().RemoveObject(ctx, l.cfg.Bucket, k.name, minio.RemoveObjectOptions{})
 		c.forget(k)
 	}

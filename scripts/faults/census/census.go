@@ -20,20 +20,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Config says what is counted.
+// Config configures a census.
 type Config struct {
-	// Drives are the directories of all drives of the cluster. Their nodes must not run.
+	// Drives lists the directories of all drives of the cluster. Their nodes must be stopped.
 	Drives []string
-	// Groups is the number of object groups; default what every cluster has.
+	// Groups is the number of object groups. It defaults to meta.DefaultGroups.
 	Groups uint32
-	// Logger takes what drives and replicas have to say; default none.
+	// Logger receives the log output of drives and replicas. By default it is discarded.
 	Logger *slog.Logger
 }
 
-// patience is how long the groups may take to find leaders and to be of one mind.
+// convergeTimeout is how long the groups may take to elect leaders and apply their logs.
 const patience = time.Minute
 
-// census is the count while it is taken.
+// census holds the state of a census in progress.
 type census struct {
 	drives map[id.Drive]*drive.Drive
 	host   *replica.Host
@@ -42,11 +42,12 @@ type census struct {
 	codecs erasure.Codecs
 
 	mu     sync.Mutex
-	named  map[id.Drive]map[shardKey]bool // what the records say is on each drive, and what is garbage there
+	named  map[id.Drive]map[shardKey]bool // per drive, the shards referenced by data records or garbage records
 	report Report
 }
 
-// Take counts. An error means that it could not be done; what is wrong is in the Report.
+// Take performs a census. It returns an error only if the census could not be completed. Problems
+// with the data are recorded in the Report.
 func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	if cfg.Groups == 0 {
 		cfg.Groups = meta.DefaultGroups
@@ -75,7 +76,7 @@ func Take(ctx context.Context, cfg Config) (_ *Report, err error) {
 	return &c.report, nil
 }
 
-// open opens the drives, all at once, and the replicas on them.
+// open opens the drives concurrently, and then the replicas on them.
 func (c *census) open(ctx context.Context, cfg Config) error {
 	all, errs := make([]*drive.Drive, len(cfg.Drives)), make([]error, len(cfg.Drives))
 	var wg sync.WaitGroup
@@ -103,7 +104,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// handle is what replicas need of a drive. A damaged log is not put right here.
+// newDriveHandle adapts a drive for use by replicas. It does not repair a corrupt log.
 func handle(d *drive.Drive) replica.DriveHandle {
 	return replica.DriveHandle{
 		ID: d.ID(), KV: store.New(d.KV(), d.Flushed), Fail: d.Fail, Failed: d.Failed,
@@ -117,7 +118,8 @@ func handle(d *drive.Drive) replica.DriveHandle {
 	}
 }
 
-// settle waits until every group has a leader and every replica has applied what is committed.
+// waitConverged waits until every group has a leader and every replica has applied all committed
+// entries.
 func (c *census) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -130,7 +132,7 @@ func (c *census) settle(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			c.report.find("replicas", "after %s: %s", patience, why)
-			return nil // it is counted all the same
+			return nil // continue with the census anyway
 		case <-tick.C:
 		}
 	}

@@ -1,7 +1,8 @@
-// Package census counts what is on the drives of a cluster that does not run. It opens all of them in
-// one process, lets their replicas form the groups again without any network, and compares: what the data
-// records say, with the shards that are there, each read and verified; and the replicas of a group
-// with each other, by a hash of all keys and values.
+// Package census verifies the contents of the drives of a stopped cluster. It opens all drives in
+// one process and lets their replicas form the Raft groups without a network. It then reads and
+// verifies every shard that the data records reference, and compares the replicas of each group by
+// a hash of all keys and values.
 //
-// It asks no server and believes no counter: redundancy is full when it is on the disks.
+// The census does not rely on any server or counter. Redundancy counts as full only if the data is
+// actually on the disks.
 package census

@@ -11,8 +11,9 @@ import (
 	"holdfast/node/drive"
 )
 
-// compare reads all shards of a data ID and compares them with each other: the parity of the data blocks must be what is stored. A
-// checksum shows that a shard is as it was written; this shows that the right bytes were written.
+// verifyParity reads all shards of a data ID and checks that the stored parity matches the data
+// blocks. Checksums prove only that a shard is unchanged since it was written, whereas this check
+// proves that the correct bytes were written.
 func (c *census) compare(ctx context.Context, data id.Data, layout erasure.Layout, shards []*drive.Drive) error {
 	codec, err := c.codecs.Get(layout.Scheme)
 	if err != nil {
@@ -38,7 +39,8 @@ func (c *census) compare(ctx context.Context, data id.Data, layout erasure.Layou
 	return nil
 }
 
-// fits reports whether blocks are those of one stripe, but for one that may be wrong; -1: none may.
+// isConsistent reports whether the blocks form a valid stripe, ignoring the block at index exclude.
+// Pass -1 to check all blocks.
 func fits(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, wrong int) (bool, error) {
 	made, want := make([][]byte, len(stored)), make([]bool, len(stored))
 	known := 0
@@ -61,7 +63,8 @@ func fits(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, wrong in
 	return true, nil
 }
 
-// odd names the shard without which the others fit together. With one parity block any could be it.
+// describeInconsistency identifies the shard whose exclusion makes the stripe consistent. That
+// requires at least two parity blocks.
 func (c *census) odd(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byte, shards []*drive.Drive) string {
 	for i := range stored {
 		if scheme.M < 2 {

@@ -7,7 +7,8 @@ import (
 	"holdfast/erasure"
 )
 
-// TestAShardWithOtherBytesDoesNotFit changes a byte of each shard in turn: the stripe must not fit, and only without that shard.
+// TestCorruptShardIsIdentified corrupts each shard in turn. The stripe must be consistent only when
+// that shard is excluded.
 func TestAShardWithOtherBytesDoesNotFit(t *testing.T) {
 	scheme := erasure.Scheme{K: 4, M: 2}
 	codec, err := erasure.NewCodec(scheme)

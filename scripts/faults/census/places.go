@@ -12,23 +12,24 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Named is a version that somebody asks about. The version "null" is the null version.
+// VersionRef identifies an object version. The version ID "null" refers to the null version.
 type Named struct{ Bucket, Key, Version string }
 
-// Place is where a version is, by the records of its group.
+// Location lists the drives that hold a version's metadata and data.
 type Place struct {
 	BucketID id.Bucket
-	Records  []id.Drive // with a replica of its group
+	Records  []id.Drive // drives with a replica of the version's group
 	Parts    []Shards
 }
 
-// Shards are those of a part with data of its own.
+// Shards describes the shards of a part that is not stored inline.
 type Shards struct {
-	Needed int        // how many
-	Drives []id.Drive // of each shard; zero: it is nowhere
+	Needed int        // number of shards required to read the part
+	Drives []id.Drive // drive of each shard; zero if the shard is missing
 }
 
-// Where finds versions on the drives of a cluster whose nodes do not run. system are the drives with a replica of the system group.
+// Locate finds the given versions on the drives of a stopped cluster. It also returns the drives
+// that hold a replica of the system group.
 func Where(ctx context.Context, drives []string, all []Named) (places []Place, system []id.Drive, err error) {
 	c := &census{drives: map[id.Drive]*drive.Drive{}}
 	defer func() { err = errors.Join(err, c.close()) }()
@@ -80,7 +81,7 @@ func (c *census) where(ctx context.Context, n Named, replicas map[uint32][]id.Dr
 		}
 		s := Shards{Needed: int(part.GetPlacement().GetLayout().GetK())}
 		for _, d := range part.GetPlacement().GetDrives() {
-			drive, _ := id.FromBytes[id.Drive](d) // none has no bytes
+			drive, _ := id.FromBytes[id.Drive](d) // a missing shard has an empty ID
 			s.Drives = append(s.Drives, drive)
 		}
 		p.Parts = append(p.Parts, s)

@@ -7,7 +7,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// countReplicas compares the replicas of each group, and counts them.
+// countReplicas counts the replicas of each group and checks that they are identical.
 func (c *census) countReplicas(ctx context.Context) error {
 	want := 0
 	groups := c.host.Status(ctx).Groups
@@ -60,7 +60,7 @@ func (c *census) countGroup(ctx context.Context, g replica.GroupStatus, want int
 	}
 	for _, r := range g.Replicas {
 		if !drives[r.Drive] {
-			c.report.LeftReplicas++ // left behind; its drive drops it when it hears of that
+			c.report.LeftReplicas++ // its drive deletes it after learning of the removal
 		}
 	}
 }

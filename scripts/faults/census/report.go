@@ -13,20 +13,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Report is a census.
+// Report holds the results of a census.
 type Report struct {
 	Scheme                    erasure.Scheme
 	ActiveNodes, ActiveDrives int
-	Groups, Replicas, Factor  int // Factor is how many replicas the largest group has
-	LeftReplicas              int // on drives that are not members any more
-	Records                   int // data IDs
-	Shards                    int // found and verified
+	Groups, Replicas, Factor  int // Factor is the number of voters in the largest group
+	LeftReplicas              int // replicas on drives that are no longer group members
+	Records                   int // number of data IDs
+	Shards                    int // shards found and verified
 	Bytes                     int64
-	Equal                     int // records whose shards were all there and fit together, parity included
-	Short                     int // records with fewer than k+m whole shards
-	Uneven                    int // records with more shards on one node than an even spread needs
+	Equal                     int // records whose shards are all present and match their parity
+	Short                     int // records with fewer than k+m intact shards
+	Uneven                    int // records with more shards on one node than an even distribution requires
 	Unsafe                    int // records that would not survive the loss of one node
-	Strays                    int // shards that no record names
+	Strays                    int // shards that no record references
 	Garbage, Queued           int
 	Took                      time.Duration
 
@@ -38,7 +38,7 @@ type Report struct {
 	findings map[string][]string
 }
 
-// maxFindings of a kind are kept.
+// maxFindings is the maximum number of findings kept per category.
 const maxFindings = 10
 
 func (r *Report) find(what, format string, args ...any) {
@@ -58,14 +58,14 @@ func (r *Report) add(shards int, bytes int64) {
 	r.Shards, r.Bytes = r.Shards+shards, r.Bytes+bytes
 }
 
-// equal counts a data ID whose shards fit together.
+// addConsistent counts a data ID whose shards match their parity.
 func (r *Report) equal() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Equal++
 }
 
-// record counts a data ID with so many shards missing, and so many on each node.
+// addRecord counts a data ID, given its number of missing shards and its distribution across nodes.
 func (r *Report) record(missing int, nodes map[string]int, m int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,8 +85,8 @@ func (r *Report) record(missing int, nodes map[string]int, m int) {
 	}
 }
 
-// Whole is nil if redundancy is full: every shard of every record is there and right, and every group has
-// all its replicas, with the same content.
+// Err returns nil if redundancy is full, meaning that every shard of every record is intact and
+// every group has a full set of identical replicas. Otherwise it returns the findings.
 func (r *Report) Whole() error {
 	var all []string
 	for what, found := range r.findings {

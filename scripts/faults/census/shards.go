@@ -19,7 +19,7 @@ const pageLen = 1000
 
 type shardKey = node.Shard
 
-// countShards reads the shards of every data record.
+// countShards reads and verifies the shards of every data record.
 func (c *census) countShards(ctx context.Context) error {
 	if err := c.plan(); err != nil {
 		return err
@@ -39,7 +39,8 @@ func (c *census) countShards(ctx context.Context) error {
 	return err
 }
 
-// plan finds out how even a spread the nodes allow.
+// loadTopology reads the erasure scheme and the drives from the layout, and computes the maximum
+// number of shards per node in an even distribution.
 func (c *census) plan() error {
 	scheme := erasure.Scheme{K: int(c.layout.GetCluster().GetK()), M: int(c.layout.GetCluster().GetM())}
 	if err := scheme.Validate(); err != nil {
@@ -67,7 +68,8 @@ func (c *census) plan() error {
 	return nil
 }
 
-// eachRecord walks the data records of all groups. Garbage is noted on the way: it may lie where it does.
+// forEachRecord calls visit for the data records of all groups. It also counts queued repairs and
+// records garbage, whose shards may legitimately still be on disk.
 func (c *census) eachRecord(ctx context.Context, visit func(*metapb.DataRecord)) error {
 	for group := uint32(1); group <= c.meta.Groups(); group++ {
 		err := c.pages(ctx, group, func(after []byte) *metapb.Query {
@@ -108,7 +110,7 @@ func (c *census) pages(ctx context.Context, group uint32, query func(after []byt
 	}
 }
 
-// noteGarbage counts data that is to be deleted.
+// recordGarbage counts data that is awaiting deletion and marks its shards as referenced.
 func (c *census) noteGarbage(r *metapb.DataRecord) {
 	c.report.Garbage++
 	data, err := id.FromBytes[id.Data](r.DataId)
@@ -132,8 +134,8 @@ func (c *census) name(d id.Drive, s shardKey) {
 	c.named[d][s] = true
 }
 
-// countRecord looks at all k+m shards of a data ID: each on a drive of its own, spread over the
-// nodes, there and whole.
+// checkRecord checks that all k+m shards of a data ID are intact, on distinct drives and evenly
+// distributed across nodes.
 func (c *census) countRecord(ctx context.Context, r *metapb.DataRecord) {
 	data, err := id.FromBytes[id.Data](r.DataId)
 	layout, errLayout := erasure.FromProto(r.Placement.GetLayout())
@@ -176,7 +178,7 @@ func (c *census) countRecord(ctx context.Context, r *metapb.DataRecord) {
 	}
 }
 
-// look verifies one shard, and that its drive is one that is to keep it.
+// verifyShard checks that a shard is intact and stored on an active drive, and returns its size.
 func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d id.Drive) (bytes int64, err error) {
 	open, here := c.drives[d]
 	switch state, known := c.report.states[d]; {
@@ -197,7 +199,7 @@ func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d 
 	return int64(spec.Length), open.Verify(ctx, s, nil)
 }
 
-// countStrays lists every drive, for shards that no record names.
+// countOrphans lists every drive and counts the shards that no record references.
 func (c *census) countStrays(ctx context.Context) error {
 	for d, open := range c.drives {
 		for after := (node.Shard{}); ; {

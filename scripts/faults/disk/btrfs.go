@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// parentGroup is the quota group above that of the subvolume.
+// parentGroup is the parent of the subvolume's quota group.
 const parentGroup = "1/1"
 
 // Btrfs is a btrfs file system with quotas enabled and one subvolume.
@@ -15,7 +15,7 @@ type Btrfs struct {
 	Subvolume string
 }
 
-// MakeBtrfs creates and mounts a btrfs file system without any limit.
+// MakeBtrfs creates and mounts a btrfs file system. No quota limit is set initially.
 func MakeBtrfs(dir string, bytes int64) (*Btrfs, error) {
 	d, err := Format(dir, bytes, "mkfs.btrfs", "-q", "-m", "single")
 	if err != nil {
@@ -29,19 +29,19 @@ func MakeBtrfs(dir string, bytes int64) (*Btrfs, error) {
 		{"subvolume", "create", "-i", parentGroup, b.Subvolume},
 	} {
 		if err := run("btrfs", args...); err != nil {
-			_ = d.Unmount() // the first error is the cause
+			_ = d.Unmount() // the first error is the one to report
 			return nil, err
 		}
 	}
 	return b, nil
 }
 
-// SetQuota limits the subvolume. The limit is not shown by statfs.
+// SetQuota sets a quota on the subvolume. The quota is not reflected in statfs.
 func (b *Btrfs) SetQuota(bytes int64) error {
 	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), b.Subvolume)
 }
 
-// SetHiddenQuota limits the parent group of the subvolume, which the server cannot query.
+// SetHiddenQuota sets a quota on the subvolume's parent group, which the server cannot query.
 func (b *Btrfs) SetHiddenQuota(bytes int64) error {
 	return run("btrfs", "qgroup", "limit", strconv.FormatInt(bytes, 10), parentGroup, b.Dir)
 }

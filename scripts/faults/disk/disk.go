@@ -1,4 +1,5 @@
-// Package disk has drives whose power can be cut: file systems in files, each on a loop device.
+// Package disk provides file systems on loop devices that can simulate power cuts, hangs and full
+// disks.
 package disk
 
 import (
@@ -13,15 +14,16 @@ import (
 	"holdfast/scripts/faults/sniff"
 )
 
-// Disk is a file system of its own, mounted at Dir.
+// Disk is a file system backed by an image file and mounted at Dir.
 type Disk struct{ image, Dir string }
 
-// Make makes a file system of so many bytes, which take room only as they are written, and mounts it.
+// Make creates an ext4 file system of the given size in a sparse file and mounts it at dir.
 func Make(dir string, bytes int64) (*Disk, error) {
 	return Format(dir, bytes, "mkfs.ext4", "-q", "-F", "-m", "0")
 }
 
-// Format is like Make, with the command that creates the file system. The image is its last argument.
+// Format is like Make, but creates the file system with the given command. The image path is
+// appended to args.
 func Format(dir string, bytes int64, mkfs string, args ...string) (*Disk, error) {
 	d := &Disk{image: dir + sniff.Mounted, Dir: dir}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -50,7 +52,8 @@ func run(name string, args ...string) error {
 	return nil
 }
 
-// EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH of the kernel's ext4.h; FIFREEZE and FITHAW of its fs.h.
+// EXT4_IOC_SHUTDOWN and EXT4_GOING_FLAGS_NOLOGFLUSH from the kernel's ext4.h, and FIFREEZE and
+// FITHAW from fs.h.
 const (
 	shutdown   = 0x8004587d
 	noLogFlush = 2
@@ -58,14 +61,15 @@ const (
 	thaw       = 0xc0045878
 )
 
-// Cut loses everything that was not synced, as a power cut does; whatever is asked of the file system from now on
-// answers EIO.
+// CutPower simulates a power failure by discarding all unsynced data. All operations on the file
+// system then fail with EIO until Remount is called.
 func (d *Disk) Cut() error { return d.control(shutdown, noLogFlush) }
 
-// Hang has whatever is written wait, and who waits cannot even be killed, until GoOn. What is cached is read still.
+// Freeze blocks all writes until Thaw is called. Blocked processes cannot be killed. Cached data
+// can still be read.
 func (d *Disk) Hang() error { return d.control(freeze, 0) }
 
-// GoOn ends Hang.
+// Thaw unblocks a file system that was blocked by Freeze.
 func (d *Disk) GoOn() error { return d.control(thaw, 0) }
 
 func (d *Disk) control(request uintptr, flag uint32) error {
@@ -80,7 +84,8 @@ func (d *Disk) control(request uintptr, flag uint32) error {
 	return nil
 }
 
-// Flush has the file system keep all that it was given: a drive may do so by itself before its power goes.
+// Flush syncs the entire file system. It simulates a disk that happens to write its cache before
+// losing power.
 func (d *Disk) Flush() error {
 	dir, err := os.Open(d.Dir)
 	if err != nil {
@@ -93,7 +98,7 @@ func (d *Disk) Flush() error {
 	return nil
 }
 
-// Restore mounts the file system again, as it is after the cut. Nobody may have files open on it.
+// Remount mounts the file system again after CutPower. No files may be open on it.
 func (d *Disk) Restore() error {
 	if err := run("umount", d.Dir); err != nil {
 		return err

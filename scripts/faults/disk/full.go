@@ -9,15 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fillerName is a file beside the drive, as somebody else's data on the same file system would be.
+// fillerName is the name of a file next to the drive directory. It stands in for unrelated data on
+// the same file system.
 const fillerName = "filler"
 
 const (
-	// firstFill is how much is taken at a time at first, lastFill at last: a block.
+	// Fill allocates space in chunks that shrink from maxFillChunk to minFillChunk, which is one
+	// block.
 	firstFill, lastFill = 1 << 30, 4096
 )
 
-// Fill takes all room that the file system has left, at once; what is freed meanwhile another call takes.
+// Fill allocates all free space on the file system. Call it again to claim space that has been
+// freed since.
 func (d *Disk) Fill() error {
 	f, err := os.OpenFile(filepath.Join(d.Dir, fillerName), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -43,5 +46,5 @@ func (d *Disk) Fill() error {
 	return nil
 }
 
-// Free gives back what Fill took.
+// Free releases the space allocated by Fill.
 func (d *Disk) Free() error { return os.Remove(filepath.Join(d.Dir, fillerName)) }

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 )
 
-// probeBytes is enough for an ext4 with a journal.
+// probeBytes is large enough for an ext4 file system with a journal.
 const probeBytes = 16 << 20
 
-// Probe says why the power of file systems cannot be cut here, if it cannot: it tries, and looks whether what was synced
-// is there afterwards, and what was not is gone.
+// Probe returns an error if this machine cannot simulate power cuts. It performs one and checks
+// that synced data survives and unsynced data does not.
 func Probe() error {
 	dir, err := os.MkdirTemp("", "holdfast-disk-")
 	if err != nil {

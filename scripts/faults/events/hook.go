@@ -10,16 +10,16 @@ import (
 	"holdfast/internal/ports"
 )
 
-// Mode is how the webhook behaves.
+// Mode selects the behavior of the webhook.
 type Mode int
 
-// The modes: it works, refuses, says nothing, or is not there.
+// Webhook modes.
 const (
 	Works Mode = iota
 	Refuses
 	Hangs
 	Dead
-	modes // those of Ledger
+	modes // Ledger cycles through the modes above
 	Full
 	Slow
 )
@@ -28,10 +28,11 @@ func (m Mode) String() string {
 	return [...]string{"works", "answers 500", "hangs", "is dead", "", "is full", "is slow"}[m]
 }
 
-// lateBy is how long a slow webhook takes for an event.
+// slowDelay is how long the webhook takes to handle a request in Slow mode.
 const lateBy = 200 * time.Millisecond
 
-// Hook is a webhook that can fail on purpose. It comes back where it was.
+// Webhook is an HTTP event receiver with configurable failure modes. It keeps its address across
+// restarts.
 type Hook struct {
 	Address string
 	take    func(body []byte) error
@@ -39,12 +40,13 @@ type Hook struct {
 	mu      sync.Mutex
 	server  *http.Server
 	mode    Mode
-	changed chan struct{} // closed with the next mode
+	changed chan struct{} // closed when the mode changes
 }
 
-// NewHook makes one that works. Each body that it acknowledges goes to take first.
+// NewWebhook starts a healthy webhook. It passes each request body to handle before acknowledging
+// it.
 func NewHook(ip string, take func(body []byte) error) (*Hook, error) {
-	address, _, err := ports.Reserve(ip) // until this process ends, because the webhook comes back where it was
+	address, _, err := ports.Reserve(ip) // held until this process exits, because the webhook is restarted
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +59,14 @@ func NewHook(ip string, take func(body []byte) error) (*Hook, error) {
 	return h, nil
 }
 
-// serve answers on l. mu is held, or nobody else knows h.
+// serve starts an HTTP server on l. The caller must hold mu or have exclusive access to h.
 func (h *Hook) serve(l net.Listener) {
 	h.server = &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
 	s := h.server
-	go func() { _ = s.Serve(l) }() // ends with Close
+	go func() { _ = s.Serve(l) }() // returns when the server is closed
 }
 
-// Set changes how the webhook behaves.
+// Set switches the webhook to mode m.
 func (h *Hook) Set(m Mode) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

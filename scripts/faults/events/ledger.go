@@ -16,23 +16,23 @@ import (
 
 const (
 	writers = 8
-	// retry is the time between two attempts of a write that was not acknowledged.
+	// retryInterval is the delay before an unacknowledged write is retried.
 	retry = 100 * time.Millisecond
-	// target is the name of the webhook in the cluster.
+	// targetName is the name under which the webhook is registered in the cluster.
 	target = "ledger"
 )
 
-// Config says where the cluster is.
+// Config describes the cluster under test.
 type Config struct {
-	// Addresses are those of its fronts, HOST:PORT.
+	// Addresses lists the S3 endpoints of the nodes, as HOST:PORT.
 	Addresses []string
-	Client    *http.Client // trusts the cluster
+	Client    *http.Client // must trust the cluster's CA
 	As        sigv4.Credentials
-	Bucket    string // that is made
-	Listen    string // IP address for the webhook, which the nodes can reach
+	Bucket    string // created by Start
+	Listen    string // IP address for the webhook; must be reachable from the nodes
 }
 
-// Ledger writes objects, and knows which events must arrive.
+// Ledger writes objects and tracks the events that must be delivered.
 type Ledger struct {
 	cfg      Config
 	receiver *receiver
@@ -40,10 +40,10 @@ type Ledger struct {
 	all      sync.WaitGroup
 
 	mu    sync.Mutex
-	acked map[string]int // by key: changes that were acknowledged
+	acked map[string]int // number of acknowledged changes per key
 }
 
-// Start makes a bucket whose changes are announced, and begins to write.
+// Start creates a bucket that sends its events to a new webhook, and starts the writers.
 func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 	r, err := newReceiver(cfg.Listen)
 	if err != nil {
@@ -67,7 +67,7 @@ func Start(ctx context.Context, cfg Config) (*Ledger, error) {
 	return l, nil
 }
 
-// ask sends a request to one of the fronts.
+// sendRequest sends a signed request to a random node.
 func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) error {
 	address := l.cfg.Addresses[rand.IntN(len(l.cfg.Addresses))]
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
@@ -89,7 +89,7 @@ func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) erro
 	return err
 }
 
-// write changes one key over and over. Each change is made until it is acknowledged.
+// write overwrites one key until ctx is done, retrying each write until it is acknowledged.
 func (l *Ledger) write(ctx context.Context, key string) {
 	for number := 1; ctx.Err() == nil; number++ {
 		for l.ask(ctx, http.MethodPut, "/"+l.cfg.Bucket+"/"+sigv4.EscapePath(key), make([]byte, number)) != nil {
@@ -105,13 +105,15 @@ func (l *Ledger) write(ctx context.Context, key string) {
 	}
 }
 
-// Behave changes the webhook, by n: each mode has its turn.
+// CycleMode sets and returns the webhook's mode for round n. Successive values of n cycle through
+// the modes.
 func (l *Ledger) Behave(n int) (Mode, error) {
 	m := Mode(n % int(modes))
 	return m, l.receiver.Set(m)
 }
 
-// Check ends the writes and waits until all events have arrived. It says how many there were.
+// Check stops the writers and waits until all events have been delivered. It returns a summary of
+// the counts, and an error if events are missing or out of order.
 func (l *Ledger) Check(ctx context.Context, limit time.Duration) (string, error) {
 	defer func() { _ = l.receiver.Set(Dead) }()
 	l.cancel()

@@ -1,5 +1,5 @@
-// Package events checks that every event of a ledger arrives at a webhook, in the order of its key, whatever fails: the
-// webhook, a node or all of them.
+// Package events checks that every event is delivered to a webhook in per-key order, even if the
+// webhook, one node or all nodes fail.
 package events
 
 import (
@@ -11,14 +11,15 @@ import (
 	"time"
 )
 
-// receiver is what the webhook has got. The size of an object is the number of its change, from 1 on.
+// receiver records the events that the webhook has received. The size of an object encodes the
+// number of its change, starting at 1.
 type receiver struct {
 	*Hook
 	mu      sync.Mutex
 	seen    map[string]map[int]bool
 	newest  map[string]int
 	arrived int
-	wrong   []string // events that came after newer ones of their key
+	wrong   []string // events that arrived after a newer event for the same key
 }
 
 func newReceiver(ip string) (r *receiver, err error) {
@@ -52,7 +53,7 @@ func (r *receiver) take(body []byte) error {
 	return nil
 }
 
-// note takes an event in. mu is held.
+// recordEvent records the arrival of an event. The caller must hold mu.
 func (r *receiver) note(key string, number int) {
 	r.arrived++
 	if r.seen[key] == nil {
@@ -65,7 +66,7 @@ func (r *receiver) note(key string, number int) {
 	r.newest[key] = max(r.newest[key], number)
 }
 
-// missing lists events of a ledger that have not arrived.
+// missingEvents returns the events in the ledger that have not been received.
 func (r *receiver) missing(ledger map[string]int) (all []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +80,8 @@ func (r *receiver) missing(ledger map[string]int) (all []string) {
 	return all
 }
 
-// await polls until nothing of the ledger is missing.
+// waitForEvents polls until all events in the ledger have been received or ctx is done, and returns
+// the missing ones.
 func (r *receiver) await(ctx context.Context, ledger map[string]int) []string {
 	for {
 		missing := r.missing(ledger)

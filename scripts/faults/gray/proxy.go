@@ -1,4 +1,4 @@
-// Package gray has a proxy that makes a peer slow without breaking it: every byte arrives, later.
+// Package gray simulates gray failures with a TCP proxy that delays traffic without dropping it.
 package gray
 
 import (
@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// Proxy passes connections on, at first at once.
+// Proxy forwards TCP connections with an adjustable delay, which is initially zero.
 type Proxy struct {
 	delay atomic.Int64 // nanoseconds
-	// Dial connects to what lies behind.
+	// Dial connects to the backend.
 	Dial func(context.Context) (net.Conn, error)
 }
 
-// Slow has every byte that comes from now on arrive so much later, either way.
+// SetDelay sets the delay for all subsequent data, in both directions.
 func (p *Proxy) Slow(delay time.Duration) { p.delay.Store(int64(delay)) }
 
 const (
-	// chunk is what is read at once, and queue how many of them may be on their way in one direction: together the
-	// window, which bounds the rate at a delay.
+	// chunkSize is the size of one read, and queueLen is the number of chunks in flight per
+	// direction. Their product is the window size, which limits throughput at a given delay.
 	chunk, queue = 64 << 10, 256
 )
 
-// Serve takes connections until ctx ends, which breaks them all.
+// Serve accepts connections until ctx is done, and then closes them all.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -49,7 +49,7 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	server, err := p.Dial(ctx)
 	if err != nil {
-		return // as one that is not there
+		return // behave like an unreachable backend
 	}
 	defer server.Close()
 	stop := context.AfterFunc(ctx, func() { client.Close(); server.Close() })
@@ -60,13 +60,13 @@ func (p *Proxy) pass(ctx context.Context, client net.Conn) {
 	both.Wait()
 }
 
-// piece is what was read, and when it may go on.
+// A delayedChunk holds data and the time at which to forward it.
 type piece struct {
 	bytes []byte
 	due   time.Time
 }
 
-// later copies one way. An end is passed on, too.
+// copyWithDelay copies from src to dst with the current delay, and propagates EOF.
 func (p *Proxy) later(to, from net.Conn) {
 	pieces := make(chan piece, queue)
 	go func() {
@@ -88,7 +88,7 @@ func (p *Proxy) later(to, from net.Conn) {
 	for next := range pieces {
 		time.Sleep(time.Until(next.due))
 		if _, err := to.Write(next.bytes); err != nil {
-			from.Close() // ends the reader; what it has still read is dropped
+			from.Close() // stops the reader; any queued data is dropped
 		}
 	}
 	if half, ok := to.(interface{ CloseWrite() error }); ok {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestEveryByteArrivesLater, in both directions, and so does the end.
+// TestProxyDelaysTraffic checks that data and EOF are forwarded, with a delay, in both directions.
 func TestEveryByteArrivesLater(t *testing.T) {
 	listen := func() net.Listener {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -20,7 +20,7 @@ func TestEveryByteArrivesLater(t *testing.T) {
 	}
 	behind, front := listen(), listen()
 	defer behind.Close()
-	go func() { // sends back what it gets, once it has all
+	go func() { // echoes the input after EOF
 		c, err := behind.Accept()
 		if err != nil {
 			return

@@ -14,7 +14,7 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// client does one operation after the other, through whatever node.
+// A client performs one operation at a time, each through a random node.
 type client struct {
 	*Recorder
 	number int
@@ -32,12 +32,12 @@ func (c *client) run(ctx context.Context) {
 		}
 		c.next(ctx)
 		if c.cfg.Gap > 0 {
-			time.Sleep(time.Duration(c.rand.Int64N(2 * int64(c.cfg.Gap)))) // a client thinks; nothing waits for it
+			time.Sleep(time.Duration(c.rand.Int64N(2 * int64(c.cfg.Gap)))) // think time
 		}
 	}
 }
 
-// next does one operation and records it.
+// runOperation performs one random operation and records it in the history.
 func (c *client) next(ctx context.Context) {
 	slot := c.rand.IntN(hotKeys)
 	name, known := c.use(slot)
@@ -67,19 +67,20 @@ func (c *client) next(ctx context.Context) {
 			out.value = v.value
 		}
 		if in.kind == getVersion && v.value != in.want {
-			out.failed = true // another version than the one that was asked for: no order allows it
+			out.failed = true // the server returned a different version, which is never valid
 		}
 	case !load.Refused(err):
 		out.unknown = true
 	case code == "NoSuchKey" || code == "NoSuchVersion" || code == "PreconditionFailed" || code == "MethodNotAllowed":
 		out.failed = true
-	default: // a conflict, or too many requests: it did not happen, and says nothing of the key
+	default: // a conflict or throttling: not applied, and reveals nothing about the key
 		return
 	}
 	c.history.add(c.number, in, out, call)
 }
 
-// choose is what to do next; some things need a version that is known.
+// chooseOperation returns a random kind of operation. Some kinds are possible only if a version of
+// the key is known.
 func (c *client) choose(known bool) kind {
 	n := c.rand.IntN(100)
 	switch {
@@ -99,7 +100,7 @@ func (c *client) choose(known bool) kind {
 	return removeVersion
 }
 
-// ask sends the request, or for some puts the several that they take.
+// sendRequest performs the operation. Copies and multipart uploads take several requests.
 func (c *client) ask(ctx context.Context, core *minio.Core, in input, about version) (version, error) {
 	bucket := c.cfg.Bucket
 	switch in.kind {
@@ -135,7 +136,7 @@ func (c *client) ask(ctx context.Context, core *minio.Core, in input, about vers
 	return version{in.value, up.VersionID, up.ETag}, err
 }
 
-// copy puts a version by copying an object that nobody else knows.
+// putByCopy creates a version by copying from a private source object.
 func (c *client) copy(ctx context.Context, core *minio.Core, in input) (version, error) {
 	source, body := fmt.Sprintf("source/%d", in.value), c.body(in.value)
 	if _, err := core.PutObject(ctx, c.cfg.Bucket, source, bytes.NewReader(body), int64(len(body)), "", "", minio.PutObjectOptions{}); err != nil {
@@ -145,7 +146,7 @@ func (c *client) copy(ctx context.Context, core *minio.Core, in input) (version,
 	return version{in.value, up.VersionID, up.ETag}, err
 }
 
-// complete puts a version by a multipart upload of one part.
+// putMultipart creates a version with a single-part multipart upload.
 func (c *client) complete(ctx context.Context, core *minio.Core, in input) (version, error) {
 	id, err := core.NewMultipartUpload(ctx, c.cfg.Bucket, in.key, minio.PutObjectOptions{})
 	if err != nil {
@@ -161,12 +162,12 @@ func (c *client) complete(ctx context.Context, core *minio.Core, in input) (vers
 }
 
 const (
-	// smallBody travels in the metadata, largeBody in shards.
+	// A smallBody is stored inline in the metadata, and a largeBody is stored as shards.
 	smallBody, largeBody = 100, 20_000
 	largePercent         = 20
 )
 
-// body is one that says its value.
+// newBody returns an object body that encodes value.
 func (c *client) body(value uint32) []byte {
 	n := smallBody
 	if c.rand.IntN(100) < largePercent {
@@ -175,7 +176,7 @@ func (c *client) body(value uint32) []byte {
 	return []byte(fmt.Sprintf("%010d", value) + strings.Repeat(".", n-10))
 }
 
-// read gets a version, the current one where id is "", and its value.
+// readVersion reads a version, or the current one if id is "", and decodes its value.
 func read(ctx context.Context, core *minio.Core, bucket, key, id string) (value uint32, v version, err error) {
 	body, info, _, err := core.GetObject(ctx, bucket, key, minio.GetObjectOptions{VersionID: id})
 	if err != nil {

@@ -14,46 +14,46 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// Config is what a Recorder is made of.
+// Config configures a Recorder.
 type Config struct {
 	Fronts *load.Fronts
-	Bucket string // is made, with versions
+	Bucket string // created by Start, with versioning enabled
 	Seed   uint64
-	// Clients do one operation at a time each. Default 12.
+	// Clients is the number of concurrent clients. The default is 12.
 	Clients int
-	// Gap is the mean pause of a client between operations.
+	// Gap is the mean delay between a client's operations.
 	Gap time.Duration
 }
 
 const (
 	hotKeys = 8
-	// keyLife is how many operations a key sees before another takes its place: the search costs more than
-	// twice as much for a history that is twice as long.
+	// maxOpsPerKey is the number of operations after which a key is replaced, because the cost of
+	// the search grows faster than the length of the history.
 	keyLife = 300
-	// attemptLimit is how long a request may take; its outcome is unknown then.
+	// requestTimeout is the time after which a request's outcome is recorded as unknown.
 	attemptLimit = 5 * time.Second
-	// remembered is how many versions of a key clients choose from.
+	// maxKnownVersions is the number of recent versions per key that clients choose from.
 	remembered = 6
 )
 
-// version is one that clients know of.
+// version is an object version known to the clients.
 type version struct {
 	value    uint32
 	id, etag string
 }
 
-// hot is a key that many clients use at once.
+// A hotKey is a key that many clients access concurrently.
 type hot struct {
 	name     string
 	uses     int
-	versions []version // the last ones that were acknowledged
+	versions []version // most recently observed versions
 }
 
-// Recorder is the clients and what they have recorded.
+// Recorder runs the clients and records their history.
 type Recorder struct {
 	cfg     Config
 	history *History
-	values  atomic.Uint32 // the last body's
+	values  atomic.Uint32 // value of the most recent body
 
 	mu      sync.Mutex
 	keys    [hotKeys]*hot
@@ -62,10 +62,10 @@ type Recorder struct {
 
 	stop    chan struct{}
 	running sync.WaitGroup
-	client  int // that enters what nobody of the others does
+	client  int // client ID used for the final listings
 }
 
-// Start makes the bucket and lets the clients run until Finish.
+// Start creates the bucket and runs the clients until Finish is called.
 func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 	if cfg.Clients == 0 {
 		cfg.Clients = 12
@@ -90,7 +90,8 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 
 func (r *Recorder) name(slot, n int) string { return fmt.Sprintf("key%d/%d", slot, n) }
 
-// use is a key for one operation, with what is known of it.
+// acquireKey returns the current key of a slot and its known versions. It replaces the key after
+// maxOpsPerKey uses.
 func (r *Recorder) use(slot int) (name string, known []version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,7 +104,7 @@ func (r *Recorder) use(slot int) (name string, known []version) {
 	return k.name, k.versions
 }
 
-// learn remembers a version that was acknowledged or read.
+// recordVersion records a version that was written or read successfully.
 func (r *Recorder) learn(slot int, name string, v version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -115,8 +116,9 @@ func (r *Recorder) learn(slot int, name string, v version) {
 	}
 }
 
-// Finish ends the clients, lists all versions and looks for an order. A counterexample is drawn as a page at path. All
-// that was broken must be well again.
+// Finish stops the clients, lists all versions and checks the history for linearizability. It
+// writes any counterexample to path as an HTML page. All faults must have ended before it is
+// called.
 func (r *Recorder) Finish(ctx context.Context, path string) (Verdict, error) {
 	close(r.stop)
 	r.running.Wait()
@@ -133,7 +135,7 @@ func (r *Recorder) Finish(ctx context.Context, path string) (Verdict, error) {
 	return r.history.check(path)
 }
 
-// list enters all versions of a key.
+// recordListing lists all versions of a key and adds the result to the history.
 func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
 	call, stack := r.history.now(), ""
 	for o := range c.Client.ListObjects(ctx, r.cfg.Bucket, minio.ListObjectsOptions{Prefix: name, WithVersions: true, Recursive: true}) {
@@ -144,7 +146,7 @@ func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
 			continue
 		}
 		value, known := r.byID[o.VersionID]
-		if !known && !o.IsDeleteMarker { // whose write got no answer
+		if !known && !o.IsDeleteMarker { // the response to its write was lost
 			var err error
 			if value, _, err = read(ctx, c, r.cfg.Bucket, name, o.VersionID); err != nil {
 				return err
@@ -156,8 +158,8 @@ func (r *Recorder) list(ctx context.Context, c *minio.Core, name string) error {
 	return nil
 }
 
-// Check calls Finish, and also fails if no operation had a definite outcome: a cluster that rejects
-// everything is not correct. least is the limit for the number of operations.
+// Check calls Finish, and also fails if no operation had a definite outcome, because a cluster that
+// rejects everything is not correct. Fewer than minOps operations count as a missed limit.
 func (r *Recorder) Check(ctx context.Context, path string, least int) (Verdict, error) {
 	v, err := r.Finish(ctx, path)
 	switch {

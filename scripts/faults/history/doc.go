@@ -1,22 +1,25 @@
-// Package history checks that the versions of a key are linearizable: clients on all nodes write, read and delete a few
-// keys at once, everything that they ask and are answered is recorded, and a checker looks for an order in which
-// every answer is right. If there is none, the history is a counterexample.
+// Package history checks that operations on a versioned key are linearizable. Clients concurrently
+// write, read and delete a few keys through all nodes, and every request and response is recorded.
+// A checker then searches for a sequential order that explains all responses. If there is none, the
+// history is a counterexample.
 //
 // # What is checked
 //
-// Keys lie in a bucket with versions. A key is a stack: Put, If-None-Match, If-Match, Copy and
-// CompleteMultipartUpload push a version with a body that no other has, Delete pushes a marker, Delete by version takes
-// one out, Get shows the top, Get by version any. Once nothing is under way, ListObjectVersions must show
-// exactly the stack that the order leaves, from the top down.
+// Each key in the versioned bucket is modeled as a stack. Put, conditional Put, Copy and
+// CompleteMultipartUpload push a version with a unique body, and Delete pushes a delete marker.
+// Deleting a version removes it from the stack. Get returns the top entry, or any entry by version
+// ID. Once no requests are in flight, ListObjectVersions must return exactly the final stack, from
+// the top down.
 //
-// # What no answer means
+// # Unknown outcomes
 //
-// A request without a clear answer may have happened, or may yet: it has no end. If it was to push a version that was
-// never seen and is not listed at the end, it did not happen, for nobody could take out a version that nobody has
-// seen; without that, a few hundred of them would be more than a search can do.
+// A request without a definite response may have been applied or may be applied later, so it has no
+// end time. If such a request would push a version that was never observed and is not in the final
+// listing, it cannot have been applied, because no client can delete a version that it has not
+// seen. These requests are pruned, since a few hundred of them would make the search infeasible.
 //
 // # What is not checked
 //
-// Keys are checked one by one, as S3 promises no order between them. Listings while others write are the
-// ledger's business (package load). Times of modification, metadata and tags are not looked at.
+// Keys are checked independently, because S3 guarantees no ordering between them. Package load
+// checks listings during concurrent writes. Modification times, metadata and tags are ignored.
 package history

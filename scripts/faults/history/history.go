@@ -9,29 +9,29 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// History is what was asked and answered.
+// History is a log of requests and their responses.
 type History struct {
 	mu    sync.Mutex
 	begin time.Time
 	ops   []porcupine.Operation
-	seen  map[uint32]bool // values that somebody has read or that were acknowledged
+	seen  map[uint32]bool // values that were read or whose write was acknowledged
 }
 
-// never is the end of what got no answer.
+// never is the end time of an operation with an unknown outcome.
 const never = math.MaxInt64
 
 func newHistory() *History { return &History{begin: time.Now(), seen: map[uint32]bool{}} }
 
 func (h *History) now() int64 { return int64(time.Since(h.begin)) }
 
-// add enters an operation that began at call and has ended just now, if it has.
+// add records an operation that started at time call and has just returned.
 func (h *History) add(client int, in input, out output, call int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	end := h.now()
 	switch {
 	case out.unknown && (in.kind == get || in.kind == getVersion):
-		return // which says nothing
+		return // a read without a result carries no information
 	case out.unknown:
 		end = never
 	case in.kind == get:
@@ -42,8 +42,9 @@ func (h *History) add(client int, in input, out output, call int64) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Output: out, Call: call, Return: end})
 }
 
-// settle says of each version where it lies at the end, and leaves out what surely did not happen: a version that was
-// never seen and is not there at the end.
+// annotateAndPrune annotates each write with the final position of its version. It drops writes
+// with an unknown outcome whose version was never observed and is not in the final listing, because
+// they cannot have been applied.
 func (h *History) settle() {
 	listed := map[uint32]place{}
 	for i := range h.ops {
@@ -70,16 +71,16 @@ func (h *History) settle() {
 	h.ops = kept
 }
 
-// Verdict is what the checker found.
+// Result holds statistics about a linearizability check.
 type Verdict struct {
 	Operations, Unknown, Keys int
 	Took                      time.Duration
 }
 
-// checkLimit is how long a search may take; one that does not end proves nothing, and counts as a failure.
+// checkTimeout limits the search. A search that times out is inconclusive and counts as a failure.
 const checkLimit = 10 * time.Minute
 
-// check looks for an order. A counterexample is drawn as a page at path.
+// check searches for a valid linearization. It writes any counterexample to path as an HTML page.
 func (h *History) check(path string) (Verdict, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

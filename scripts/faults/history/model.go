@@ -8,52 +8,54 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// kind is what an operation does.
+// opKind is the type of an operation.
 type kind uint8
 
 const (
-	put         kind = iota // and copies, and completed uploads
+	put         kind = iota // includes copies and multipart uploads
 	putIfAbsent             // If-None-Match: *
-	putIfMatch              // If-Match: the ETag of want
+	putIfMatch              // If-Match with the ETag of input.want
 	get
-	getVersion // of value want
-	remove     // leaves a marker
+	getVersion // reads the version with value input.want
+	remove     // creates a delete marker
 	removeVersion
-	versions // all of them, when nothing else is under way
+	versions // the final listing, with no other requests in flight
 )
 
 func (k kind) String() string {
 	return [...]string{"put", "put if absent", "put if match", "get", "get version", "delete", "delete version", "versions"}[k]
 }
 
-// marker is the value of a delete marker. Those of bodies begin at 1.
+// deleteMarker is the value of a delete marker. Values of object bodies start at 1.
 const marker = 0
 
-// input is what was asked.
+// input describes a request.
 type input struct {
 	key   string
 	kind  kind
-	value uint32 // of the body that is put
-	want  uint32 // the value that a condition or a version ID is about
-	place place  // of the value among the versions at the end
+	value uint32 // value of the body being written
+	want  uint32 // value that the condition or version ID refers to
+	place place  // position of value in the final listing
 }
 
-// place is where a version lies when all is over; the zero place: it is not there any more. It says nothing that
-// the last listing does not say, but says it when the version is put: else the search would try every order
-// of all puts before it finds out.
+// finalPosition is the position of a version in the final listing, or the zero value if it was
+// deleted. Attaching it to the write lets the checker reject a wrong order immediately, instead of
+// trying every order of all writes before it reaches the listing.
 type place struct {
-	rank    uint32 // from below, without markers, from 1
-	markers uint32 // below it
+	rank    uint32 // 1-based index from the bottom, not counting delete markers
+	markers uint32 // number of delete markers below the version
 }
 
-// state is a key's: its stack, and the place of what was put last and is still there at the end.
+// state is the model state of one key. It holds the version stack and the rank of the latest write
+// that appears in the final listing.
 type state struct {
 	stack   string
 	rank    uint32
-	markers uint32 // put so far
+	markers uint32 // delete markers created so far
 }
 
-// push puts a value on top, if it may come now.
+// push adds value to the top of the stack and reports whether that is consistent with its final
+// position.
 func (s state) push(value uint32, at place) (bool, any) {
 	s.stack = push(s.stack, value)
 	switch {
@@ -68,15 +70,16 @@ func (s state) push(value uint32, at place) (bool, any) {
 	return true, s
 }
 
-// output is what was answered.
+// output describes a response.
 type output struct {
-	unknown bool   // there was no clear answer
-	failed  bool   // not found, or the condition does not hold
-	value   uint32 // of the body that was read
-	stack   string // of versions
+	unknown bool   // the outcome is unknown
+	failed  bool   // not found, or precondition failed
+	value   uint32 // value of the body that was read
+	stack   string // result of listVersions
 }
 
-// A stack is four bytes a version, the newest first.
+// push returns stack with value added on top. A stack is encoded as four bytes per version, newest
+// first.
 
 func push(stack string, value uint32) string {
 	return string(binary.BigEndian.AppendUint32(nil, value)) + stack
@@ -89,7 +92,7 @@ func top(stack string) uint32 {
 	return binary.BigEndian.Uint32([]byte(stack[:4]))
 }
 
-// find is where a value lies, or -1.
+// indexInStack returns the byte offset of value in stack, or -1 if it is absent.
 func find(stack string, value uint32) int {
 	for i := 0; i < len(stack); i += 4 {
 		if binary.BigEndian.Uint32([]byte(stack[i:i+4])) == value {
@@ -99,18 +102,19 @@ func find(stack string, value uint32) int {
 	return -1
 }
 
-// step is the sequential specification: whether an answer is right in a state, and the state after it.
+// step is the sequential specification. It reports whether a response is valid in the given state,
+// and returns the next state.
 func step(before, in, out any) (bool, any) {
 	s, i, o := before.(state), in.(input), out.(output)
 	stack, current := s.stack, top(s.stack)
 	switch i.kind {
-	case put, remove: // which nothing refuses; a copy's source is there
+	case put, remove: // never rejected, because the source of a copy always exists
 		if o.failed {
 			return false, s
 		}
 		return s.push(i.value, i.place)
 	case putIfAbsent, putIfMatch:
-		holds := current == i.want // which is marker for "there is none"
+		holds := current == i.want // want is deleteMarker for putIfAbsent
 		if o.unknown {
 			o.failed = !holds
 		}
@@ -122,7 +126,7 @@ func step(before, in, out any) (bool, any) {
 		return o.unknown || o.failed == (current == marker) && o.value == current, s
 	case getVersion:
 		return o.unknown || o.failed == (find(stack, i.want) < 0), s
-	case removeVersion: // is answered alike whether there was one
+	case removeVersion: // succeeds whether or not the version exists
 		if at := find(stack, i.want); at >= 0 {
 			s.stack = stack[:at] + stack[at+4:]
 		}
@@ -133,7 +137,7 @@ func step(before, in, out any) (bool, any) {
 	return false, s
 }
 
-// model is one key's.
+// model is the porcupine model of a single key.
 var model = porcupine.Model{
 	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
 		byKey := map[string][]porcupine.Operation{}

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestWrongHistoriesAreFound: each of these has no order; without its last answer it has one.
+// TestCheckRejectsNonLinearizableHistories uses histories that are linearizable only without their
+// last operation.
 func TestWrongHistoriesAreFound(t *testing.T) {
 	type op struct {
 		in        input
@@ -40,7 +41,8 @@ func TestWrongHistoriesAreFound(t *testing.T) {
 	}
 }
 
-// TestWhatNeverHappenedIsLeftOut, and what is listed at the end is not.
+// TestCheckPrunesUnappliedWrites checks that writes with an unknown outcome are kept only if they
+// appear in the final listing.
 func TestWhatNeverHappenedIsLeftOut(t *testing.T) {
 	h := newHistory()
 	for v := range uint32(50) {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// The pauses between attempts double from one to the other, with jitter.
+	// The delay between attempts doubles from minBackoff to maxBackoff, with jitter.
 	firstPause, lastPause = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
@@ -25,23 +25,23 @@ func attemptTimeout() time.Duration { return limit.Relaxed(10 * time.Second) }
 // retryTimeout returns how long an operation is retried before it fails the run.
 func retryTimeout() time.Duration { return limit.Relaxed(30 * time.Second) }
 
-// verdict is what became of an attempt.
+// attemptResult classifies the result of one request.
 type verdict int
 
 const (
 	done     verdict = iota
-	refused          // a clear no: nothing happened
-	unclear          // no answer, or one that leaves open whether it happened
-	overload         // 503 SlowDown and the like before anything was begun: treated as unclear all the same
+	refused          // definitely not applied
+	unclear          // no response, or one that does not reveal whether it was applied
+	overload         // 503 SlowDown and similar; currently classified as indeterminate
 )
 
-// judge reads an attempt's error.
+// classifyError returns the result that an attempt's error represents.
 func judge(err error) verdict {
 	if err == nil {
 		return done
 	}
 	if skewed(err) {
-		return unclear // of this node's clock, not of the request: others are asked
+		return unclear // caused by this node's clock, so retry on another node
 	}
 	var resp minio.ErrorResponse
 	if errors.As(err, &resp) && resp.StatusCode >= 400 && resp.StatusCode < 500 && resp.StatusCode != http.StatusRequestTimeout {
@@ -50,7 +50,7 @@ func judge(err error) verdict {
 	return unclear
 }
 
-// Label names an error for the summary: few names, no keys.
+// ErrorLabel returns a short, low-cardinality name for an error, for use in summaries.
 func Label(err error) string {
 	var resp minio.ErrorResponse
 	var network net.Error
@@ -65,15 +65,15 @@ func Label(err error) string {
 	return "connection"
 }
 
-// outcome is what became of an operation.
+// outcome is the result of an operation after all attempts.
 type outcome struct {
 	verdict  verdict
 	err      error
-	doubtful bool // an attempt got no answer: it may still happen
+	doubtful bool // an attempt had no definite response and may be applied later
 }
 
-// operate tries until there is a clear answer, or retryTimeout or ctx ends. through is a front to use for
-// all attempts; nil: any that is well.
+// runWithRetry calls f until it gets a definite response, retryTimeout expires or ctx is done. If
+// pinned is not nil, all attempts use that node. Otherwise each attempt uses the next healthy node.
 func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Front, f func(context.Context, *minio.Core) error) outcome {
 	begin := time.Now()
 	pause, out := firstPause, outcome{}
@@ -97,7 +97,7 @@ func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Fr
 			l.stats.attempt(op, took, out, front, how)
 		}
 		if through == nil && (how == Cut || how == Dead || how == Gone) {
-			// Promised is what the other nodes do: the time begins when one of them is asked.
+			// The latency limit applies only to healthy nodes, so restart the clock.
 			begin, story = time.Now(), nil
 		}
 		switch {
@@ -118,7 +118,8 @@ func (l *Load) operate(ctx context.Context, op string, r *rand.Rand, through *Fr
 	}
 }
 
-// watch tells of a request that takes longer than it should while it does.
+// startSlowTimer returns a timer that calls OnSlow if a request to a healthy node is still in
+// flight after slowRequestThreshold.
 func (l *Load) watch(front *Front) *time.Timer {
 	return time.AfterFunc(slowAttempt, func() {
 		if l.cfg.OnSlow != nil && l.fronts.condition(front) == Well {
@@ -127,10 +128,10 @@ func (l *Load) watch(front *Front) *time.Timer {
 	})
 }
 
-// slowAttempt is what is told to OnSlow.
+// slowRequestThreshold is the request duration after which OnSlow is called.
 const slowAttempt = 3 * time.Second
 
-// tell is an attempt for those who ask why an operation took so long.
+// formatAttempt describes one attempt, for explaining slow operations.
 func tell(front *Front, took time.Duration, err error) string {
 	text := fmt.Sprintf("%s %dms", front.Name, took.Milliseconds())
 	if err != nil {
@@ -139,10 +140,11 @@ func tell(front *Front, took time.Duration, err error) string {
 	return text
 }
 
-// stubbornAttempts is how often a front that was struck is asked for one operation.
+// maxFaultyNodeAttempts is the maximum number of attempts for an operation that is pinned to one
+// node.
 const stubbornAttempts = 3
 
-// worst is the condition that excuses most.
+// worseCondition returns the more severe of two conditions.
 func worst(a, b Condition) Condition {
 	rank := [...]int{Well: 0, Cut: 1, Going: 2, Gone: 3, Dead: 3}
 	if rank[b] > rank[a] {
@@ -160,10 +162,12 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Refused reports whether an error is a clear no: nothing happened. Any other error leaves open whether it did.
+// IsRejected reports whether err proves that the request was not applied. After any other error,
+// the outcome is unknown.
 func Refused(err error) bool { return err != nil && (judge(err) == refused || skewed(err)) }
 
-// skewed reports whether a node refused a signature because its clock and ours differ: nothing happened.
+// isClockSkew reports whether a node rejected the request's signature because of clock skew. Such a
+// request was not applied.
 func skewed(err error) bool {
 	return err != nil && minio.ToErrorResponse(err).Code == "RequestTimeTooSkewed"
 }

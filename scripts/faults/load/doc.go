@@ -1,16 +1,18 @@
-// Package load writes to a Holdfast and remembers every answer, and checks afterwards that what
-// was acknowledged is there, that what was refused or deleted is not, and that no other byte is read.
+// Package load generates an S3 workload and records every response. It then verifies that
+// acknowledged writes are present, that rejected and deleted objects are absent, and that no other
+// data is returned.
 //
 // # The ledger
 //
-// A key belongs to one writer, which does one thing at a time: the order of what happens to it is known.
-// An operation whose request got no clear answer (a broken connection, a time limit, a 5xx) may
-// still happen, at any later time: a server that was stopped may go on with it when it continues.
-// Such a key is retired: it is never written again, and both states are right until one was read.
+// Each key belongs to one writer, which performs one operation at a time, so the order of
+// operations on a key is known. A request without a definite response (a broken connection, a
+// timeout or a 5xx) may still be applied at any later time, for example when a paused server
+// resumes. Its key is then retired: it is never written again, and both states are valid until the
+// new one has been read.
 //
 // # The load
 //
-// Writers go through all fronts in turn, and try again elsewhere when an attempt fails, as a client
-// behind a load balancer would. A front that was struck is left out by all but one writer, which has keys
-// of its own. What an operation took, with all its attempts, is what a user would have waited.
+// Writers rotate over all nodes and retry failed attempts on another node, like a client behind a
+// load balancer. A faulty node is avoided by all writers except one, which has its own keys. The
+// latency of an operation includes all of its attempts, as a user would experience it.
 package load

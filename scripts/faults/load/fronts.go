@@ -16,40 +16,40 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// Front is a node that clients talk to.
+// Front is a node that clients send requests to.
 type Front struct {
 	Name, Address string
 	transport     *http.Transport
 	core          *minio.Core
 }
 
-// Core is a client for S3 that tries once.
+// Core returns an S3 client for the node that does not retry.
 func (f *Front) Core() *minio.Core { return f.core }
 
-// HTTP is a client for what is not S3.
+// HTTP returns a client for the node's non-S3 endpoints.
 func (f *Front) HTTP() *http.Client { return &http.Client{Transport: f.transport} }
 
-// Condition is how a front is, as far as those who broke it know.
+// Condition is the state of a node, as set by the code that injects faults.
 type Condition int
 
-// The conditions of a front.
+// Node conditions.
 const (
 	Well  Condition = iota
-	Cut             // it runs, and does not reach the others: it must answer, even if by an error
-	Dead            // killed, stopped or paused: nobody may expect an answer
-	Gone            // not there any more, or not yet
-	Going           // it is told to stop: it answers what it has begun
+	Cut             // running but isolated from its peers; must respond, possibly with an error
+	Dead            // killed, stopped or paused; no response is expected
+	Gone            // not started yet, or shut down
+	Going           // shutting down; must finish the requests in flight
 )
 
-// Access is how the fronts are talked to.
+// ClientConfig holds the credentials and TLS settings for connecting to nodes.
 type Access struct {
 	User, Password string
 	Roots          *x509.CertPool
-	// ServerName is what certificates are checked for; "" is each front's own address.
+	// ServerName is the name to verify in certificates. If empty, each node's address is used.
 	ServerName string
 }
 
-// Fronts are all nodes that clients may talk to.
+// Fronts tracks the nodes that clients can use and their conditions.
 type Fronts struct {
 	access Access
 	mu     sync.Mutex
@@ -59,21 +59,22 @@ type Fronts struct {
 	next   int
 }
 
-// ill is a time in which a front was not well.
+// An outage records a past period during which a node was not healthy.
 type ill struct {
 	front *Front
 	how   Condition
 	until time.Time
 }
 
-// NewFronts has none yet.
+// NewFronts returns an empty set of nodes.
 func NewFronts(a Access) *Fronts {
 	return &Fronts{access: a, how: map[*Front]Condition{}}
 }
 
 const dialTimeout = 2 * time.Second
 
-// Add makes a front known, or returns the one of that name.
+// Add registers a node and returns it. If the name is already registered, it returns the existing
+// node.
 func (f *Fronts) Add(name, address string) (*Front, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,14 +97,15 @@ func (f *Fronts) Add(name, address string) (*Front, error) {
 	return x, nil
 }
 
-// All are the fronts, well or not.
+// All returns all nodes, regardless of their condition.
 func (f *Fronts) All() []*Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.all)
 }
 
-// Set says how a front is from now on. Connections to one that went are not used again.
+// SetCondition records the condition of the named node. It closes idle connections to a node that
+// is unresponsive or absent.
 func (f *Fronts) Set(name string, how Condition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -120,7 +122,8 @@ func (f *Fronts) Set(name string, how Condition) {
 	}
 }
 
-// since is the worst condition of a front from a moment on: what may excuse a request begun then.
+// worstConditionSince returns the worst condition that a node has been in since begin. It
+// determines whether a request that started then was allowed to fail.
 func (f *Fronts) since(x *Front, begin time.Time) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -133,14 +136,14 @@ func (f *Fronts) since(x *Front, begin time.Time) Condition {
 	return how
 }
 
-// condition is how a front is now.
+// condition returns the current condition of a node.
 func (f *Fronts) condition(x *Front) Condition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.how[x]
 }
 
-// Next is the next front that is well; any, if none is.
+// Next returns the next healthy node in round-robin order, or any node if none is healthy.
 func (f *Fronts) Next() *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -154,14 +157,14 @@ func (f *Fronts) Next() *Front {
 	return f.all[f.next%len(f.all)]
 }
 
-// well is every front that is well.
+// healthy returns all healthy nodes.
 func (f *Fronts) well() []*Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(f.all), func(x *Front) bool { return f.how[x] != Well })
 }
 
-// Some is a front that runs, whatever it reaches, by chance; any, if none does.
+// RandomRunning returns a random node that is healthy or partitioned, or any node if there is none.
 func (f *Fronts) Some(r *rand.Rand) *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -173,17 +176,17 @@ func (f *Fronts) Some(r *rand.Rand) *Front {
 	return f.all[r.IntN(len(f.all))]
 }
 
-// Without is all fronts but one.
+// AllExcept returns all nodes except x.
 func (f *Fronts) Without(x *Front) []*Front {
 	return slices.DeleteFunc(f.All(), func(other *Front) bool { return other == x })
 }
 
-// Others is every front that is well, but for one.
+// HealthyExcept returns all healthy nodes except x.
 func (f *Fronts) Others(x *Front) []*Front {
 	return slices.DeleteFunc(f.well(), func(other *Front) bool { return other == x })
 }
 
-// struck is a front that is not well but may be talked to, or nil.
+// firstFaulty returns the first partitioned or unresponsive node, or nil if there is none.
 func (f *Fronts) struck() *Front {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -195,7 +198,7 @@ func (f *Fronts) struck() *Front {
 	return nil
 }
 
-// await waits until some front is well.
+// waitHealthy waits until at least one node is healthy.
 func (f *Fronts) await(ctx context.Context) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

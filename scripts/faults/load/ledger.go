@@ -15,29 +15,30 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// state is the content of a key: a hash of it, or absent.
+// state is the hash of a key's content, or absent.
 type state [32]byte
 
-// absent is the state of a key without an object; no content has it.
+// absent is the state of a key that has no object. No content hashes to it.
 var absent = state{}
 
 func stateOf(body []byte) state {
 	h := sha256.New()
-	h.Write([]byte{1}) // so that no body hashes to what absent is
+	h.Write([]byte{1}) // keeps every hash distinct from absent
 	h.Write(body)
 	return state(h.Sum(nil))
 }
 
-// account is what is known of one key.
+// keyRecord tracks the possible states of one key.
 type account struct {
 	acked   state
-	doubts  []state        // what operations without an answer may have made of it, or make of it yet
-	sealed  map[state]bool // which contents were written under the customer's key
+	doubts  []state        // states from writes with an unknown outcome
+	sealed  map[state]bool // which states were written with SSE-C
 	retired bool           // never written again
-	seen    bool           // read since it was written last
+	seen    bool           // read since the last write
 }
 
-// right reports whether a state may be read now, and learns from it.
+// observe reports whether s is a valid result of a read. If s comes from a write with an unknown
+// outcome, it becomes the acknowledged state.
 func (a *account) right(s state) bool {
 	if s == a.acked {
 		return true
@@ -46,12 +47,12 @@ func (a *account) right(s state) bool {
 	if i < 0 {
 		return false
 	}
-	// It did happen: from now on it must stay, for nothing else is under way but other doubts.
+	// The write was applied. From now on, only other pending writes may replace it.
 	a.acked, a.doubts = s, slices.Delete(a.doubts, i, i+1)
 	return true
 }
 
-// Ledger is what is known of all keys of a bucket.
+// Ledger tracks the expected state of every key in a bucket.
 type Ledger struct {
 	bucket string
 	seed   uint64
@@ -61,7 +62,7 @@ type Ledger struct {
 	accounts map[string]*account
 	wrong    []string
 
-	// Acked, Refused and Doubtful count writes by their answer, Reads what was read and compared.
+	// Acked, Rejected and Unknown count writes by outcome. Reads counts verified reads.
 	Acked, Refused, Doubtful, Reads atomic.Int64
 }
 
@@ -70,13 +71,13 @@ func newLedger(bucket string, seed uint64) (*Ledger, error) {
 	return &Ledger{bucket: bucket, seed: seed, key: key, accounts: map[string]*account{}}, err
 }
 
-// CustomerKey is the SSE-C key of a ledger with this seed.
+// CustomerKey returns the SSE-C key for the given seed.
 func CustomerKey(seed uint64) []byte {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64([]byte("customer key"), seed))
 	return sum[:]
 }
 
-// account finds or makes the account of a key.
+// recordFor returns the record of a key, creating it if necessary. The caller must hold mu.
 func (l *Ledger) account(key string) *account {
 	a := l.accounts[key]
 	if a == nil {
@@ -86,8 +87,8 @@ func (l *Ledger) account(key string) *account {
 	return a
 }
 
-// settle enters the outcome of a write that would make the key's state s, and reports whether the
-// key may be written again.
+// recordWrite records the outcome of a write of state s, and reports whether the key may be written
+// again.
 func (l *Ledger) settle(key string, s state, sealed bool, out outcome) (again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -107,28 +108,28 @@ func (l *Ledger) settle(key string, s state, sealed bool, out outcome) (again bo
 	return !a.retired
 }
 
-// violate notes what must not be.
+// recordViolation records a consistency violation.
 func (l *Ledger) violate(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wrong = append(l.wrong, fmt.Sprintf(format, args...))
 }
 
-// Violations are what was found that must not be.
+// Violations returns the consistency violations found so far.
 func (l *Ledger) Violations() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.wrong)
 }
 
-// Keys is the number of keys.
+// KeyCount returns the number of keys in the ledger.
 func (l *Ledger) Keys() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.accounts)
 }
 
-// compare judges what was read of a key.
+// checkRead records a violation if got is not a valid state of the key.
 func (l *Ledger) compare(when, key string, got state) {
 	l.Reads.Add(1)
 	l.mu.Lock()
@@ -140,7 +141,7 @@ func (l *Ledger) compare(when, key string, got state) {
 	}
 }
 
-// expected is the state that a read should find, and whether it is sealed.
+// expectedState returns the acknowledged state of a key and whether it was written with SSE-C.
 func (l *Ledger) expected(key string) (s state, sealed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,7 +149,8 @@ func (l *Ledger) expected(key string) (s state, sealed bool) {
 	return a.acked, a.sealed[a.acked]
 }
 
-// read asks a front for a key's state: first as the ledger believes it to be, then the other way.
+// readState reads the state of a key from a node. It first uses the encryption that the ledger
+// expects, and tries the other if the request is rejected.
 func (l *Ledger) read(ctx context.Context, c *minio.Core, key string) (state, error) {
 	_, sealed := l.expected(key)
 	s, err := l.readAs(ctx, c, key, sealed)
@@ -166,7 +168,7 @@ func (l *Ledger) readAs(ctx context.Context, c *minio.Core, key string, sealed b
 	if sealed {
 		opts.ServerSideEncryption = l.key
 	}
-	// Core.GetObject sends one request; Client.GetObject would ask again behind our back.
+	// Core.GetObject sends exactly one request, whereas Client.GetObject would retry silently.
 	body, info, _, err := c.GetObject(ctx, l.bucket, key, opts)
 	if err != nil {
 		return absent, err
@@ -183,7 +185,7 @@ func (l *Ledger) readAs(ctx context.Context, c *minio.Core, key string, sealed b
 	return stateOf(b.Bytes()), nil
 }
 
-// list asks a front for all keys that begin with a prefix.
+// listKeys returns the set of keys with the given prefix, as listed by a node.
 func (l *Ledger) list(ctx context.Context, c *minio.Core, prefix string) (map[string]bool, error) {
 	listed := map[string]bool{}
 	for o := range c.Client.ListObjects(ctx, l.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
@@ -195,13 +197,13 @@ func (l *Ledger) list(ctx context.Context, c *minio.Core, prefix string) (map[st
 	return listed, nil
 }
 
-// outline is what is known of a key, for the comparison with listings.
+// keySummary is a snapshot of a key's expected state, used to check listings.
 type outline struct {
 	there, doubtful bool
-	seen            bool // read since it was written last
+	seen            bool // read since the last write
 }
 
-// outlines is what is known of all keys that begin with a prefix.
+// summarizeKeys returns a snapshot of all keys for which match returns true.
 func (l *Ledger) outlines(match func(string) bool) map[string]outline {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +216,8 @@ func (l *Ledger) outlines(match func(string) bool) map[string]outline {
 	return all
 }
 
-// compareListing judges a listing of all those keys: no ghost, and none missing.
+// checkListing records a violation for each listed key that should not exist and each existing key
+// that is not listed.
 func (l *Ledger) compareListing(when string, known map[string]outline, listed map[string]bool) {
 	for key := range listed {
 		if o := known[key]; !o.there && !o.doubtful {

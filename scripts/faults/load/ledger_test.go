@@ -102,7 +102,8 @@ func TestAReportHasThePauseAndTheFailures(t *testing.T) {
 		s.operation("get", now.Add(-time.Duration(n+1)*time.Millisecond), []string{"n1"}, written, false)
 	}
 	s.operation("put", now.Add(-4*time.Second), []string{"n1 timeout", "n2"}, late, false)
-	s.operation("put", now.Add(-time.Minute), []string{"n1 timeout"}, silent, true) // through a struck node: nobody promised
+	// pinned to a faulty node, so not counted
+	s.operation("put", now.Add(-time.Minute), []string{"n1 timeout"}, silent, true)
 	s.operation("put", now, []string{"n1 timeout"}, silent, false)
 	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n1"}, Well)
 	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n2"}, Dead)

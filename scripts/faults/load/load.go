@@ -14,24 +14,27 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Config is what a Load is made of.
+// Config configures a Load.
 type Config struct {
 	Fronts *Fronts
 	Bucket string
 	Seed   uint64
-	// Writers is how many do one operation at a time each.
+	// Writers is the number of concurrent writers. Each performs one operation at a time.
 	Writers int
-	// Stubborn adds a writer that talks to the front that was struck.
+	// TargetFaultyNode adds a writer that sends its requests to the node that currently has a
+	// fault.
 	Stubborn bool
-	// Gap is the mean pause of a writer between operations. Zero: none.
+	// Gap is the mean delay between a writer's operations. Zero means no delay.
 	Gap time.Duration
-	// LargePercent of the bodies have 1 to 10 MiB, and half as many more come in parts.
+	// LargePercent is the percentage of bodies with a size of 1 to 10 MiB. Multipart uploads make
+	// up half that percentage of all operations.
 	LargePercent int
-	// OnSlow is told of a front that is well and has a request under way for three seconds. Optional.
+	// OnSlow, if set, is called when a request to a healthy node has been in flight for three
+	// seconds.
 	OnSlow func(front string)
 }
 
-// Load is a ledger and those who write it.
+// Load runs writers against a bucket and records their results in a Ledger.
 type Load struct {
 	cfg    Config
 	fronts *Fronts
@@ -39,17 +42,17 @@ type Load struct {
 	stats  *stats
 	states []*writer
 
-	reading atomic.Bool  // writers read only
-	sdks    atomic.Int64 // clients so far: each has keys of its own
+	reading atomic.Bool  // writers perform only reads
+	sdks    atomic.Int64 // number of SDK clients created, used for unique key prefixes
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	read    atomic.Int64 // nanoseconds in which keys were verified
-	started time.Time    // the writers that Stop ends
-	busy    atomic.Int64 // nanoseconds in which writers ran
+	read    atomic.Int64 // nanoseconds spent verifying keys
+	started time.Time    // time of the last call to Start
+	busy    atomic.Int64 // nanoseconds during which writers ran
 }
 
-// New makes the bucket and the writers; none runs yet.
+// New creates the bucket and the writers, but does not start them.
 func New(ctx context.Context, cfg Config) (*Load, error) {
 	ledger, err := newLedger(cfg.Bucket, cfg.Seed)
 	if err != nil {
@@ -70,19 +73,19 @@ func (l *Load) makeBucket(ctx context.Context, name string) error {
 	return l.operate(ctx, "make bucket", rand.New(rand.NewPCG(l.cfg.Seed, 0)), nil, func(ctx context.Context, c *minio.Core) error {
 		err := c.MakeBucket(ctx, name, minio.MakeBucketOptions{})
 		if err != nil && minio.ToErrorResponse(err).Code == "BucketAlreadyOwnedByYou" {
-			return nil // an attempt without an answer had made it
+			return nil // created by an earlier attempt whose response was lost
 		}
 		return err
 	}).err
 }
 
-// Ledger is what was written.
+// Ledger returns the record of all writes.
 func (l *Load) Ledger() *Ledger { return l.ledger }
 
-// Phase begins another part of the run, and returns what happened in the one before.
+// StartPhase starts a new phase of the run and returns the statistics of the previous one.
 func (l *Load) Phase(name string) Report { return l.stats.phase(name) }
 
-// Start lets the writers run until Stop.
+// Start runs the writers until Stop is called.
 func (l *Load) Start(ctx context.Context) {
 	ctx, l.cancel = context.WithCancel(ctx)
 	l.started = time.Now()
@@ -97,16 +100,16 @@ func (l *Load) Start(ctx context.Context) {
 
 func (l *Load) worked(since time.Time) { l.busy.Add(int64(time.Since(since))) }
 
-// Busy is how long there were writers at work.
+// WriteTime returns the total time during which writers were running.
 func (l *Load) Busy() time.Duration { return time.Duration(l.busy.Load()) }
 
-// Verified is how long keys were read back while the writers rested.
+// VerifyTime returns the total time spent verifying keys.
 func (l *Load) Verified() time.Duration { return time.Duration(l.read.Load()) }
 
-// ReadOnly has the writers read only, or write again.
+// SetReadOnly sets whether the writers are restricted to reads.
 func (l *Load) ReadOnly(only bool) { l.reading.Store(only) }
 
-// Stop lets every writer end what it does, and waits for that: a request is not broken off.
+// Stop waits for every writer to finish its current operation. It does not cancel requests.
 func (l *Load) Stop() {
 	for _, w := range l.states {
 		w.stop.Store(true)
@@ -122,8 +125,8 @@ func (l *Load) Stop() {
 	}
 }
 
-// Write lets each writer do a number of operations, or fewer if ctx ends; those under way are
-// then broken off.
+// Write makes each writer perform the given number of operations. If ctx is done first, the
+// operations in flight are canceled.
 func (l *Load) Write(ctx context.Context, operations int) {
 	defer l.worked(time.Now())
 	var wg sync.WaitGroup
@@ -137,19 +140,20 @@ func (l *Load) Write(ctx context.Context, operations int) {
 	wg.Wait()
 }
 
-// readers is how many keys are verified at the same time.
+// verifyConcurrency is the number of keys that are verified concurrently.
 const readers = 8
 
-// Verify reads every key, then the listing, and compares them with the ledger. The writers must rest.
+// Verify reads every key and the bucket listing, and compares them with the ledger. The writers
+// must be stopped.
 func (l *Load) Verify(ctx context.Context, when string) error { return l.verify(ctx, when, 1) }
 
-// VerifyNews is Verify, but of the keys that were read since they were last written it reads one in so many: a run of many
-// faults would else spend its time on the first ones.
+// VerifyRecent is like Verify, but reads only a sample of the keys that are unchanged since they
+// were last read. Otherwise a long run would spend most of its time rereading old keys.
 func (l *Load) VerifyNews(ctx context.Context, when string) error {
 	return l.verify(ctx, when, oldShare)
 }
 
-// oldShare is how many keys there are to each that VerifyNews reads again.
+// resampleRatio makes VerifyRecent reread one in this many unchanged keys.
 const oldShare = 20
 
 func (l *Load) verify(ctx context.Context, when string, share int) error {
@@ -192,7 +196,7 @@ func (l *Load) verify(ctx context.Context, when string, share int) error {
 	return l.Judge()
 }
 
-// Judge is an error if anything was found that must not be.
+// Err returns an error that lists the violations found so far, or nil if there are none.
 func (l *Load) Judge() error {
 	wrong := l.ledger.Violations()
 	if len(wrong) == 0 {
@@ -215,7 +219,8 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, when, key string) er
 	return nil
 }
 
-// verifyListing lists all keys with a prefix through every front that is well: none may be behind.
+// verifyListing lists the keys with the given prefix through every healthy node and checks that no
+// listing is stale.
 func (l *Load) verifyListing(ctx context.Context, when, prefix string, known map[string]outline) error {
 	r := rand.New(rand.NewPCG(l.cfg.Seed, uint64(len(known))))
 	for _, front := range l.fronts.well() {

@@ -14,14 +14,14 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Reads are objects that nobody else touches, to measure how long reading takes.
+// LatencyProbe measures read latency on a dedicated set of objects.
 type Reads struct {
 	fronts         []*Front
 	bucket, prefix string
-	order          []int // object and front, each pair once: a front that has read an object may have kept it
+	order          []int // each object and node pair occurs once, to avoid cache hits
 }
 
-// Pace is how long single reads took.
+// Latency summarizes the durations of individual reads.
 type Pace struct {
 	Reads    int
 	P50, P99 time.Duration
@@ -32,15 +32,17 @@ func (p Pace) String() string {
 }
 
 const (
-	// paceObjects are written, each of so many bytes: too many to lie in a record.
+	// probeObjects and probeObjectSize are the number and size of the probe's objects. They are too
+	// large to be stored inline.
 	paceObjects, paceBytes = 200, 64 << 10
-	// paceReaders at the same time, each with a pause after every read.
+	// probeReaders is the number of concurrent readers, and probeInterval is the delay after each
+	// read.
 	paceReaders, pacePause = 4, 10 * time.Millisecond
-	// leastReads make a 99th percentile.
+	// minSamples is the number of reads needed for a meaningful 99th percentile.
 	leastReads = 100
 )
 
-// NewReads writes the objects.
+// NewLatencyProbe writes the probe's objects and returns the probe.
 func NewReads(ctx context.Context, fronts []*Front, bucket, prefix string, r *rand.Rand) (*Reads, error) {
 	err := fronts[0].core.MakeBucket(ctx, bucket, minio.MakeBucketOptions{})
 	if err != nil && minio.ToErrorResponse(err).Code != "BucketAlreadyOwnedByYou" {
@@ -71,8 +73,8 @@ func atOnce(do func(reader int) error) error {
 	return errors.Join(errs...)
 }
 
-// Measure reads for the given duration, or longer until it has leastReads samples. It fails if any
-// read does.
+// Measure reads for the given duration, or longer until it has minSamples samples. It fails if any
+// read fails.
 func (p *Reads) Measure(ctx context.Context, lasting time.Duration) (Pace, error) {
 	end := time.Now().Add(lasting)
 	took := make([][]time.Duration, paceReaders)

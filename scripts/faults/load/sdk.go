@@ -20,9 +20,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// SDKs are clients as applications have them, with the retries that they come with: aws-sdk-go-v2, three
-// attempts, and minio-go, ten. All fronts are behind one name, as in DNS; nobody tells them
-// which are well.
+// SDKClients runs SDK clients with their default retry policies: three attempts for aws-sdk-go-v2
+// and ten for minio-go. All nodes share one host name, as with round-robin DNS, and the clients do
+// not know which nodes are healthy.
 type SDKs struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -32,7 +32,7 @@ type SDKs struct {
 	report SDKReport
 }
 
-// SDKReport is what the SDKs saw.
+// SDKReport holds the results of the SDK clients.
 type SDKReport struct {
 	Operations int
 	Failed     []string
@@ -42,15 +42,15 @@ func (r SDKReport) String() string {
 	return fmt.Sprintf("SDKs with their own retries: %d operations, %d failed", r.Operations, len(r.Failed))
 }
 
-// each SDK has so many clients, and each of them pauses for so long between operations.
+// The number of clients per SDK, and the mean delay between a client's operations.
 const (
 	clientsEach = 2
 	sdkGap      = 50 * time.Millisecond
-	// commonName is the host that all fronts have in their certificates.
+	// commonName is a host name that appears in every node's certificate.
 	commonName = "localhost"
 )
 
-// SDKs starts the clients, each with keys of its own.
+// StartSDKClients starts the SDK clients, each with its own key prefix.
 func (l *Load) SDKs(ctx context.Context) (*SDKs, error) {
 	if err := l.makeBucket(ctx, l.cfg.Bucket+"-sdk"); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (l *Load) SDKs(ctx context.Context) (*SDKs, error) {
 	return s, nil
 }
 
-// Stop ends the clients after what they are doing.
+// Stop waits for the clients to finish their current operations and returns their results.
 func (s *SDKs) Stop() SDKReport {
 	s.stop.Store(true)
 	s.running.Wait()
@@ -110,7 +110,8 @@ func (s *SDKs) count(op string, err error) {
 	}
 }
 
-// transport connects to the fronts in turn, and to the next one if one does not take the connection.
+// newRoundRobinTransport returns a transport that rotates over the nodes and tries the next one if
+// a connection fails.
 func (l *Load) transport() *http.Transport {
 	var next atomic.Int64
 	return &http.Transport{
@@ -130,7 +131,7 @@ func (l *Load) transport() *http.Transport {
 	}
 }
 
-// addresses are those that DNS would have.
+// addresses returns the addresses of all nodes, as DNS would.
 func (f *Fronts) addresses() (all []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,7 +169,7 @@ func (l *Load) minio() (putFunc, getFunc) {
 		Creds: credentials.NewStaticV4(a.User, a.Password, ""), Secure: true, Transport: l.transport(), Region: "us-east-1",
 	})
 	if err != nil {
-		panic(err) // a constant name
+		panic(err) // unreachable, because the endpoint is a valid constant
 	}
 	bucket := l.cfg.Bucket + "-sdk"
 	put := func(ctx context.Context, key string, body []byte) error {

@@ -9,25 +9,25 @@ import (
 	"time"
 )
 
-// stats counts what happens, by phase.
+// stats collects request statistics for each phase of a run.
 type stats struct {
 	mu  sync.Mutex
 	now *tally
 }
 
-// tally is one phase.
+// phaseStats holds the statistics of one phase.
 type tally struct {
 	name        string
 	begin       time.Time
-	took        map[string][]time.Duration // operations through fronts that are well, with all attempts
-	errors      map[string]int             // attempts, by error; through fronts that were struck they say so
-	failed      []string                   // operations without a clear answer in the end
+	took        map[string][]time.Duration // per operation through healthy nodes, including retries
+	errors      map[string]int             // failed attempts by error, with those on faulty nodes labeled separately
+	failed      []string                   // operations that never got a definite response
 	hung        []string
-	attempts    int // the most that an operation needed
+	attempts    int // highest number of attempts for one operation
 	longest     time.Duration
 	longestWhat string
 	lastDone    time.Time
-	silence     time.Duration // the longest without any success
+	silence     time.Duration // longest time without a completed operation
 }
 
 func newTally(name string) *tally {
@@ -37,7 +37,8 @@ func newTally(name string) *tally {
 
 func newStats() *stats { return &stats{now: newTally("set up")} }
 
-// attempt counts one request; how is the front's condition at its worst while it was under way.
+// recordAttempt records one request. The condition is the node's worst while the request was in
+// flight.
 func (s *stats) attempt(op string, took time.Duration, out outcome, front *Front, how Condition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,12 +54,12 @@ func (s *stats) attempt(op string, took time.Duration, out outcome, front *Front
 	}
 }
 
-// operation counts what came of all attempts.
+// recordOperation records the result of an operation after all of its attempts.
 func (s *stats) operation(op string, begin time.Time, story []string, out outcome, stubborn bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if stubborn {
-		return // its attempts are counted; nobody promised it anything else
+		return // no guarantees apply to a pinned operation; only its attempts count
 	}
 	t, now := s.now, time.Now()
 	took := now.Sub(begin)
@@ -78,10 +79,10 @@ func (s *stats) operation(op string, begin time.Time, story []string, out outcom
 	}
 }
 
-// toldAttempts of the longest operation are told.
+// maxReportedAttempts is the number of attempts that are listed for the slowest operation.
 const toldAttempts = 6
 
-// phase ends the one and begins the next.
+// startPhase starts a new phase and returns the report for the previous one.
 func (s *stats) phase(name string) Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,23 +100,24 @@ func (s *stats) phase(name string) Report {
 	return r
 }
 
-// Report is what happened in a phase.
+// Report holds the statistics of one phase.
 type Report struct {
 	Name       string
 	Lasted     time.Duration
-	Operations int      // that got a clear answer
-	Failed     []string // that got none, whatever was tried
-	Hung       []string // requests that took longer than any may
+	Operations int      // operations with a definite response
+	Failed     []string // operations without one, despite retries
+	Hung       []string // requests that exceeded attemptTimeout
 	Errors     map[string]int
 	Attempts   int
-	// Longest is the most that an operation took from its first attempt: the pause that a user saw.
+	// Longest is the highest latency of an operation, including retries. It is the longest pause
+	// that a user would have seen.
 	Longest     time.Duration
 	LongestWhat string
-	Silence     time.Duration // the longest without any success at all
+	Silence     time.Duration // longest time without a completed operation
 	P99         map[string]time.Duration
 }
 
-// ErrorsText is the errors by number.
+// FormatErrors returns the errors and their counts, most frequent first.
 func (r *Report) ErrorsText() string {
 	names := slices.SortedFunc(maps.Keys(r.Errors), func(a, b string) int { return r.Errors[b] - r.Errors[a] })
 	for i, n := range names {

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// hotKeys is how many keys a writer overwrites and deletes, again and again; at most onceKeys
-	// more are written once.
+	// hotKeys is the number of keys that a writer repeatedly overwrites and deletes. onceKeys is
+	// the maximum number of additional keys that it writes only once.
 	hotKeys, onceKeys = 40, 400
 	partBytes         = 5 << 20
 )
 
-// writer does one operation at a time on keys of its own.
+// A writer performs one operation at a time on its own set of keys.
 type writer struct {
 	l        *Load
 	prefix   string
 	rand     *rand.Rand
-	stubborn bool // talks to the front that was struck
+	stubborn bool // sends its requests to the faulty node
 	versions [hotKeys]int
 	once     int
 	stop     atomic.Bool
@@ -36,12 +36,12 @@ func newWriter(l *Load, n int, stubborn bool) *writer {
 	return &writer{l: l, prefix: fmt.Sprintf("w%d/", n), rand: rand.New(rand.NewPCG(l.cfg.Seed, uint64(n)+1)), stubborn: stubborn}
 }
 
-// next does one operation, and rests.
+// step performs one operation and then sleeps for about Config.Gap.
 func (w *writer) next(ctx context.Context) {
 	var through *Front
 	if w.stubborn {
 		if through = w.l.fronts.struck(); through == nil {
-			wait(ctx, 50*time.Millisecond) // nothing is struck
+			wait(ctx, 50*time.Millisecond) // no node is faulty
 			return
 		}
 	}
@@ -54,7 +54,7 @@ func (w *writer) next(ctx context.Context) {
 func (w *writer) act(ctx context.Context, through *Front) {
 	n := w.rand.IntN(100)
 	if w.l.reading.Load() {
-		n = []int{0, 90}[n/90] // a get, or now and then a listing
+		n = []int{0, 90}[n/90] // a get, or occasionally a listing
 	}
 	switch {
 	case n < 34:
@@ -77,12 +77,13 @@ func (w *writer) act(ctx context.Context, through *Front) {
 	}
 }
 
-// hot is the name of an overwritten key: another one, once the last may not be written any more.
+// hotKey returns the current key name for a slot. The name changes when the key is retired.
 func (w *writer) hot(slot int) string {
 	return fmt.Sprintf("%s%c/k%02d.%d", w.prefix, 'a'+slot%3, slot, w.versions[slot])
 }
 
-// body draws contents: most are inlined or small, some take several stripes.
+// randomBody returns random content. Most bodies are inline or small, and some span several
+// stripes.
 func (w *writer) body() []byte {
 	r := w.rand
 	size := r.IntN(6 << 10)
@@ -92,7 +93,7 @@ func (w *writer) body() []byte {
 	case n < 30:
 		size = r.IntN(200 << 10)
 	case n < 40:
-		size = 8<<10 - 20 + r.IntN(40) // about where records end and shards begin
+		size = 8<<10 - 20 + r.IntN(40) // around the inline size limit
 	}
 	return w.bytes(size)
 }
@@ -107,7 +108,7 @@ func (w *writer) bytes(n int) []byte {
 	return b
 }
 
-// sealing is the customer's key for half of what is written.
+// randomEncryption returns the SSE-C key half of the time, and nil otherwise.
 func (w *writer) sealing() encrypt.ServerSide {
 	if w.rand.IntN(2) == 0 {
 		return nil
@@ -115,8 +116,8 @@ func (w *writer) sealing() encrypt.ServerSide {
 	return w.l.ledger.key
 }
 
-// put writes a key. condition is "", "absent" (If-None-Match: *) or "never" (an If-Match that cannot
-// hold). slot is that of a hot key, or -1.
+// put writes a key. The condition is "", "absent" (If-None-Match: *) or "never" (an If-Match that
+// always fails). The slot is the index of a hot key, or -1.
 func (w *writer) put(ctx context.Context, through *Front, key string, slot int, body []byte, condition string) outcome {
 	sse := w.sealing()
 	out := w.l.operate(ctx, "put", w.rand, through, func(ctx context.Context, c *minio.Core) error {
@@ -137,22 +138,23 @@ func (w *writer) put(ctx context.Context, through *Front, key string, slot int, 
 	return out
 }
 
-// unrefused notes a refusal of what nothing speaks against. One that follows an attempt without an
-// answer may be that attempt's doing.
+// checkNotRejected records a violation if a valid request was rejected. It ignores a rejection that
+// follows an attempt with an unknown outcome, because that attempt may have caused it.
 func (w *writer) unrefused(what string, out outcome) {
 	if out.verdict == refused && !out.doubtful {
 		w.l.ledger.violate("REFUSED: %s: %v", what, out.err)
 	}
 }
 
-// settle enters an outcome, and gives a hot key's slot a new name if its key may not be written again.
+// recordWrite records an outcome in the ledger. If a hot key is retired, its slot gets a new key
+// name.
 func (w *writer) settle(key string, slot int, s state, sealed bool, out outcome) {
 	if !w.l.ledger.settle(key, s, sealed, out) && slot >= 0 {
 		w.versions[slot]++
 	}
 }
 
-// putOnce creates a key on the condition that it is not there, which holds.
+// putNewKey creates a new key with If-None-Match, which must succeed.
 func (w *writer) putOnce(ctx context.Context, through *Front) {
 	if w.once == onceKeys {
 		w.get(ctx, through)
@@ -166,7 +168,7 @@ func (w *writer) putOnce(ctx context.Context, through *Front) {
 	}
 }
 
-// putRefused writes on a condition that does not hold.
+// putWithFalseCondition sends a conditional write that must be rejected.
 func (w *writer) putRefused(ctx context.Context, through *Front) {
 	slot := w.rand.IntN(hotKeys)
 	key, condition := w.hot(slot), "never"
@@ -188,7 +190,8 @@ func (w *writer) remove(ctx context.Context, through *Front) {
 	w.unrefused("delete "+key, out)
 }
 
-// get reads one of the writer's keys and compares it: it wrote it last, and nobody writes it now.
+// get reads one of the writer's keys and checks it against the ledger. No other writer modifies the
+// key.
 func (w *writer) get(ctx context.Context, through *Front) {
 	key := w.hot(w.rand.IntN(hotKeys))
 	if w.once > 0 && w.rand.IntN(4) == 0 {
@@ -205,7 +208,7 @@ func (w *writer) get(ctx context.Context, through *Front) {
 	}
 }
 
-// list compares a listing of the writer's keys.
+// list lists the writer's keys and checks the result against the ledger.
 func (w *writer) list(ctx context.Context, through *Front) {
 	known := w.l.ledger.outlines(func(key string) bool { return strings.HasPrefix(key, w.prefix) })
 	var listed map[string]bool
@@ -219,7 +222,7 @@ func (w *writer) list(ctx context.Context, through *Front) {
 	}
 }
 
-// multipart writes an object in two parts, each call through another front.
+// multipart uploads an object in two parts, sending each request to the next node.
 func (w *writer) multipart(ctx context.Context, through *Front) {
 	slot := w.rand.IntN(hotKeys)
 	key, body, sse := w.hot(slot), w.bytes(partBytes+1+w.rand.IntN(1<<20)), w.sealing()
@@ -244,7 +247,7 @@ func (w *writer) multipart(ctx context.Context, through *Front) {
 			parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: p.ETag}
 			return err
 		}).verdict != done {
-			return // the upload stays, as uploads do
+			return // abandon the upload, as real clients do
 		}
 	}
 	out := call("complete", func(ctx context.Context, c *minio.Core) error {

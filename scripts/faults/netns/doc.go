@@ -1,9 +1,9 @@
-// Package netns builds a small network of hosts on one Linux machine: a bridge, and a namespace
-// with an address for each host, between any two of which packets can be dropped in one direction
-// or in both.
+// Package netns builds a small virtual network on one Linux machine. Each host is a network
+// namespace with its own address, attached to a bridge. Packets between any two hosts can be
+// dropped in one or both directions.
 //
-// All of it lives in network, mount and process namespaces of its own (see Enter), that have no
-// names outside: the machine's network, its files under /run and other runs do not see it. The
-// kernel takes everything away, processes included, when the process that entered ends, however it
-// ends. It needs root, or a kernel that gives namespaces to users; ip (iproute2) and iptables.
+// Everything lives in anonymous network, mount and PID namespaces (see Enter), so it is invisible
+// to the machine's network, to /run and to other runs. When the process that entered the namespaces
+// exits for any reason, the kernel removes everything in them, including processes. The package
+// requires ip (iproute2), iptables, and either root or unprivileged user namespaces.
 package netns

@@ -10,11 +10,12 @@ import (
 	"syscall"
 )
 
-// inside marks the process that Enter started.
+// envInside is the environment variable that marks the child process started by Enter.
 const inside = "HOLDFAST_FAULTS_INSIDE"
 
-// Enter starts this program again, with the same arguments and the additions to its environment, in
-// namespaces of its own, and waits for its end. In that process, Enter returns true at once.
+// Enter re-executes this program in new namespaces, with the same arguments and the additional
+// environment variables, and waits for it to exit. In the child process, Enter returns true
+// immediately.
 func Enter(env ...string) (entered bool, err error) {
 	if os.Getenv(inside) != "" {
 		return true, settle()
@@ -23,7 +24,7 @@ func Enter(env ...string) (entered bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("netns: find this program: %w", err)
 	}
-	// The child dies with the thread that made it, and all that it started with it.
+	// The child and its descendants are killed when the thread that created it exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd := exec.Command(self, os.Args[1:]...)
@@ -41,18 +42,18 @@ func Enter(env ...string) (entered bool, err error) {
 	for {
 		select {
 		case <-signals:
-			_ = cmd.Process.Signal(os.Interrupt) // it may have ended
+			_ = cmd.Process.Signal(os.Interrupt) // the child may have exited
 		case err := <-ended:
 			var exit *exec.ExitError
 			if errors.As(err, &exit) {
-				return false, ErrFailed // it has said why
+				return false, ErrFailed // the child has printed the reason
 			}
 			return false, err
 		}
 	}
 }
 
-// own is how a process gets namespaces of its own.
+// namespaceAttrs returns the attributes that start a process in new namespaces.
 func own() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL, Setpgid: true,
@@ -65,7 +66,7 @@ func own() *syscall.SysProcAttr {
 	return attr
 }
 
-// Probe says why this machine has no such networks, if it has none.
+// Probe returns an error if this machine cannot create virtual networks.
 func Probe() error {
 	for _, program := range programs() {
 		if _, err := exec.LookPath(program); err != nil {
@@ -80,22 +81,23 @@ func Probe() error {
 	return nil
 }
 
-// programs are needed besides the kernel's help.
+// requiredPrograms returns the external commands that the package runs.
 func programs() []string { return []string{"ip", "iptables"} }
 
-// ErrFailed says that the process in the namespaces failed, and has said why.
+// ErrFailed is returned by Enter if the child process failed. The child has already printed the
+// reason.
 var ErrFailed = errors.New("failed")
 
-// settle makes the namespaces usable: nothing mounted here is seen outside.
+// setUpMounts isolates the mount namespace from the machine and mounts a private /proc and /run.
 func settle() error {
 	for _, m := range []struct {
 		source, target, kind string
 		flags                uintptr
 	}{
 		{"", "/", "", syscall.MS_REC | syscall.MS_PRIVATE},
-		{"", "/", "", syscall.MS_REC | syscall.MS_SHARED}, // with the hosts: what is unmounted here is gone there
+		{"", "/", "", syscall.MS_REC | syscall.MS_SHARED}, // propagate unmounts to the hosts' namespaces
 		{"proc", "/proc", "proc", 0},
-		{"tmpfs", "/run", "tmpfs", 0}, // namespaces' names and the lock of iptables go there
+		{"tmpfs", "/run", "tmpfs", 0}, // holds the namespace names and the iptables lock
 	} {
 		if err := syscall.Mount(m.source, m.target, m.kind, m.flags, ""); err != nil {
 			return fmt.Errorf("netns: mount %s: %w", m.target, err)

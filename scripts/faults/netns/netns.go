@@ -15,26 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The addresses are nobody else's: the network is not connected to any other.
+// These addresses cannot conflict with any others, because the network is isolated.
 const (
 	subnet  = "10.77.0."
-	gateway = subnet + "254/24" // this process, at the bridge
+	gateway = subnet + "254/24" // address of this process on the bridge
 	bridge  = "br0"
 	maxHost = 200
 )
 
-// Net is a network of hosts.
+// Net is a virtual network of hosts.
 type Net struct {
 	mu    sync.Mutex
 	hosts int
 }
 
-// Host is one machine of the network.
+// Host is a simulated machine on the network.
 type Host struct {
 	Name, IP string
 }
 
-// New makes a network without hosts, in a process that has entered its namespaces.
+// New creates a network without hosts. It must be called in the child process started by Enter.
 func New(ctx context.Context) (*Net, error) {
 	if os.Getenv(inside) == "" {
 		return nil, errors.New("netns: not inside; call Enter first")
@@ -51,7 +51,7 @@ func New(ctx context.Context) (*Net, error) {
 		"ip addr add "+gateway+" dev "+bridge)
 }
 
-// Add connects another host.
+// Add creates a host and attaches it to the network.
 func (n *Net) Add(ctx context.Context, name string) (*Host, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,28 +69,31 @@ func (n *Net) Add(ctx context.Context, name string) (*Host, error) {
 		fmt.Sprintf("ip -n %s link set eth0 up", name))
 }
 
-// Cut drops, without a word to either, what one host sends to another.
+// DropTraffic silently drops all packets sent from one host to another.
 func (n *Net) Cut(ctx context.Context, from, to *Host) error {
 	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
-// Reset answers whatever arrives at or from a port of other hosts or this one as if the connection did not exist, until Heal.
+// ResetConnections makes h reply with a TCP reset to all incoming packets whose source or
+// destination port is port, until Heal is called.
 func (n *Net) Reset(ctx context.Context, h *Host, port string) error {
 	reject := "ip netns exec " + h.Name + " iptables -w -A INPUT ! -i lo -p tcp --%s " + port + " -j REJECT --reject-with tcp-reset"
 	return run(ctx, fmt.Sprintf(reject, "dport"), fmt.Sprintf(reject, "sport"))
 }
 
-// Heal ends all cuts of what a host receives.
+// Heal removes all rules that drop or reject packets sent to h.
 func (n *Net) Heal(ctx context.Context, h *Host) error {
 	return run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -F INPUT", h.Name))
 }
 
-// Command is a program to be run on the host; its process is the program's own.
+// Command returns a command that runs the named program on the host. The resulting process is the
+// program itself, not a wrapper.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
 	return exec.Command("ip", append([]string{"netns", "exec", h.Name, name}, args...)...)
 }
 
-// Redirect has what others send to a port of the host go to another one, and resets the connections that there are.
+// Redirect forwards incoming connections from one port of the host to another, and resets the
+// existing connections to the first port.
 func (n *Net) Redirect(ctx context.Context, h *Host, from, to string) error {
 	tables := "ip netns exec " + h.Name + " iptables -w"
 	return run(ctx,
@@ -98,23 +101,23 @@ func (n *Net) Redirect(ctx context.Context, h *Host, from, to string) error {
 		fmt.Sprintf("%s -A INPUT ! -i lo -p tcp --dport %s -j REJECT --reject-with tcp-reset", tables, from))
 }
 
-// Direct ends all redirections and cuts of a host.
+// ClearRules removes all of the host's redirections and packet filters.
 func (n *Net) Direct(ctx context.Context, h *Host) error {
 	return errors.Join(run(ctx, fmt.Sprintf("ip netns exec %s iptables -w -t nat -F PREROUTING", h.Name)), n.Heal(ctx, h))
 }
 
 // Dial connects from the host to an address.
 func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	// One address, so that the dial stays on this thread.
+	// Disable parallel dialing, so that the dial stays on this thread.
 	return within(h, func() (net.Conn, error) { return (&net.Dialer{FallbackDelay: -1}).DialContext(ctx, network, address) })
 }
 
-// Listen listens on the host.
+// Listen opens a listener in the host's network namespace.
 func (h *Host) Listen(ctx context.Context, network, address string) (net.Listener, error) {
 	return within(h, func() (net.Listener, error) { return (&net.ListenConfig{}).Listen(ctx, network, address) })
 }
 
-// within does something on the host.
+// runInHost calls fn on a thread in the host's network namespace.
 func within[T any](h *Host, do func() (T, error)) (T, error) {
 	type result struct {
 		value T
@@ -122,7 +125,8 @@ func within[T any](h *Host, do func() (T, error)) (T, error) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		// The thread that was in the host's namespace ends with this goroutine: it is never unlocked.
+		// Never unlock the thread, so that it exits with this goroutine instead of being reused in
+		// the wrong namespace.
 		runtime.LockOSThread()
 		r := result{}
 		space, err := os.Open(filepath.Join("/run/netns", h.Name))

@@ -8,22 +8,25 @@ import (
 	"syscall"
 )
 
-// imitation is a server that this program plays when it is started again with a verb.
+// An emulator is a fake server that runs as a subcommand of this program.
 type imitation struct {
 	*Program
 	dir string
 }
 
-// imitate makes one that is not started yet. Its arguments are dir and args.
+// newEmulator returns an emulator that has not been started. The subcommand receives dir followed
+// by args.
 func imitate(dir, address, verb string, args ...string) (imitation, error) {
 	self, err := os.Executable()
 	return imitation{command(dir, address, self, append([]string{verb, dir}, args...)...), dir}, err
 }
 
-// toldFile is where an imitation writes the last signal once it behaves so.
+// ackFile is the file to which an emulator writes the name of the last signal after switching
+// modes.
 const toldFile = "told"
 
-// Become changes how the process runs, and tells it by a signal how to behave.
+// SetMode applies the mode to the process, signals the emulator to switch to it, and waits for the
+// acknowledgment.
 func (i *imitation) Become(ctx context.Context, w Way) error {
 	if err := i.Program.Become(ctx, w); err != nil || w.Silent() {
 		return err
@@ -48,10 +51,12 @@ func (i *imitation) Become(ctx context.Context, w Way) error {
 	})
 }
 
-// obey starts the server of an imitation, and has it behave as it is told: it works, is full or refuses.
+// runEmulator starts an emulator's server and then switches it between the healthy, full and
+// rejecting modes in response to signals.
 func obey(dir string, start func() (behave func(Way), err error)) error {
 	told := make(chan os.Signal, 1)
-	signal.Notify(told, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2) // before anybody sees that it has started
+	// register before the server becomes reachable
+	signal.Notify(told, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	behave, err := start()
 	if err != nil {
 		return err

@@ -9,17 +9,17 @@ import (
 	"sync"
 )
 
-// Inbox is the events that have arrived at a receiver. Safe for concurrent use.
+// Inbox records the events that a receiver has received. It is safe for concurrent use.
 type Inbox struct {
 	mu    sync.Mutex
-	keys  map[string][]event // in the order of their sequencers
-	Count int                // messages, those that came again too
-	wrong []string           // events that overtook others of their key
+	keys  map[string][]event // sorted by sequencer
+	Count int                // number of events, including duplicates
+	wrong []string           // events that arrived after a newer event for the same key
 }
 
 type event struct{ sequencer, name, version string }
 
-// Take reads a message.
+// AddMessage parses an S3 event notification and records its events.
 func (in *Inbox) Take(text []byte) error {
 	var m struct {
 		Records []struct {
@@ -45,7 +45,8 @@ func (in *Inbox) Take(text []byte) error {
 	return nil
 }
 
-// note takes an event in. It may come again, but not for the first time after a newer one. mu is held.
+// recordEvent records an event. Duplicates are allowed, but the first delivery must not follow a
+// newer event. The caller must hold mu.
 func (in *Inbox) note(key string, e event) {
 	in.Count++
 	all := in.keys[key]
@@ -62,7 +63,8 @@ func (in *Inbox) note(key string, e event) {
 	in.keys[key] = slices.Insert(all, at, e)
 }
 
-// Missing are the changes without an event. Events of changes whose answer got lost may lie between the others.
+// Missing returns the changes for which no event was received. It tolerates extra events, which
+// come from changes whose response was lost.
 func (in *Inbox) Missing(all map[string][]Change) (missing []Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -80,7 +82,7 @@ func (in *Inbox) Missing(all map[string][]Change) (missing []Change) {
 	return missing
 }
 
-// Overtook are the events that came in the wrong order.
+// OutOfOrder returns descriptions of the events that arrived out of order.
 func (in *Inbox) Overtook() []string {
 	in.mu.Lock()
 	defer in.mu.Unlock()

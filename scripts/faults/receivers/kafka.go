@@ -12,25 +12,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka is an imitation, which keeps what it acknowledged when it is killed.
+// Kafka is an emulated Kafka broker. Acknowledged messages survive when it is killed.
 type Kafka struct {
 	imitation
 	Inbox
 	address string
-	read    int64 // messages
+	read    int64 // number of messages read so far
 }
 
-// KafkaVerb is the first argument with which this program is started again; its main calls RunKafka then.
+// KafkaSubcommand is the first argument with which this program is re-executed as a Kafka emulator.
+// The main function must then call RunKafka.
 const KafkaVerb = "kafka-imitation"
 
-// NewKafka makes one that is not started yet.
+// NewKafka returns a Kafka emulator that has not been started.
 func NewKafka(dir, port string) (*Kafka, error) {
 	address := "127.0.0.1:" + port
 	i, err := imitate(dir, address, KafkaVerb, port)
 	return &Kafka{imitation: i, address: address}, err
 }
 
-// RunKafka is the imitation.
+// RunKafka runs the Kafka emulator until the process is killed.
 func RunKafka(args []string) error {
 	port, err := strconv.Atoi(args[1])
 	if err != nil {
@@ -77,7 +78,7 @@ func (k *Kafka) Missing(ctx context.Context, all map[string][]Change) ([]Change,
 	return k.Inbox.Missing(all), nil
 }
 
-// end is the offset behind the last message.
+// endOffset returns the offset after the last message.
 func (k *Kafka) end(ctx context.Context, c *kgo.Client) (int64, error) {
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Timestamp = -1

@@ -1,9 +1,10 @@
-// Package receivers checks what a server says of those who get its changes, while they fail.
+// Package receivers provides event receivers and replication targets with injectable failures, for
+// checking what a server delivers to them and reports about them.
 //
-//	Ledger    changes that clients know to be stored, in the order of each key
-//	Receiver  a server that gets events or objects, real or imitated, and can be struck in each Way
-//	Inbox     the events that have arrived at one
-//	Program   the process of a server that is killed, paused and slowed down
+//	Ledger    records the acknowledged changes of each key, in order
+//	Receiver  is a real or emulated server that receives events or objects and supports each failure Mode
+//	Inbox     records the events that a receiver has received
+//	Program   controls a server process that can be killed, paused and slowed down
 package receivers
 
 import (
@@ -14,17 +15,17 @@ import (
 	"time"
 )
 
-// Change is one that was acknowledged.
+// Change is an acknowledged modification of a key.
 type Change struct {
 	Key     string
-	Event   string // its name in messages
+	Event   string // event name, as it appears in notifications
 	Version string
-	Number  int // of the key's changes, from 1 on
-	// Begun is when it was sent, and Acked when the answer had come.
+	Number  int // sequence number, increasing for each key and starting at 1
+	// Started is when the request was sent, and Acked is when the response was received.
 	Begun, Acked time.Time
 }
 
-// The names of events.
+// Event names.
 const (
 	Put     = "ObjectCreated:Put"
 	Tagged  = "ObjectTagging:Put"
@@ -35,11 +36,11 @@ func (c Change) String() string {
 	return fmt.Sprintf("%s of %s, version %s, %s ago", c.Event, c.Key, c.Version, time.Since(c.Acked).Round(time.Millisecond))
 }
 
-// Ledger is safe for concurrent use.
+// Ledger records the changes that clients have made. It is safe for concurrent use.
 type Ledger struct {
 	mu    sync.Mutex
 	all   map[string][]Change // by key
-	begun map[string]Change   // the last one of each key, whether it was acknowledged or not
+	begun map[string]Change   // most recently started change per key, even if unacknowledged
 }
 
 func (l *Ledger) begin(c Change) {
@@ -51,7 +52,7 @@ func (l *Ledger) begin(c Change) {
 	l.begun[c.Key] = c
 }
 
-// Newer are the changes of a key after another one, that which is under way included.
+// ChangesAfter returns the changes to the same key that follow c, including one that is in flight.
 func (l *Ledger) Newer(c Change) []Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,24 +69,24 @@ func (l *Ledger) add(c Change) {
 	l.all[c.Key] = append(l.all[c.Key], c)
 }
 
-// Keys are the changes that were acknowledged up to now, by key.
+// ChangesByKey returns a snapshot of the acknowledged changes, by key.
 func (l *Ledger) Keys() map[string][]Change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := map[string][]Change{}
 	for key, changes := range l.all {
-		all[key] = changes[:len(changes):len(changes)] // entries never change
+		all[key] = changes[:len(changes):len(changes)] // safe to share, because entries are immutable
 	}
 	return all
 }
 
-// Topic is the list, subject or topic to which events go.
+// Topic is the name of the list, subject or topic that receives the events.
 const Topic = "events"
 
-// Way is how a receiver behaves.
+// Mode selects the behavior of a receiver.
 type Way int
 
-// The ways.
+// Receiver modes.
 const (
 	Works Way = iota
 	Gone
@@ -100,13 +101,15 @@ func (w Way) String() string {
 	return [...]string{"works", "gone", "hanging", "full", "refusing", "slow"}[w]
 }
 
-// Silent is whether nothing can arrive at the receiver, nor be read there.
+// IsUnreachable reports whether a receiver in this mode can neither receive changes nor be
+// inspected.
 func (w Way) Silent() bool { return w == Gone || w == Hangs }
 
-// Receiver gets changes.
+// Receiver is a destination for changes that supports fault injection.
 type Receiver interface {
-	// Become has it behave in another way from now on.
+	// SetMode switches the receiver to the given mode.
 	Become(ctx context.Context, w Way) error
-	// Missing are changes that have not arrived, of those that should. The receiver works, or is slow, full or refusing.
+	// Missing returns the given changes that have not been received. It must not be called while
+	// the receiver is unreachable.
 	Missing(ctx context.Context, all map[string][]Change) ([]Change, error)
 }

@@ -13,29 +13,29 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// NATS is a real one, with a stream.
+// NATS is a real NATS server with one JetStream stream.
 type NATS struct {
 	*Program
 	Inbox
 	dir, address, config string
 	refuses              bool
-	read                 uint64 // messages
+	read                 uint64 // number of messages read so far
 }
 
-// The users, and the password of both.
+// The NATS user names and their shared password.
 const (
 	NATSUser     = "holdfast"
 	natsReader   = "reader"
 	NATSPassword = "of-the-harness"
 )
 
-// NewNATS makes one that is not started yet.
+// NewNATS returns a NATS server that has not been started.
 func NewNATS(dir, port string) *NATS {
 	address, config := "127.0.0.1:"+port, filepath.Join(dir, "nats.conf")
 	return &NATS{Program: command(dir, address, "nats-server", "-c", config), dir: dir, address: address, config: config}
 }
 
-// Become implements Receiver.
+// SetMode implements Receiver.
 func (n *NATS) Become(ctx context.Context, w Way) error {
 	deny := ""
 	if w == Refuses {
@@ -51,14 +51,14 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 	}
 	if n.refuses != (w == Refuses) {
 		n.refuses = !n.refuses
-		if err := n.process.Signal(syscall.SIGHUP); err != nil { // it reads the file again
+		if err := n.process.Signal(syscall.SIGHUP); err != nil { // reloads the configuration file
 			return err
 		}
 		if err := await(ctx, func() bool { return n.denies() == n.refuses }); err != nil {
 			return fmt.Errorf("nats does not read its settings: %w", err)
 		}
 	}
-	if w == Full { // the stream may forget its oldest messages then
+	if w == Full { // read all messages first, because a limited stream may discard old ones
 		if _, err := n.Missing(ctx, nil); err != nil {
 			return err
 		}
@@ -77,11 +77,11 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 	})
 }
 
-// denies reports whether the server refuses events. An empty one does no harm.
+// deniesPublish reports whether the server rejects events, by publishing a harmless empty one.
 func (n *NATS) denies() bool {
 	conn, err := nats.Connect("nats://"+n.address, nats.UserInfo(NATSUser, NATSPassword), nats.Timeout(readLimit), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
-		return !n.refuses // it is asked again
+		return !n.refuses // makes the caller poll again
 	}
 	defer conn.Close()
 	if errors.Join(conn.Publish(Topic, []byte("{}")), conn.FlushTimeout(readLimit)) != nil {
@@ -90,7 +90,8 @@ func (n *NATS) denies() bool {
 	return errors.Is(conn.LastError(), nats.ErrPermissionViolation)
 }
 
-// ask talks to JetStream. A server that reads its settings again breaks connections off: then it is asked once more.
+// withJetStream calls fn with a JetStream client. It retries on errors, because the server closes
+// connections when it reloads its configuration.
 func (n *NATS) ask(ctx context.Context, do func(jetstream.JetStream) error) error {
 	for end := time.Now().Add(readLimit); ; {
 		err := n.askOnce(ctx, do)

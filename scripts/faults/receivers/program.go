@@ -15,26 +15,28 @@ import (
 	"time"
 )
 
-// Program is the process of a server that can be struck.
+// Program controls a server process that can be killed, paused and slowed down.
 type Program struct {
-	// Start runs it, and returns when it answers.
+	// Start starts the process and returns once it is reachable.
 	Start func(context.Context) (*os.Process, error)
-	// Kill ends it at once, and returns when it has ended.
+	// Kill kills the process and waits for it to exit.
 	Kill func()
 
 	process *os.Process
 	way     Way
-	calm    func() // ends slowness
+	calm    func() // ends Slow mode
 }
 
 const (
-	// halted and running are the parts of a time in which a slow process gets nothing done, and something.
+	// A slow process alternates between being suspended for throttlePause and running for
+	// throttleRun.
 	halted, running = 150 * time.Millisecond, 50 * time.Millisecond
-	// startLimit is generous: the machine may be busy with other work.
+	// startTimeout is generous because the machine may be busy with other work.
 	startLimit = 5 * time.Minute
 )
 
-// Become changes how the process runs. It does so for ways that are the server's own matter, too.
+// SetMode kills, suspends or throttles the process as the mode requires. For modes that the server
+// itself implements, it only ensures that the process is running.
 func (p *Program) Become(ctx context.Context, w Way) error {
 	if p.calm != nil {
 		p.calm()
@@ -64,7 +66,8 @@ func (p *Program) Become(ctx context.Context, w Way) error {
 	return nil
 }
 
-// halt stops the process, and returns when none of its threads runs any more: on a busy machine, that takes a while.
+// suspend sends SIGSTOP and waits until all threads have stopped, which can take a while on a busy
+// machine.
 func (p *Program) halt(ctx context.Context) error {
 	if err := p.process.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -73,13 +76,13 @@ func (p *Program) halt(ctx context.Context) error {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.process.Pid))
 		return err == nil && !slices.ContainsFunc(threads, func(path string) bool {
 			text, err := os.ReadFile(path)
-			_, state, _ := strings.Cut(string(text), ") ") // behind the name
+			_, state, _ := strings.Cut(string(text), ") ") // the state follows the command name
 			return err == nil && !strings.HasPrefix(state, "T")
 		})
 	})
 }
 
-// await polls until ok.
+// pollUntil polls until cond returns true, for at most startTimeout.
 func await(ctx context.Context, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
@@ -92,13 +95,13 @@ func await(ctx context.Context, ok func() bool) error {
 	return nil
 }
 
-// slow stops the process again and again for a moment.
+// startThrottle slows the process down by repeatedly suspending and resuming it.
 func (p *Program) slow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() {
 		for ctx.Err() == nil {
-			_ = p.process.Signal(syscall.SIGSTOP) // a process that ended is found by those who use it
+			_ = p.process.Signal(syscall.SIGSTOP) // the process's clients detect if it has exited
 			time.Sleep(halted)
 			_ = p.process.Signal(syscall.SIGCONT)
 			time.Sleep(running)
@@ -107,7 +110,7 @@ func (p *Program) slow() {
 	p.calm = func() { cancel(); done.Wait() }
 }
 
-// End kills the process, if there is one.
+// End kills the process if it is running.
 func (p *Program) End() {
 	if p.calm != nil {
 		p.calm()
@@ -117,7 +120,8 @@ func (p *Program) End() {
 	}
 }
 
-// command is a Program that listens on address and writes into dir, where it has a log.
+// newProgram returns a Program that runs the named command in dir and logs to a file there. The
+// command must listen on address.
 func command(dir, address, name string, args ...string) *Program {
 	var cmd *exec.Cmd
 	var ended chan struct{}
@@ -144,7 +148,7 @@ func command(dir, address, name string, args ...string) *Program {
 	return &Program{Start: start, Kill: kill}
 }
 
-// answers waits until somebody listens.
+// waitListening waits until address accepts connections. It fails if the process exits first.
 func answers(ctx context.Context, address string, ended <-chan struct{}) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()

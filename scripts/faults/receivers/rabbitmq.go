@@ -15,24 +15,27 @@ import (
 	"holdfast/internal/ports"
 )
 
-// RabbitMQ is a real one, with a durable queue.
+// RabbitMQ is a real RabbitMQ server with one durable queue.
 type RabbitMQ struct {
 	*Program
 	Inbox
 	dir, address string
-	names        *Program // epmd, which Erlang would leave behind if it started one itself
-	control      string   // address at which the server takes Erlang expressions
+	names        *Program // started explicitly, because Erlang would leave its own instance running
+	control      string   // address at which the server accepts Erlang expressions
 	stopped      bool
 }
 
-// rabbitServer is Debian's. The script of the same name in the path changes to another user.
+// rabbitServer is the path of the server on Debian. The script of the same name in PATH would
+// switch to another user.
 const rabbitServer = "/usr/lib/rabbitmq/bin/rabbitmq-server"
 
-// NewRabbitMQ makes one that is not started yet. Besides its port, it has two more.
+// NewRabbitMQ returns a RabbitMQ server that has not been started. It reserves two additional
+// ports.
 func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 	var more [2]string
 	for i := range more {
-		address, _, err := ports.Reserve("127.0.0.1") // until this process ends, because the server is restarted
+		// held until this process exits, because the server is restarted
+		address, _, err := ports.Reserve("127.0.0.1")
 		if err != nil {
 			return nil, err
 		}
@@ -43,15 +46,15 @@ func NewRabbitMQ(dir, port string) (*RabbitMQ, error) {
 		dir: dir, address: address, control: "127.0.0.1:" + control,
 		names: command(dir, "127.0.0.1:"+names, "epmd", "-address", "127.0.0.1", "-port", names),
 		Program: command(dir, address, "env", "HOME="+dir, "ERL_EPMD_PORT="+names, "ERL_EPMD_ADDRESS=127.0.0.1",
-			"RUNNING_UNDER_SYSTEMD=true", // then no shell stays between this process and the server
+			"RUNNING_UNDER_SYSTEMD=true", // makes the script exec the server instead of leaving a shell in between
 			"RABBITMQ_NODE_PORT="+port, "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_DIST_PORT="+control, "RABBITMQ_NODENAME=events"+port+"@localhost",
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "plugins"),
 			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}", rabbitServer),
 	}, nil
 }
 
-// Become implements Receiver. One that is gone keeps its process, whose start takes more time than all else that is done to receivers. One that is full
-// has too little memory.
+// SetMode implements Receiver. In Down mode it stops the broker but keeps the Erlang process, which
+// is very slow to start. In Full mode it sets the memory watermark to zero.
 func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
 	if r.names.process == nil {
 		if err := r.names.Become(ctx, Works); err != nil {
@@ -78,7 +81,7 @@ func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
 	case Refuses:
 		write = "^$"
 	}
-	// A channel remembers for a minute what its user may do.
+	// Close the connections if the permissions change, because channels cache them for a minute.
 	if err := r.eval(ctx, `ok = vm_memory_monitor:set_vm_memory_high_watermark(`+memory+`),
 		[#{write := Was}] = [maps:from_list(P) || P <- rabbit_auth_backend_internal:list_user_permissions(<<"guest">>)],
 		ok = rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"/">>, <<".*">>, <<"`+write+`">>, <<".*">>, <<"faults">>),
@@ -92,10 +95,10 @@ func (r *RabbitMQ) Become(ctx context.Context, w Way) error {
 	})
 }
 
-// End implements Receiver.
+// End kills the server and its port mapper.
 func (r *RabbitMQ) End() { r.Program.End(); r.names.End() }
 
-// eval has the server evaluate an Erlang expression, whose value must be done.
+// eval evaluates an Erlang expression on the server. The expression must return the atom done.
 func (r *RabbitMQ) eval(ctx context.Context, expression string) error {
 	cmd := exec.CommandContext(ctx, "erl_call", "-address", r.control, "-timeout", fmt.Sprint(int(readLimit.Seconds())), "-e")
 	cmd.Env, cmd.Stdin = append(os.Environ(), "HOME="+r.dir), strings.NewReader(expression+"\n")
@@ -122,7 +125,7 @@ func (r *RabbitMQ) open(do func(*amqp.Channel) error) error {
 	return nil
 }
 
-// Missing implements Receiver. Messages leave the queue when they are in the inbox.
+// Missing implements Receiver. It moves all messages from the queue to the inbox.
 func (r *RabbitMQ) Missing(_ context.Context, all map[string][]Change) ([]Change, error) {
 	err := r.open(func(ch *amqp.Channel) error {
 		for last := uint64(0); ; {

@@ -9,18 +9,18 @@ import (
 	"github.com/gomodule/redigo/redis"
 )
 
-// Redis is a real one, which keeps what it acknowledged when it is killed.
+// Redis is a real Redis server. Acknowledged messages survive when it is killed.
 type Redis struct {
 	*Program
 	Inbox
 	endpoint string
-	read     int64 // messages
+	read     int64 // number of messages read so far
 }
 
-// readLimit bounds one look into a receiver, which may be slow.
+// readTimeout limits one inspection of a receiver, which may be in Slow mode.
 const readLimit = 30 * time.Second
 
-// NewRedis makes one that is not started yet.
+// NewRedis returns a Redis server that has not been started.
 func NewRedis(dir, port string) *Redis {
 	address := "127.0.0.1:" + port
 	return &Redis{
@@ -29,7 +29,7 @@ func NewRedis(dir, port string) *Redis {
 	}
 }
 
-// Become implements Receiver.
+// SetMode implements Receiver.
 func (r *Redis) Become(ctx context.Context, w Way) error {
 	if err := r.Program.Become(ctx, w); err != nil || w.Silent() {
 		return err
@@ -37,7 +37,7 @@ func (r *Redis) Become(ctx context.Context, w Way) error {
 	memory, right := "0", "+rpush"
 	switch w {
 	case Full:
-		memory = "1" // with the policy noeviction, which is the default
+		memory = "1" // the default noeviction policy then rejects writes
 	case Refuses:
 		right = "-rpush"
 	}

@@ -22,31 +22,34 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Store is a store that is no Holdfast: an imitation which passes on what a Holdfast behind it understands as any store does. It gets the newest
-// version of a key alone.
+// Store emulates a third-party S3 store. It is a proxy in front of a Holdfast server that strips
+// the Holdfast replication header. It receives only the newest version of each key.
 type Store struct {
 	imitation
 	behind *minio.Core
 	bucket string
 	ledger *Ledger
-	seen   map[string]int // by key: the newest change that was there
+	seen   map[string]int // highest change number observed per key
 	wrong  []string
 }
 
 const (
-	// StoreVerb is the first argument with which this program is started again; its main calls RunStore then.
+	// StoreSubcommand is the first argument with which this program is re-executed as a store
+	// emulator. The main function must then call RunStore.
 	StoreVerb = "store-imitation"
-	// StoreRegion is the one for which requests must be signed.
+	// StoreRegion is the region for which requests must be signed.
 	StoreRegion = "us-east-1"
 )
 
-// NewStore makes one that is not started yet, in front of the Holdfast at an address, whose CA is in a file.
+// NewStore returns a store emulator that has not been started. It forwards to the Holdfast server
+// at address, whose CA certificate is in the file ca.
 func NewStore(dir, port, address, ca, bucket string, behind *minio.Core, ledger *Ledger) (*Store, error) {
 	i, err := imitate(dir, "127.0.0.1:"+port, StoreVerb, port, address, ca)
 	return &Store{imitation: i, behind: behind, bucket: bucket, ledger: ledger, seen: map[string]int{}}, err
 }
 
-// RunStore is the imitation. It has the credentials of a user of the Holdfast behind it.
+// RunStore runs the store emulator until the process is killed. It signs forwarded requests with
+// the given credentials.
 func RunStore(args []string, user sigv4.Credentials) error {
 	pem, err := os.ReadFile(args[3])
 	if err != nil {
@@ -80,12 +83,13 @@ func RunStore(args []string, user sigv4.Credentials) error {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>as the test asks</Message></Error>")
 		})}
-		go func() { _ = s.Serve(l) }() // until the process is killed
+		go func() { _ = s.Serve(l) }() // runs until the process is killed
 		return func(w Way) { way.Store(int32(w)) }, nil
 	})
 }
 
-// refusal is the answer to a request that is not passed on. One that refuses does so in another way for each key.
+// injectedError returns the error response for a request, or status 0 if it should be forwarded. In
+// Rejecting mode, the error depends on the key.
 func refusal(w Way, r *http.Request) (status int, code string) {
 	_, key, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/")
 	switch {
@@ -103,7 +107,8 @@ func refusal(w Way, r *http.Request) (status int, code string) {
 	return http.StatusServiceUnavailable, "SlowDown"
 }
 
-// Missing implements Receiver. It also says what the store lacks while it is gone or hangs: it looks behind the imitation.
+// Missing implements Receiver. It queries the backend directly, so it also works while the emulator
+// is down or hung.
 func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing []Change, err error) {
 	for key, changes := range all {
 		last := changes[len(changes)-1]
@@ -122,7 +127,7 @@ func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing [
 	return missing, nil
 }
 
-// deleted reports whether a key may have been deleted since a change.
+// maybeDeletedAfter reports whether the key may have been deleted after the given change.
 func (s *Store) deleted(since Change) bool {
 	for _, c := range s.ledger.Newer(since) {
 		if c.Event == Deleted {
@@ -132,7 +137,8 @@ func (s *Store) deleted(since Change) bool {
 	return false
 }
 
-// number is that of the change which the store has of a key, 0 if it does not have the key.
+// storedChangeNumber returns the number of the change that the store holds for a key, or 0 if the
+// key does not exist.
 func (s *Store) number(ctx context.Context, key string) (int, error) {
 	set, err := s.behind.GetObjectTagging(ctx, s.bucket, key, minio.GetObjectTaggingOptions{})
 	if minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
@@ -144,5 +150,5 @@ func (s *Store) number(ctx context.Context, key string) (int, error) {
 	return strconv.Atoi(set.ToMap()[NumberTag])
 }
 
-// Overtook are the changes that came in the wrong order.
+// OutOfOrder returns descriptions of the changes that arrived out of order.
 func (s *Store) Overtook() []string { return s.wrong }

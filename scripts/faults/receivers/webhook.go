@@ -6,20 +6,20 @@ import (
 	"holdfast/scripts/faults/events"
 )
 
-// Webhook is an imitation in this process.
+// Webhook is a webhook receiver that runs in this process.
 type Webhook struct {
 	*events.Hook
 	Inbox
 }
 
-// NewWebhook makes one that works.
+// NewWebhook starts a healthy webhook receiver.
 func NewWebhook() (w *Webhook, err error) {
 	w = &Webhook{}
 	w.Hook, err = events.NewHook("127.0.0.1", w.Take)
 	return w, err
 }
 
-// Become implements Receiver.
+// SetMode implements Receiver.
 func (w *Webhook) Become(_ context.Context, way Way) error {
 	return w.Set(map[Way]events.Mode{Works: events.Works, Gone: events.Dead, Hangs: events.Hangs, Full: events.Full, Refuses: events.Refuses, Slow: events.Slow}[way])
 }

@@ -12,22 +12,22 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 )
 
-// Writer changes some keys. No other one does.
+// Writer makes random changes to a set of keys. No other writer may modify those keys.
 type Writer struct {
 	Client *minio.Core
 	Bucket string
 	Keys   []string
 	Ledger *Ledger
-	Gap    time.Duration // mean pause between two changes
+	Gap    time.Duration // mean delay between changes
 }
 
-// writeLimit bounds one change, however busy the machine is.
+// writeTimeout limits one change. It is generous because the machine may be busy.
 const writeLimit = time.Minute
 
-// Run writes, overwrites, tags and deletes until stop is closed.
+// Run writes, overwrites, tags and deletes objects until stop is closed.
 func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) error {
 	r := rand.New(rand.NewPCG(seed, 5))
-	newest := map[string]string{} // versions, "" once the key is deleted
+	newest := map[string]string{} // newest version ID per key; "" after a deletion
 	for n := 1; ; n++ {
 		c := Change{Key: w.Keys[r.IntN(len(w.Keys))], Event: Put, Number: n, Begun: time.Now()}
 		switch kind := r.IntN(10); {
@@ -42,7 +42,8 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 		err := w.change(one, &c, r.IntN(20<<10))
 		cancel()
 		if err != nil {
-			return fmt.Errorf("change %d of %s: %w", n, c.Key, err) // the server is well: nothing excuses it
+			// the server itself has no faults, so any error is fatal
+			return fmt.Errorf("change %d of %s: %w", n, c.Key, err)
 		}
 		if newest[c.Key] = c.Version; c.Event == Deleted {
 			newest[c.Key] = ""
@@ -59,7 +60,7 @@ func (w *Writer) Run(ctx context.Context, seed uint64, stop <-chan struct{}) err
 	}
 }
 
-// NumberTag tells the last change of a version.
+// NumberTag is the object tag that holds the number of a version's latest change.
 const NumberTag = "number"
 
 func (c *Change) tags() map[string]string { return map[string]string{NumberTag: fmt.Sprint(c.Number)} }
@@ -89,7 +90,7 @@ func (w *Writer) tag(ctx context.Context, c *Change) error {
 	return w.Client.PutObjectTagging(ctx, w.Bucket, c.Key, set, minio.PutObjectTaggingOptions{VersionID: c.Version})
 }
 
-// remove puts a delete marker.
+// remove creates a delete marker.
 func (w *Writer) remove(ctx context.Context, c *Change) error {
 	all, err := w.Client.RemoveObjectsWithIter(ctx, w.Bucket, slices.Values([]minio.ObjectInfo{{Key: c.Key}}), minio.RemoveObjectsOptions{})
 	if err != nil {

@@ -1,5 +1,6 @@
-// Package report has the page that remains of every run of the harness, whatever it did: how long, how much was done,
-// which faults struck, which could not be tried here, what the checkers say, and what was lost or wrong.
+// Package report builds the summary that the fault harness prints after every run. It covers the
+// duration, the workload, the injected and skipped faults, the results of the checks, and any lost
+// or corrupt data.
 package report
 
 import (
@@ -17,11 +18,11 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// Page is filled in while a run goes on, from any goroutine.
+// Report collects the results of a run. It is safe for concurrent use.
 type Page struct {
 	kind  string
 	seed  uint64
-	least float64 // writes a second
+	least float64 // minimum writes per second
 	begin time.Time
 	out   io.Writer
 
@@ -34,18 +35,18 @@ type Page struct {
 	done     Done
 }
 
-// Done is what the clients have done.
+// Stats summarizes the client operations of a run.
 type Done struct {
-	Writes, Reads     int64 // acknowledged, and compared
-	Refused, Doubtful int64 // writes with a clear no, and without an answer
-	Wrong             int   // of what was read: lost, wrong, or there although it must not be
-	// Under is how long there were clients that wrote.
+	Writes, Reads     int64 // acknowledged writes and verified reads
+	Refused, Doubtful int64 // writes that were rejected, and writes with an unknown outcome
+	Wrong             int   // objects that were lost, corrupt or unexpectedly present
+	// WriteTime is the time during which clients were writing.
 	Under time.Duration
-	// Checked is how long it took to read everything back.
+	// VerifyTime is the time spent reading data back.
 	Checked time.Duration
 }
 
-// Of is what a load has done.
+// LoadStats returns the statistics of a load generator.
 func Of(l *load.Load) Done {
 	b := l.Ledger()
 	return Done{
@@ -54,30 +55,31 @@ func Of(l *load.Load) Done {
 	}
 }
 
-// New starts the page of a run. least is the limit for acknowledged writes per second. If it is
-// positive, a run without any acknowledged write fails even when limits are not enforced, because a
-// server that rejects every write loses nothing.
+// New starts the report of a run. minRate is the minimum number of acknowledged writes per second.
+// If it is positive, a run without any acknowledged write fails even when limits are not enforced,
+// because a server that rejects every write would trivially lose nothing.
 func New(kind string, seed uint64, least float64) *Page {
 	return &Page{kind: kind, seed: seed, least: least, begin: time.Now(), out: os.Stdout, faults: map[string]int{}}
 }
 
-// WithoutLoad is for a run that has no load of its own, so that no rate of writes is wanted.
+// DisableRateCheck removes the minimum write rate, for runs that generate no load.
 func (p *Page) WithoutLoad() { p.least = 0 }
 
-// Struck counts a fault.
+// RecordFault counts an injected fault of the given kind.
 func (p *Page) Struck(kind string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.faults[kind]++
 }
 
-// Failed begins the verdict on a page when it is bad.
+// FailedPrefix starts the verdict line of a failed run.
 const Failed = "FAILED:"
 
-// MustRun is an environment variable; set to 1, as in CI, it makes a failure of what a machine cannot do.
+// EnvMustRun is an environment variable that turns skipped tests into failures when it is set to 1,
+// as in CI.
 const MustRun = "CI_MUST_RUN"
 
-// Skip says that a fault was not tried because this machine cannot do it.
+// Skip records that a fault was not tested because this machine does not support it.
 func (p *Page) Skip(fault, why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,10 +90,10 @@ func (p *Page) Skip(fault, why string) {
 	fmt.Fprintf(p.out, "SKIPPED %s: %s\n", fault, why)
 }
 
-// Checked says what a checker found, and how long it took.
+// RecordCheck prints the result of a check and adds it to the report.
 func (p *Page) Checked(format string, args ...any) { p.add(&p.checks, format, args...) }
 
-// Say is a line of what the run showed besides.
+// Logf prints an informational line and adds it to the report.
 func (p *Page) Say(format string, args ...any) { p.add(&p.lines, format, args...) }
 
 func (p *Page) add(to *[]string, format string, args ...any) {
@@ -102,29 +104,29 @@ func (p *Page) add(to *[]string, format string, args ...any) {
 	fmt.Fprintln(p.out, line)
 }
 
-// Fail is something that must not be; the run goes on.
+// Fail records a failure without stopping the run.
 func (p *Page) Fail(where, what string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failures = append(p.failures, where+": "+what)
 }
 
-// Done says what the clients did, in the end.
+// SetStats sets the final client statistics.
 func (p *Page) Done(d Done) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.done = d
 }
 
-// Close prints the page, appends it to a file if one is named, and is the error of a run that failed: by err, by what
-// was noted before, or because too little was done.
+// Close prints the report and appends it to the file summary, if that is not empty. It returns an
+// error if err is not nil, if a failure was recorded, or if too few writes were acknowledged.
 func (p *Page) Close(summary string, err error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
 		p.failures = append(p.failures, err.Error())
 	}
-	if len(p.skipped) == 0 || p.done != (Done{}) { // a run that was skipped as a whole did nothing
+	if len(p.skipped) == 0 || p.done != (Done{}) { // a run that was skipped entirely has no statistics to check
 		p.judge()
 	}
 	text := p.text()
@@ -167,7 +169,7 @@ func (d *Done) rate() float64 {
 	return float64(d.Writes) / d.Under.Seconds()
 }
 
-// text is the page.
+// render formats the report as text.
 func (p *Page) text() string {
 	var b strings.Builder
 	row := func(name, format string, args ...any) {

@@ -16,7 +16,7 @@ func TestARunIsJudgedByWhatItShows(t *testing.T) {
 		name  string
 		run   func(*Page)
 		err   error
-		wants string // in the page
+		wants string // expected substring of the report
 		fails bool
 	}{
 		{name: "all is well", run: func(p *Page) { p.Struck("kill"); p.Struck("kill"); p.Done(busy) }, wants: "2: 2 × kill"},

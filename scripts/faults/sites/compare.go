@@ -13,11 +13,11 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// readers is how many versions of a site are read at the same time.
+// readConcurrency is the number of versions that are read concurrently from a site.
 const readers = 8
 
-// Compare waits until both sites have the same versions with the same tags and locks, in the same order, and all that was acknowledged. It
-// returns how many there are.
+// Compare waits until both sites have the same versions, tags and locks in the same order,
+// including every acknowledged version. It returns the number of versions.
 func Compare(ctx context.Context, a, b *Site, limit time.Duration) (int, error) {
 	end := time.Now().Add(limit)
 	for {
@@ -41,7 +41,8 @@ func Compare(ctx context.Context, a, b *Site, limit time.Duration) (int, error) 
 	}
 }
 
-// difference is the first of them, and their number.
+// diffSites returns an error with the number of differences between the sites and one example, or
+// nil if they match.
 func difference(a, b *Site, x, y map[string]string) error {
 	var all []string
 	for name, text := range x {
@@ -72,7 +73,8 @@ func difference(a, b *Site, x, y map[string]string) error {
 	return fmt.Errorf("the sites differ in %d of %d versions, for example: %s", len(all), max(len(x), len(y)), all[0])
 }
 
-// versions describes all of a site's, by key and ID.
+// describeVersions returns a description of every version on the site, indexed by key and version
+// ID.
 func (s *Site) versions(ctx context.Context) (map[string]string, error) {
 	r := rand.New(rand.NewPCG(0, 3))
 	all := map[string]string{}
@@ -122,7 +124,7 @@ func (s *Site) versions(ctx context.Context) (map[string]string, error) {
 	return all, failed
 }
 
-// describe is what a listing does not say of a version.
+// describeAttributes describes the headers and tags of a version, which a listing does not include.
 func (s *Site) describe(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) (text string, err error) {
 	err = s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		info, err := c.StatObject(ctx, s.Bucket, o.Key, minio.StatObjectOptions{VersionID: o.VersionID, Checksum: true})

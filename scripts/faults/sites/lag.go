@@ -11,25 +11,28 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Watch compares the lag that a site reports with the versions that the other site lacks.
+// LagMonitor compares the replication lag that a site reports with the actual lag of the other
+// site.
 type Watch struct {
 	From, To *Site
-	// Reported is how far To is behind, as From's operators see it.
+	// Reported returns the lag of To, as reported by From.
 	Reported func(ctx context.Context) (time.Duration, error)
-	// Short and Long are by how much the reported lag may be shorter or longer than the true one.
+	// UnderTolerance and OverTolerance are how far the reported lag may be below or above the
+	// actual lag.
 	Short, Long time.Duration
 
-	arrived int // versions of From's ledger that To has, all up to here
+	arrived int // number of leading versions in From's ledger that To has received
 	looks   int
 	longest time.Duration
-	row     int // the last looks at which it was wrong
+	row     int // number of consecutive incorrect samples
 	wrong   []string
 }
 
-// lasting is at how many looks in a row the lag has to be wrong: while a group elects a leader, nobody reports what waits there.
+// minBadStreak is the number of consecutive incorrect samples that counts as a failure. Brief
+// errors are expected, because a group's backlog is not reported during a leader election.
 const lasting = 3
 
-// Run looks every second until stop is closed.
+// Run samples the lag every second until stop is closed.
 func (w *Watch) Run(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		if err := w.look(ctx); err != nil {
@@ -45,7 +48,8 @@ func (w *Watch) Run(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-// look takes the true lag before and after the reported one: that must lie between them.
+// sample measures the actual lag before and after fetching the reported lag, which must lie between
+// the two values, within the tolerances.
 func (w *Watch) look(ctx context.Context) error {
 	most, err := w.truth(ctx)
 	if err != nil {
@@ -53,7 +57,7 @@ func (w *Watch) look(ctx context.Context) error {
 	}
 	reported, err := w.Reported(ctx)
 	if err != nil {
-		return nil // no node answered; the next look may do better
+		return nil // a node did not respond; skip this sample
 	}
 	least, err := w.truth(ctx)
 	if err != nil {
@@ -69,7 +73,7 @@ func (w *Watch) look(ctx context.Context) error {
 	return nil
 }
 
-// truth is the age of the oldest version that the other site lacks.
+// actualLag returns the age of the oldest version that has not been replicated.
 func (w *Watch) truth(ctx context.Context) (time.Duration, error) {
 	r := rand.New(rand.NewPCG(uint64(w.arrived), 2))
 	for {
@@ -88,7 +92,7 @@ func (w *Watch) truth(ctx context.Context) (time.Duration, error) {
 	}
 }
 
-// has reports whether a site has a version.
+// hasVersion reports whether the version exists on the site.
 func (s *Site) has(ctx context.Context, r *rand.Rand, v version) (bool, error) {
 	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
 		_, err := c.StatObject(ctx, s.Bucket, v.key, minio.StatObjectOptions{VersionID: v.id})
@@ -103,7 +107,8 @@ func (s *Site) has(ctx context.Context, r *rand.Rand, v version) (bool, error) {
 	return err == nil, err
 }
 
-// Result says what was seen. It is an error if the reported lag stayed wrong, or was never there.
+// Result returns a summary of the samples. It returns an error if the reported lag was persistently
+// incorrect or never reached minPeakLag.
 func (w *Watch) Result(least time.Duration) (string, error) {
 	said := fmt.Sprintf("the lag that %s reported was right at %d looks, up to %s", w.From.Name, w.looks-len(w.wrong), w.longest.Round(time.Second))
 	switch {

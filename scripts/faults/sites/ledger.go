@@ -1,9 +1,10 @@
-// Package sites writes to two clusters that replicate a bucket to each other, and checks what becomes of it.
+// Package sites writes to two clusters that replicate a bucket to each other, and checks that they
+// converge.
 //
-//	Site     one of the clusters
-//	Ledger   versions that a site has acknowledged, in that order
-//	Watch    compares the lag that a site reports with the versions that the other site lacks
-//	Compare  compares all versions of both sites
+//	Site        is one of the clusters
+//	Ledger      records the versions that a site has acknowledged, in order
+//	LagMonitor  compares the reported replication lag with the actual lag
+//	Compare     compares all versions on both sites
 package sites
 
 import (
@@ -19,27 +20,28 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// Site is a cluster with the bucket.
+// Site is a cluster that holds the replicated bucket.
 type Site struct {
 	Name   string
 	Fronts *load.Fronts
 	Bucket string
-	// Waits: the other site is gone, or was, so versions may wait for it.
+	// AllowPending permits versions with pending or failed replication, for use when the other site
+	// is or was down.
 	Waits  bool
 	Ledger Ledger
 }
 
-// Ledger is safe for concurrent use.
+// Ledger records the versions that a site has acknowledged. It is safe for concurrent use.
 type Ledger struct {
 	mu   sync.Mutex
 	all  []version
-	asks int // requests that were not acknowledged, and sent again
+	asks int // number of requests that were retried
 }
 
-// version is one that clients know to be stored.
+// version is an acknowledged object version or delete marker.
 type version struct {
 	key, id string
-	begun   time.Time // when it was sent
+	begun   time.Time // when the request was sent
 	acked   time.Time
 	marker  bool
 }
@@ -50,14 +52,14 @@ func (l *Ledger) add(v version) {
 	l.all = append(l.all, v)
 }
 
-// Count is how many versions were acknowledged.
+// Count returns the number of acknowledged versions.
 func (l *Ledger) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.all)
 }
 
-// at is a version by its place.
+// versionAt returns the n-th acknowledged version, if it exists.
 func (l *Ledger) at(n int) (version, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +69,7 @@ func (l *Ledger) at(n int) (version, bool) {
 	return l.all[n], true
 }
 
-// any is a version by chance, one of the newest mostly.
+// randomRecent returns one of the 50 newest versions at random.
 func (l *Ledger) any(r *rand.Rand) (version, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,10 +79,11 @@ func (l *Ledger) any(r *rand.Rand) (version, bool) {
 	return l.all[len(l.all)-1-r.IntN(min(len(l.all), 50))], true
 }
 
-// attempts is how often a request is sent before the run fails.
+// maxAttempts is the number of times a request is sent before the run fails.
 const attempts = 60
 
-// ask sends a request to nodes that run, until one answers it or refuses it for good.
+// sendWithRetry sends a request to random running nodes until it succeeds or fails with a 4xx
+// status.
 func (s *Site) ask(ctx context.Context, r *rand.Rand, do func(context.Context, *minio.Core) error) error {
 	var err error
 	for range attempts {

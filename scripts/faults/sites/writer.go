@@ -14,10 +14,11 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 )
 
-// shared is how many keys both sites write to.
+// sharedKeys is the number of keys that both sites write to.
 const shared = 12
 
-// Write changes keys until stop is closed. It returns the first error that no retry has mended.
+// Write makes random changes until stop is closed. It returns the first error that persists despite
+// retries.
 func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <-chan struct{}) error {
 	r := rand.New(rand.NewPCG(seed, 1))
 	for {
@@ -45,7 +46,7 @@ func (s *Site) Write(ctx context.Context, seed uint64, gap time.Duration, stop <
 	}
 }
 
-// key is one that both sites write to, or one of this site.
+// randomKey returns either a key that both sites write to or a key specific to this site.
 func (s *Site) key(r *rand.Rand) string {
 	if r.IntN(2) == 0 {
 		return fmt.Sprint("shared/", r.IntN(shared))
@@ -56,7 +57,7 @@ func (s *Site) key(r *rand.Rand) string {
 func (s *Site) put(ctx context.Context, r *rand.Rand) error {
 	size := r.IntN(8 << 10)
 	if r.IntN(30) == 0 {
-		size = 1<<20 + r.IntN(12<<20) // in parts from 5 MiB
+		size = 1<<20 + r.IntN(12<<20) // multipart above 5 MiB
 	}
 	body := bytes.Repeat([]byte{byte(r.Uint32())}, size)
 	o := minio.PutObjectOptions{PartSize: 5 << 20, UserMetadata: map[string]string{"Site": s.Name}, ContentType: "text/x-" + s.Name, SendContentMd5: true}
@@ -81,7 +82,7 @@ func (s *Site) put(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// remove puts a delete marker.
+// remove creates a delete marker.
 func (s *Site) remove(ctx context.Context, r *rand.Rand) error {
 	key, v := s.key(r), version{marker: true}
 	err := s.ask(ctx, r, func(ctx context.Context, c *minio.Core) error {
@@ -103,7 +104,7 @@ func (s *Site) remove(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// tag changes the tags of a version that was written here.
+// tag changes the tags of a version that was written to this site.
 func (s *Site) tag(ctx context.Context, r *rand.Rand) error {
 	v, ok := s.Ledger.any(r)
 	if !ok || v.marker {
@@ -122,7 +123,7 @@ func (s *Site) tag(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// hold puts or lifts a legal hold on the newest version of a key that both sites write to.
+// setLegalHold sets or clears the legal hold on the newest version of a shared key.
 func (s *Site) hold(ctx context.Context, r *rand.Rand) error {
 	key, status := fmt.Sprint("shared/", r.IntN(shared)), minio.LegalHoldEnabled
 	if r.IntN(2) == 0 {

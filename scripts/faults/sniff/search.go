@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// windowLen is how much of a file is looked at in one go.
+// windowLen is the number of bytes of a file that are searched at a time.
 const windowLen = 4 << 20
 
-// Mounted ends the names of images of file systems that are mounted below the same directory: their files are searched
-// there, without the gigabytes of nothing around them.
+// ImageSuffix is the file name suffix of mounted file system images. Search skips them, because it
+// reads their files through the mount point and the images are mostly empty.
 const Mounted = ".image"
 
-// Search looks for byte strings in every file below dir. It returns the files that have each, and
-// how many bytes it read.
+// Search searches every file under dir for the named patterns. It returns the files that contain
+// each pattern, and the number of bytes read.
 func Search(dir string, patterns map[string][]byte) (hits map[string][]string, size int64, err error) {
 	hits = map[string][]string{}
 	longest := 0
@@ -51,7 +51,7 @@ func Search(dir string, patterns map[string][]byte) (hits map[string][]string, s
 			if err != nil {
 				return err
 			}
-			// A string may lie across two windows.
+			// Overlap the windows, because a pattern may span two of them.
 			kept = copy(window, window[len(window)-longest:])
 		}
 	})

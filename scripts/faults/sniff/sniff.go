@@ -1,5 +1,5 @@
-// Package sniff reads what travels between hosts of this process's network namespace and looks for
-// byte strings in it.
+// Package sniff searches for byte patterns in files and in the traffic between hosts in this
+// process's network namespace.
 package sniff
 
 import (
@@ -14,17 +14,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Report is what was seen between the hosts.
+// Report summarizes the captured traffic.
 type Report struct {
 	Packets, Bytes int64
-	// Dropped packets were not looked at: the capture proves nothing if there are any.
+	// Dropped is the number of packets that were not inspected. If it is not zero, the capture is
+	// inconclusive.
 	Dropped int64
-	// Found says in how many packets each string was, and between whom it was first.
+	// Found counts the packets that contained each pattern, and First holds the endpoints of the
+	// first such packet.
 	Found map[string]int
 	First map[string]string
 }
 
-// Sniffer captures until Stop.
+// Sniffer captures packets and searches them for patterns.
 type Sniffer struct {
 	fd       int
 	between  map[netip.Addr]bool
@@ -36,14 +38,16 @@ type Sniffer struct {
 }
 
 const (
-	// snapLen holds the largest packet: segmentation is left to the hardware that is not there.
+	// snapLen is large enough for unsegmented packets, which virtual interfaces pass on as they
+	// are.
 	snapLen = 128 << 10
-	// bufferBytes holds what comes while others run.
+	// bufferBytes is the size of the socket buffer, which absorbs packets while this process is not
+	// scheduled.
 	bufferBytes = 128 << 20
 )
 
-// Start captures all IPv4 packets from one of the hosts to another one. patterns are byte strings by
-// name; each should be written densely enough to be in one packet as a whole.
+// Start begins capturing all IPv4 packets between the given hosts. The patterns are keyed by name.
+// Each should be repeated often enough in the data that some packet contains it in full.
 func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ALL)))
 	if err != nil {
@@ -53,7 +57,7 @@ func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	for _, a := range between {
 		s.between[a] = true
 	}
-	// The forced size needs privileges over the machine; without them it is what users may have.
+	// Forcing the buffer size requires privileges. Otherwise use the largest size allowed.
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferBytes) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferBytes)
 	}
@@ -64,7 +68,7 @@ func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	return s, nil
 }
 
-// Run captures until ctx ends.
+// Run processes captured packets until ctx is done.
 func (s *Sniffer) Run(ctx context.Context) error {
 	defer close(s.done)
 	packet := make([]byte, snapLen)
@@ -76,7 +80,7 @@ func (s *Sniffer) Run(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("sniff: read: %w", err)
 		}
-		// What leaves by a port of the bridge has come by another: it is looked at once.
+		// Skip outgoing packets, which were already seen when they entered the bridge.
 		if ll, ok := from.(*unix.SockaddrLinklayer); ok && ll.Pkttype == unix.PACKET_OUTGOING {
 			continue
 		}
@@ -85,7 +89,7 @@ func (s *Sniffer) Run(ctx context.Context) error {
 	return nil
 }
 
-// look searches one packet, which begins with its IP header.
+// scanPacket searches one packet, which starts with its IP header.
 func (s *Sniffer) look(p []byte) {
 	if len(p) < 20 || p[0]>>4 != 4 {
 		return
@@ -107,7 +111,7 @@ func (s *Sniffer) look(p []byte) {
 	}
 }
 
-// port reads a port of a TCP or UDP packet.
+// readPort returns the port number at the given offset in a packet's TCP or UDP header.
 func port(p []byte, at int) uint16 {
 	header := int(p[0]&0xf) * 4
 	if len(p) < header+4 {
@@ -116,12 +120,12 @@ func port(p []byte, at int) uint16 {
 	return binary.BigEndian.Uint16(p[header+at:])
 }
 
-// Report is what was seen so far.
+// Report returns the results so far.
 func (s *Sniffer) Report() Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if stats, err := unix.GetsockoptTpacketStats(s.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
-		s.report.Dropped += int64(stats.Drops) // the kernel counts anew after each question
+		s.report.Dropped += int64(stats.Drops) // reading the statistics resets them
 	}
 	r := s.report
 	r.Found, r.First = map[string]int{}, map[string]string{}
@@ -131,7 +135,7 @@ func (s *Sniffer) Report() Report {
 	return r
 }
 
-// Close ends a capture whose Run has ended.
+// Close waits for Run to return and closes the capture socket.
 func (s *Sniffer) Close() error {
 	<-s.done
 	return unix.Close(s.fd)

@@ -10,13 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Verb is the first argument with which Watch starts this program again; its main calls Exec then.
+// Subcommand is the first argument with which Start re-executes this program. The main function
+// must then call Exec.
 const Verb = "under-watch"
 
-// socketFD is where the child finds the socket by which it hands over the listener.
+// socketFD is the descriptor of the socket over which the child sends the seccomp listener to its
+// parent.
 const socketFD = 3
 
-// calls are the steps.
+// stepSyscalls maps the system calls that count as steps to their names.
 var calls = map[uint32]string{
 	unix.SYS_PWRITE64: "pwrite", unix.SYS_PWRITEV: "pwritev", unix.SYS_PWRITEV2: "pwritev2", unix.SYS_FSYNC: "fsync", unix.SYS_FDATASYNC: "fdatasync", unix.SYS_MSYNC: "msync",
 	unix.SYS_SYNC_FILE_RANGE: "sync_file_range", unix.SYS_FTRUNCATE: "ftruncate", unix.SYS_FALLOCATE: "fallocate",
@@ -24,9 +26,10 @@ var calls = map[uint32]string{
 	unix.SYS_OPENAT: "create", unix.SYS_WRITE: "write",
 }
 
-// Exec becomes the program args[0], with a filter that has each of its steps wait for who started this process.
+// Exec replaces this process with the program args[0], under a filter that blocks each step until
+// the parent allows it.
 func Exec(args []string) error {
-	runtime.LockOSThread() // the filter is the thread's, and the thread's is the program's
+	runtime.LockOSThread() // the filter is per thread, so exec must run on the same thread
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("steps: %w", err)
 	}
@@ -41,16 +44,18 @@ func Exec(args []string) error {
 	return fmt.Errorf("steps: run %s: %w", args[0], syscall.Exec(args[0], args, os.Environ()))
 }
 
-// filter installs the filter on this thread: the calls of the table are told to the listener, all others go on.
+// installFilter installs a seccomp filter on this thread that reports stepSyscalls to the returned
+// listener and allows all other calls.
 func filter() (listener int, err error) {
-	code := []unix.SockFilter{load(0)} // struct seccomp_data begins with the call's number
+	code := []unix.SockFilter{load(0)} // the first field of struct seccomp_data is the system call number
 	for nr := range calls {
 		rule := ruleFor(nr)
 		code = append(append(code, jump(unix.BPF_JEQ, nr, 0, uint8(len(rule)))), rule...)
 	}
 	code = append(code, ret(unix.SECCOMP_RET_ALLOW))
 	prog := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
-	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV // signals of Go's scheduler do not break a step off
+	// keeps Go's preemption signals from interrupting a step
+	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
 	fd, _, errno := unix.RawSyscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
 	runtime.KeepAlive(code)
 	if errno != 0 {

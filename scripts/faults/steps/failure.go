@@ -17,8 +17,8 @@ import (
 // The step is selected by its kind and not by its overall position, which varies between runs
 // because threads interleave. The zero Failure selects no step.
 type Failure struct {
-	Kind  string // a key of the result of Kinds
-	N     int    // which step of that kind, from 1
+	Kind  string // a key in the map returned by Kinds
+	N     int    // 1-based index among the steps of that kind
 	Errno unix.Errno
 	// Before, if set, runs while the step is blocked. Other steps continue meanwhile.
 	Before func()
@@ -29,7 +29,7 @@ func StartFailing(cmd *exec.Cmd, f Failure) (*Watch, error) {
 	return start(&Watch{cmd: cmd, failure: f})
 }
 
-// Fail restarts the counts and arms f.
+// Fail resets the step counters and arms f.
 func (w *Watch) Fail(f Failure) { w.arm(0, f) }
 
 // Disarm cancels the failure if it has not occurred. Otherwise it waits until the program has
@@ -50,7 +50,8 @@ func (w *Watch) Kinds() map[string]int {
 	return maps.Clone(w.kinds)
 }
 
-// fails counts a step by its kind, and reports whether it fails. The caller holds mu.
+// maybeFailStep counts a step by its kind and fails it if it matches the armed Failure. It reports
+// whether it did so. The caller must hold mu.
 func (w *Watch) fails(id uint64, call, path string) bool {
 	kind := kindOf(call, path)
 	if w.kinds == nil {
@@ -82,7 +83,8 @@ func kindOf(call, path string) string {
 	return call + " " + numbers.ReplaceAllString(name, "N")
 }
 
-// pathOf returns the file that a call operates on, or "" if it has none or is given an address.
+// syscallPath returns the file that a system call operates on, or "" if it operates on something
+// else, such as a memory address.
 func pathOf(n *notification) string {
 	switch n.nr {
 	case unix.SYS_MSYNC:

@@ -2,7 +2,7 @@ package steps
 
 import "os/exec"
 
-// Probe says why this machine does not tell of a program's steps, if it does not.
+// Probe returns an error if this machine cannot intercept a program's system calls.
 func Probe() error {
 	cmd := exec.Command("true")
 	if _, err := Start(cmd, 0); err != nil {

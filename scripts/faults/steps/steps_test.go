@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writesPerThread and threads are what the program of this test does.
+// writesPerThread and threads define the workload of the traced test program.
 const writesPerThread, threads = 50, 4
 
 func TestMain(m *testing.M) {
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// write writes a byte at a time, by several threads, each where nobody else does.
+// writeConcurrently writes single bytes from several threads, each at distinct offsets.
 func write(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestAProgramEndsBeforeTheStepThatWasNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		written := bytes.Count(content, []byte{1})
-		least, most := at-threads, at-1 // of each other thread a step may have been cut short
+		least, most := at-threads, at-1 // one step of each other thread may have been interrupted
 		if at == 0 {
 			least, most = threads*writesPerThread, threads*writesPerThread
 		}

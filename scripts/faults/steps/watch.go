@@ -13,25 +13,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch sees the steps of one process.
+// Tracer intercepts the steps of one process.
 type Watch struct {
 	cmd      *exec.Cmd
 	listener int
 
 	mu     sync.Mutex
-	count  int // since Arm
+	count  int // steps since Arm
 	last   time.Time
-	at     int // the step that is not taken any more; 0: none
+	at     int // step before which to kill the process; 0 for none
 	struck string
 
-	kinds   map[string]int // since Arm or Fail
+	kinds   map[string]int // steps per kind since Arm or Fail
 	failure Failure
 	failed  string         // the step that failed
-	failing sync.WaitGroup // until the program has received the error
+	failing sync.WaitGroup // done once the program has received the error
 }
 
-// Start starts a program under watch, and ends it before its n-th step; 0 lets it go on. cmd must not have files of its
-// own to pass on.
+// Start starts cmd under a Tracer and kills it before its n-th step. If n is 0, the program is not
+// killed. cmd must not have ExtraFiles.
 func Start(cmd *exec.Cmd, n int) (*Watch, error) { return start(&Watch{cmd: cmd, at: n}) }
 
 func start(w *Watch) (*Watch, error) {
@@ -60,7 +60,7 @@ func start(w *Watch) (*Watch, error) {
 	return w, nil
 }
 
-// receive takes the listener from the child.
+// receiveListener receives the seccomp listener descriptor from the child.
 func receive(socket int) (int, error) {
 	rights := make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(socket, make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
@@ -78,7 +78,7 @@ func receive(socket int) (int, error) {
 	return fds[0], nil
 }
 
-// The kernel's struct seccomp_notif and seccomp_notif_resp.
+// These types mirror the kernel's struct seccomp_notif and struct seccomp_notif_resp.
 type (
 	notification struct {
 		id         uint64
@@ -96,7 +96,7 @@ type (
 	}
 )
 
-// serve lets one step after the other go on, until the process has ended.
+// serve handles one step at a time until the process exits.
 func (w *Watch) serve() {
 	defer unix.Close(w.listener)
 	defer w.failing.Wait()
@@ -107,26 +107,27 @@ func (w *Watch) serve() {
 		}
 		if ready[0].Revents&unix.POLLIN == 0 {
 			if ready[0].Revents != 0 {
-				return // nobody is left
+				return // all traced threads have exited
 			}
 			continue
 		}
 		var n notification
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno != 0 {
-			continue // it ended meanwhile
+			continue // the process exited in the meantime
 		}
-		if w.pass(&n) { // otherwise it waits until it is killed or fails
+		if w.pass(&n) { // otherwise the step blocks until it fails or the process is killed
 			w.respond(response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})
 		}
 	}
 }
 
 func (w *Watch) respond(r response) {
-	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // it may have ended
+	// the process may have exited
+	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(w.listener), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// pass counts a step, and ends the program instead if it is the one. What other threads were allowed to do just before
-// may be cut short by that, as by any death.
+// handleStep counts a step and reports whether it may proceed. At the armed step it kills the
+// program, which may also interrupt steps that other threads have just started, as in a real crash.
 func (w *Watch) pass(n *notification) bool {
 	call, path := calls[uint32(n.nr)], pathOf(n)
 	if n.nr == unix.SYS_WRITE && path == "" { // not a file
@@ -142,13 +143,14 @@ func (w *Watch) pass(n *notification) bool {
 		return !w.fails(n.id, call, path)
 	}
 	if w.struck == "" {
-		_ = w.cmd.Process.Kill() // it may have ended
+		_ = w.cmd.Process.Kill() // the process may have exited
 		w.struck = strings.TrimSpace(call + " " + path)
 	}
 	return false
 }
 
-// Arm counts from now on, and ends the program before the n-th step; 0 lets it go on.
+// Arm resets the step counter and kills the program before the n-th step from now. If n is 0, the
+// program is not killed.
 func (w *Watch) Arm(n int) { w.arm(n, Failure{}) }
 
 func (w *Watch) arm(n int, f Failure) {
@@ -158,14 +160,15 @@ func (w *Watch) arm(n int, f Failure) {
 	w.kinds, w.failure = nil, f
 }
 
-// Count is how many steps there were since Arm, and how long ago the last was.
+// Count returns the number of steps since Arm and the time since the last one.
 func (w *Watch) Count() (steps int, quiet time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.count, time.Since(w.last)
 }
 
-// Struck is the step before which the program was ended, or "".
+// KilledAt describes the step before which the program was killed, or returns "" if it was not
+// killed.
 func (w *Watch) Struck() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,2 +1,3 @@
-// Package stock puts versions of every kind into a cluster, and keeps a ledger of each: its bytes, metadata, tags and locks.
+// Package stock populates a cluster with object versions of every kind, and records the expected
+// content, metadata, tags and locks of each.
 package stock

@@ -10,7 +10,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Same reads a version, and returns an error if it cannot be read. wrong says that its bytes are others.
+// VerifyVersion reads a version and returns an error if it is unreadable or corrupt. The boolean
+// result distinguishes the two cases.
 func (s *Stock) Same(ctx context.Context, core *minio.Core, v *Version) (wrong bool, err error) {
 	if v.Marker {
 		return false, nil

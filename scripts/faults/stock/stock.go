@@ -16,40 +16,40 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 )
 
-// The buckets.
+// Bucket names.
 const (
 	Plain     = "plain"     // without versioning
-	Versioned = "versioned" //
+	Versioned = "versioned" // with versioning
 	Locked    = "locked"    // with object lock
 )
 
-// MasterKey is that of SSE-KMS. It must be there.
+// MasterKey is the name of the SSE-KMS master key. It must exist before Fill is called.
 const MasterKey = "payroll"
 
-// Version is what a ledger says of one.
+// Version holds the expected attributes of an object version.
 type Version struct {
-	Bucket, Key, ID string // "null" in a bucket without versioning
+	Bucket, Key, ID string // ID is "null" in an unversioned bucket
 	Marker          bool
 	Newest          bool
 	Size            int
 	SHA256          string
-	Metadata        string // the value of "colour"
-	Tags            string // as in x-amz-tagging
-	Mode            string // of retention, until Until
+	Metadata        string // value of the user metadata key "colour"
+	Tags            string // in x-amz-tagging format
+	Mode            string // retention mode, in effect until Until
 	Until           time.Time
 	Hold            bool
 	Sealed          string // SSE-C, SSE-S3, SSE-KMS or ""
 }
 
-// Stock is a cluster's content.
+// Dataset writes test objects to a cluster and tracks their expected state.
 type Stock struct {
 	core     *minio.Core
 	rand     *rand.Rand
-	key      encrypt.ServerSide // of SSE-C
+	key      encrypt.ServerSide // SSE-C key
 	versions []*Version         // oldest first
 }
 
-// New makes the buckets. key is that of SSE-C.
+// New creates the buckets. The key is used for SSE-C.
 func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Stock, error) {
 	s := &Stock{core: core, rand: rand.New(rand.NewPCG(seed, 7))}
 	var err error
@@ -64,10 +64,11 @@ func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Stock
 	return s, core.EnableVersioning(ctx, Versioned)
 }
 
-// Versions are all that are there, and delete markers.
+// Versions returns all existing versions, including delete markers.
 func (s *Stock) Versions() []*Version { return s.versions }
 
-// sizes are around those where something changes: inlined up to 8 KiB, sealed chunks of 64 KiB, stripes of 4 blocks with 4 and 8 chunks.
+// testSizes returns object sizes around the thresholds of the data path: the 8 KiB inline limit,
+// the 64 KiB encryption chunk, and stripes whose blocks hold 4 or 8 chunks.
 func sizes() []int {
 	all := []int{0, 1, 100, 300_000, 5_000_000}
 	for _, edge := range []int{8 << 10, 64 << 10, 4 * 4 * 65552, 4 * 8 * 65552, 8 * 8 * 65536} {
@@ -76,14 +77,15 @@ func sizes() []int {
 	return all
 }
 
-// keys are some that no file system likes, and others.
+// testKeys returns object keys, most of which are awkward as file names.
 func keys() []string {
 	return []string{
 		"a", "a/b", "folder/", "../up", "x//y", "/root", ".", "ü/ö ä", "name with \\ and \"quotes\"", strings.Repeat("long", 256), "2026/report.pdf", "A", "new\nline",
 	}
 }
 
-// Fill puts a version of each size and each kind of encryption, and then changes some at random.
+// Fill writes objects that cover every test size, test key and encryption type, and then makes the
+// given number of random changes.
 func (s *Stock) Fill(ctx context.Context, changes int) error {
 	kinds := []string{"", "SSE-C", "SSE-S3", "SSE-KMS"}
 	for i, size := range sizes() {
@@ -146,7 +148,7 @@ func (s *Stock) sealing(kind string) (encrypt.ServerSide, error) {
 	return nil, nil
 }
 
-// begin draws a version and how it is put.
+// newVersion generates random attributes for a version and the matching upload options.
 func (s *Stock) begin(bucket, key, kind string) (*Version, minio.PutObjectOptions, error) {
 	v := &Version{Bucket: bucket, Key: key, Sealed: kind, Metadata: fmt.Sprint("blue ", s.rand.IntN(9)), Tags: fmt.Sprint("n=", s.rand.IntN(9))}
 	sse, err := s.sealing(kind)
@@ -169,7 +171,7 @@ func (s *Stock) begin(bucket, key, kind string) (*Version, minio.PutObjectOption
 	return v, how, err
 }
 
-// add takes a version in as the newest of its key.
+// addVersion records v as the newest version of its key.
 func (s *Stock) add(v *Version, id string) {
 	if v.ID = strings.ReplaceAll(id, "-", ""); id == "" {
 		v.ID = "null"
@@ -179,7 +181,7 @@ func (s *Stock) add(v *Version, id string) {
 	s.newest(v.Bucket, v.Key)
 }
 
-// newest marks the newest version of a key.
+// markNewest updates the Newest flag of all versions of a key.
 func (s *Stock) newest(bucket, key string) {
 	var last *Version
 	for _, v := range s.versions {
@@ -252,7 +254,7 @@ func (s *Stock) multipart(ctx context.Context, bucket, key, kind string) error {
 	return nil
 }
 
-// remove deletes a key: in a bucket with versions that adds a marker.
+// remove deletes a key, which creates a delete marker in a versioned bucket.
 func (s *Stock) remove(ctx context.Context, bucket, key string) error {
 	if bucket == Plain {
 		s.versions = slices.DeleteFunc(s.versions, func(v *Version) bool { return v.Bucket == bucket && v.Key == key })
@@ -274,7 +276,7 @@ func one(key string) <-chan minio.ObjectInfo {
 	return c
 }
 
-// removeVersion deletes any version of a key that is not locked.
+// removeVersion deletes a random version of a key, unless that version is locked.
 func (s *Stock) removeVersion(ctx context.Context, bucket, key string) error {
 	all := s.of(bucket, key)
 	if len(all) == 0 || bucket == Plain {

@@ -1,4 +1,4 @@
-// Command hostile prints whether its buffer pool detects use after release.
+// Command hostile prints whether buffer poisoning is enabled in its build.
 package main
 
 import (
