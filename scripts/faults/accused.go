@@ -18,7 +18,7 @@ func (f *fleet) accused() (err error) {
 	for _, m := range f.all() {
 		line, readErr := firstWith(m.logPath(), wrongBytes)
 		if line != "" {
-			readErr = fmt.Errorf("%s met data that was stored wrong: %s", m.host.Name, line)
+			readErr = fmt.Errorf("%s detected corrupt data: %s", m.host.Name, line)
 		}
 		err = errors.Join(err, readErr)
 	}

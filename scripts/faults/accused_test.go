@@ -20,7 +20,7 @@ func TestHealedDamageIsFoundInTheLogs(t *testing.T) {
 	}
 	for _, w := range wrongBytes {
 		if !strings.Contains(source.String(), w) {
-			t.Errorf("no log line has %q any more", w)
+			t.Errorf("no log message contains %q", w)
 		}
 	}
 	log := filepath.Join(t.TempDir(), "log")

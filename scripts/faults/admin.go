@@ -33,7 +33,7 @@ func call(ctx context.Context, c *http.Client, as sigv4.Credentials, method, add
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 16<<20))
 	if err == nil && resp.StatusCode >= 300 {
-		err = fmt.Errorf("%s %s at %s answered %s: %s", method, path, address, resp.Status, strings.TrimSpace(string(body)))
+		err = fmt.Errorf("%s %s at %s returned %s: %s", method, path, address, resp.Status, strings.TrimSpace(string(body)))
 	}
 	return body, err
 }

@@ -16,9 +16,9 @@ func TestLogTailOmitsBannerOfDevServer(t *testing.T) {
 	}
 	s := &server{dir: dir, binary: binary, http: &http.Client{Transport: http.NewFileTransport(http.Dir(dir))}}
 	if err := s.start(t.Context()); err == nil {
-		t.Fatal("a server that exited became ready")
+		t.Fatal("start succeeded although the server exited")
 	}
 	if got := tail(filepath.Join(dir, "holdfast.log"), 100); strings.TrimSpace(got) != "log" {
-		t.Errorf("the log holds %q, want only the standard error", got)
+		t.Errorf("log = %q, want only standard error", got)
 	}
 }

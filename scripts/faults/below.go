@@ -72,7 +72,7 @@ func (s *scene) full(m *member) scenario {
 	name := "full " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
-			s.skip(name, "without --disks the drives have no file systems of their own")
+			s.skip(name, "requires --disks, which gives each drive its own file system")
 			return nil
 		}
 		var free func() error
@@ -87,7 +87,7 @@ func (s *scene) full(m *member) scenario {
 					return err
 				}
 				if m.done != process || !m.running() {
-					return fmt.Errorf("%s did not live through a full file system (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
+					return fmt.Errorf("%s exited while its file system was full (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
 				}
 				return m.inService(ctx)
 			},
@@ -100,7 +100,7 @@ func (s *scene) fullRestart(m *member) scenario {
 	name := "full start " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
-			s.skip(name, "without --disks the drives have no file systems of their own")
+			s.skip(name, "requires --disks, which gives each drive its own file system")
 			return nil
 		}
 		var free func() error
@@ -116,7 +116,7 @@ func (s *scene) fullRestart(m *member) scenario {
 			},
 			mend: func(ctx context.Context) error {
 				if !m.running() {
-					return fmt.Errorf("%s ended at its start on a full file system (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
+					return fmt.Errorf("%s exited during startup on a full file system (%s):\n%s", m.host.Name, m.cmd.ProcessState, tail(m.logPath(), 3000))
 				}
 				if err := free(); err != nil {
 					return err
@@ -165,7 +165,7 @@ func (s *scene) hanging(name string, m *member, a act) scenario {
 	}
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
-			s.skip(name, "without --disks the drives have no file systems of their own")
+			s.skip(name, "requires --disks, which gives each drive its own file system")
 			return nil
 		}
 		hung := false
@@ -208,7 +208,7 @@ func (m *member) inService(ctx context.Context) error {
 			return nil
 		}
 		if pauseFor(ctx, 200*time.Millisecond) != nil {
-			return fmt.Errorf("%s: a drive is not in service after %s: %s (%w)", m.host.Name, startTimeout, out, err)
+			return fmt.Errorf("%s: a drive is still out of service after %s: %s (%w)", m.host.Name, startTimeout, out, err)
 		}
 	}
 }
@@ -228,11 +228,11 @@ func (m *member) away(ctx context.Context) (string, error) {
 				continue
 			}
 			if found = d.Alive && !d.Out && !d.ReadOnly; !found {
-				return fmt.Sprintf("%s: alive %v, out %v, read-only %v: %s", path, d.Alive, d.Out, d.ReadOnly, d.Reason), nil
+				return fmt.Sprintf("%s: alive=%v offline=%v read-only=%v: %s", path, d.Alive, d.Out, d.ReadOnly, d.Reason), nil
 			}
 		}
 		if !found {
-			return path + " is not known", nil
+			return path + " is missing from the cluster status", nil
 		}
 	}
 	return "", nil

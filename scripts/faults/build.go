@@ -69,7 +69,7 @@ func buildWithExtraLevel(ctx context.Context, dir, binary string) error {
 	return build(ctx, binary, "-overlay="+overlay)
 }
 
-var errNoCommit = errors.New("the commit is not in this clone: fetch it, or name another one")
+var errNoCommit = errors.New("commit not found in this clone; fetch it or specify a different one")
 
 // buildCommit returns the path of the server binary of commit, using dir for temporary files. The
 // binary is cached by commit, Go version and platform, and callers must not modify it.

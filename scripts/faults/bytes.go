@@ -27,19 +27,19 @@ type bytesOptions struct {
 func (o *bytesOptions) parse(args []string) error {
 	o.clusterOptions = clusterOptions{nodes: 6, drives: 1, repairAfter: 15 * time.Second}
 	fs := flag.NewFlagSet("bytes", flag.ContinueOnError)
-	fs.DurationVar(&o.length, "for", time.Minute, "how long faults strike; reading everything at the end comes on top")
-	fs.IntVar(&o.clients, "clients", 40, "clients that begin at the same moment and never pause")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.StringVar(&o.old, "old", "", "holdfast binary from which the cluster is upgraded first; \"release\": build the last one")
-	fs.StringVar(&o.only, "only", "", "faults whose names contain one of these words, separated by commas")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.DurationVar(&o.length, "for", time.Minute, "how long to inject faults, excluding the final verification")
+	fs.IntVar(&o.clients, "clients", 40, "number of concurrent clients, which start together and never pause")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.StringVar(&o.old, "old", "", "holdfast binary to upgrade from before injecting faults, or \"release\" to build the previous release")
+	fs.StringVar(&o.only, "only", "", "inject only faults whose name contains one of these comma-separated words")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if fs.NArg() > 0 || o.clients < 1 {
-		return errors.New("bytes takes flags alone, and wants at least one client")
+		return errors.New("bytes accepts no arguments, and --clients must be at least 1")
 	}
 	if o.old == "" || o.old == lastRelease {
 		return nil
@@ -55,7 +55,7 @@ func bytesMain(args []string) error {
 	if err := o.parse(args); err != nil {
 		return err
 	}
-	title := fmt.Sprintf("bytes: %d nodes and one without drives, %d clients, for %s", o.nodes, o.clients, o.length)
+	title := fmt.Sprintf("bytes: %d storage nodes and one front node, %d clients, for %s", o.nodes, o.clients, o.length)
 	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "bytes", summary: o.summary, needs: clusterNeeds(false)}
 	return enclosed(title, e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
@@ -109,7 +109,7 @@ func (p *pressure) perform(ctx context.Context, dir string) (err error) {
 		m.binary = p.o.old
 	}
 	if err := p.fleet.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("form cluster: %w", err)
 	}
 	scheme, err := erasure.Default(p.nodes * p.drives)
 	if err != nil {
@@ -157,7 +157,7 @@ func (p *pressure) strikes(ctx context.Context) error {
 	}
 	all := p.all()
 	if len(all) == 0 {
-		return fmt.Errorf("no fault is called %q", p.only)
+		return fmt.Errorf("no fault matches %q", p.only)
 	}
 	end := time.Now().Add(p.o.length)
 	for n := 0; time.Now().Before(end) && p.burst.Judge() == nil; n++ {
@@ -206,7 +206,7 @@ func (p *pressure) strike(ctx context.Context, s strike, between bool) error {
 	if between {
 		when = "between"
 	}
-	fmt.Printf("%-9s %-3s %-7s bursts: %d objects read whole, %d wrong so far; %.1fs\n", s.name, m.host.Name, when, objects, p.burst.Done().Wrong, time.Since(began).Seconds())
+	fmt.Printf("%-9s %-3s %-7s bursts: %d objects verified, %d errors so far; %.1fs\n", s.name, m.host.Name, when, objects, p.burst.Done().Wrong, time.Since(began).Seconds())
 	return err
 }
 
@@ -214,7 +214,7 @@ func (p *pressure) strike(ctx context.Context, s strike, between bool) error {
 // their drives.
 func (p *pressure) compare(ctx context.Context) error {
 	objects, bytes := p.burst.Compared()
-	p.page.Checked("%d objects read whole through another node than the one that stored them, %.1f MB", objects, float64(bytes)/1e6)
+	p.page.Checked("verified %d complete objects (%.1f MB), each through a different node from the one that stored it", objects, float64(bytes)/1e6)
 	operations, err := p.burst.Operations()
 	p.say("operations: %s", operations)
 	errs := []error{p.burst.Judge(), err, p.fleet.accused()}

@@ -41,8 +41,8 @@ func newCanaries() *canaries {
 
 const (
 	sealedName = "the content of an SSE-C object"
-	plainName  = "the content of a plain object put by HTTPS"
-	clearName  = "the content of an object put by HTTP"
+	plainName  = "the content of an unencrypted object uploaded over HTTPS"
+	clearName  = "the content of an object uploaded over HTTP"
 )
 
 // secrets returns, by description, the values that may exist only on the client and in a node's
@@ -50,13 +50,13 @@ const (
 func (c *canaries) secrets() map[string][]byte {
 	sum := md5.Sum(c.key)
 	return map[string][]byte{
-		sealedName:               []byte(c.sealed),
-		"an SSE-C key":           c.key,
-		"an SSE-C key, base64":   []byte(strings.TrimRight(base64.StdEncoding.EncodeToString(c.key), "=")),
-		"an SSE-C key, hex":      []byte(hex.EncodeToString(c.key)),
-		"an SSE-C key's MD5":     sum[:],
-		"the same in base64":     []byte(strings.TrimRight(base64.StdEncoding.EncodeToString(sum[:]), "=")),
-		"the root user's secret": []byte(secretKey),
+		sealedName:                               []byte(c.sealed),
+		"an SSE-C key":                           c.key,
+		"a base64-encoded SSE-C key":             []byte(strings.TrimRight(base64.StdEncoding.EncodeToString(c.key), "=")),
+		"a hex-encoded SSE-C key":                []byte(hex.EncodeToString(c.key)),
+		"the MD5 of an SSE-C key":                sum[:],
+		"the base64-encoded MD5 of an SSE-C key": []byte(strings.TrimRight(base64.StdEncoding.EncodeToString(sum[:]), "=")),
+		"the root user's secret key":             []byte(secretKey),
 	}
 }
 
@@ -89,15 +89,15 @@ func (s *scene) listenIn(ctx context.Context) error {
 	if err := errors.Join(errSent, <-ended, capture.Close()); err != nil {
 		return err
 	}
-	s.say("capture: %d packets (%.1f MB) between nodes, %d dropped; control found in %d (%s)",
+	s.say("capture: %d packets (%.1f MB) between nodes, %d dropped; control string found in %d (%s)",
 		report.Packets, float64(report.Bytes)/1e6, report.Dropped, report.Found[clearName], report.First[clearName])
 	var errs []error
 	if report.Found[clearName] == 0 || report.Dropped > 0 {
-		errs = append(errs, errors.New("the capture missed what it had to see, and proves nothing"))
+		errs = append(errs, errors.New("inconclusive capture: packets were dropped or the control string was not found"))
 	}
 	delete(report.Found, clearName)
 	for name, n := range report.Found {
-		errs = append(errs, fmt.Errorf("%s was in %d packets between nodes, first %s", name, n, report.First[name]))
+		errs = append(errs, fmt.Errorf("%s was found in %d packets between nodes, first from %s", name, n, report.First[name]))
 	}
 	return errors.Join(errs...)
 }
@@ -146,7 +146,7 @@ func carry(ctx context.Context, in, out *minio.Client, key, canary string, size 
 	defer o.Close()
 	got, err := io.ReadAll(o)
 	if err == nil && !bytes.Equal(got, body) {
-		err = errors.New("it is not what was put")
+		err = errors.New("downloaded content differs from the upload")
 	}
 	if err != nil {
 		return fmt.Errorf("get %s: %w", key, err)
@@ -182,14 +182,14 @@ func (s *scene) searchFiles() error {
 	if err != nil {
 		return err
 	}
-	s.say("files: %.0f MB searched; control found in %d files", float64(size)/1e6, len(hits[plainName]))
+	s.say("files: %.0f MB searched; control string found in %d files", float64(size)/1e6, len(hits[plainName]))
 	var errs []error
 	if len(hits[plainName]) == 0 {
-		errs = append(errs, errors.New("the search did not find the content of plain objects, and proves nothing"))
+		errs = append(errs, errors.New("inconclusive file search: the content of unencrypted objects was not found"))
 	}
 	delete(hits, plainName)
 	for name, files := range hits {
-		errs = append(errs, fmt.Errorf("%s is in %s", name, strings.Join(files, ", ")))
+		errs = append(errs, fmt.Errorf("%s was found in %s", name, strings.Join(files, ", ")))
 	}
 	return errors.Join(errs...)
 }

@@ -77,7 +77,7 @@ func init() {
 func buildShifted(ctx context.Context, dir string) (string, error) {
 	source, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
-		return "", fmt.Errorf("find the source of Go: %w", err)
+		return "", fmt.Errorf("locate GOROOT: %w", err)
 	}
 	timeDir := filepath.Join(strings.TrimSpace(string(source)), "src", "time")
 	original, err := os.ReadFile(filepath.Join(timeDir, "time.go"))
@@ -85,7 +85,7 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 	if n := strings.Count(string(original), nowFrom); n != 1 {
-		return "", fmt.Errorf("time.Now of %s is not the one that this was written for: look at it, and at nowFrom", runtime.Version())
+		return "", fmt.Errorf("cannot patch time.Now in %s: its source has changed; update originalNow", runtime.Version())
 	}
 	command, err := filepath.Abs("cmd/holdfast")
 	if err != nil {
@@ -106,7 +106,7 @@ func buildShifted(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 	if out, err := exec.CommandContext(ctx, "go", "build", "-overlay", overlayPath, "-o", binary, "./cmd/holdfast").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build holdfast with clocks that can be set: %w\n%s", err, out)
+		return "", fmt.Errorf("build holdfast with an adjustable clock: %w\n%s", err, out)
 	}
 	return binary, nil
 }
@@ -141,7 +141,7 @@ func (s *scene) clock(struck ...*member) scenario {
 			}
 			lasted := time.Since(begin)
 			v, errCheck := r.Check(ctx, filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed)), int(lasted.Seconds())*leastRate/2)
-			s.say("%s: %d answers about %d keys through all nodes, %d without a clear one, while %d clocks jumped by up to %s, both ways; an order was looked for in %s",
+			s.say("%s: %d operations on %d keys through all nodes, %d with unknown outcome, while %d clocks jumped by up to %s in both directions; linearizability check took %s",
 				name, v.Operations, v.Keys, v.Unknown, len(struck), clockJump, v.Took.Round(time.Millisecond))
 			if errCheck != nil {
 				s.note(name, errCheck.Error())

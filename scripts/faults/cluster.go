@@ -38,32 +38,32 @@ type clusterOptions struct {
 
 func (o *clusterOptions) parse(args []string) error {
 	fs := flag.NewFlagSet("cluster", flag.ContinueOnError)
-	fs.BoolVar(&o.short, "short", false, "one scenario of a kind instead of all, as in CI")
-	fs.IntVar(&o.nodes, "nodes", 6, "nodes with drives that form the cluster; one without is added")
-	fs.IntVar(&o.drives, "drives", 1, "drives of each")
-	fs.IntVar(&o.writers, "writers", 8, "concurrent writers")
-	fs.DurationVar(&o.gap, "gap", 40*time.Millisecond, "mean pause of a writer between operations")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.only, "only", "", "scenarios whose names contain one of these words, separated by commas")
-	fs.DurationVar(&o.faultFor, "fault-for", 8*time.Second, "how long a fault lasts")
-	fs.DurationVar(&o.repairAfter, "repair-after", 25*time.Second, "--repair-after of the nodes")
-	fs.DurationVar(&o.maxPause, "max-pause", 3*time.Second, "the most that an operation may take, from its first attempt, while a node is struck")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
-	fs.BoolVar(&o.disks, "disks", false, "put each drive on a file system of its own and play power cuts, and nothing else unless --only says so; needs root")
-	fs.BoolVar(&o.dumpSlow, "dump-slow", false, "a node that lets a request wait for 3s writes to its log what all its goroutines do, and ends: to find out why")
-	fs.StringVar(&o.clients, "clients", "", "also run the client matrix through two nodes in turn, with these clients (see scripts/clients), or \"all\"")
+	fs.BoolVar(&o.short, "short", false, "run only one scenario of each kind, as CI does")
+	fs.IntVar(&o.nodes, "nodes", 6, "number of storage nodes; one front node is added")
+	fs.IntVar(&o.drives, "drives", 1, "number of drives per node")
+	fs.IntVar(&o.writers, "writers", 8, "number of concurrent writers")
+	fs.DurationVar(&o.gap, "gap", 40*time.Millisecond, "mean delay between a writer's operations")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.only, "only", "", "run only scenarios whose name contains one of these comma-separated words")
+	fs.DurationVar(&o.faultFor, "fault-for", 8*time.Second, "duration of each fault")
+	fs.DurationVar(&o.repairAfter, "repair-after", 25*time.Second, "value of --repair-after to pass to the nodes")
+	fs.DurationVar(&o.maxPause, "max-pause", 3*time.Second, "maximum latency of an operation during a fault, including retries")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
+	fs.BoolVar(&o.disks, "disks", false, "put each drive on its own file system and run only the disk scenarios, unless --only selects others (requires root)")
+	fs.BoolVar(&o.dumpSlow, "dump-slow", false, "make a node dump its goroutines to its log and exit if a request takes longer than 3s")
+	fs.StringVar(&o.clients, "clients", "", "also run the client matrix through two nodes, using these clients (see scripts/clients) or \"all\"")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	switch {
 	case fs.NArg() > 0:
-		return fmt.Errorf("what is %q? The flags of cluster are told by --help", fs.Arg(0))
+		return fmt.Errorf("unexpected argument %q; see \"cluster --help\"", fs.Arg(0))
 	case o.nodes < 4 || o.drives < 1 || o.writers < 1:
-		return errors.New("at least 4 nodes, a drive each and a writer")
+		return errors.New("--nodes must be at least 4, and --drives and --writers at least 1")
 	case o.gap < time.Millisecond:
-		return errors.New("--gap of at least 1ms: the load is to leave room for the cluster on the same machine")
+		return errors.New("--gap must be at least 1ms, so that the load does not starve the cluster of CPU")
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func clusterMain(args []string) error {
 	if err := o.parse(args); err != nil {
 		return err
 	}
-	title := fmt.Sprintf("cluster: %d nodes with %d drives each and one without, %d writers", o.nodes, o.drives, o.writers)
+	title := fmt.Sprintf("cluster: %d storage nodes with %d drives each, one front node, %d writers", o.nodes, o.drives, o.writers)
 	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(o.disks)}
 	return enclosed(title, e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
@@ -104,7 +104,7 @@ func (s *scene) perform(ctx context.Context, dir string) (err error) {
 	}
 	defer s.fleet.end()
 	if err := s.fleet.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("form cluster: %w", err)
 	}
 	formed := time.Since(begin)
 	config := load.Config{Fronts: s.fleet.fronts, Bucket: "ledger", Seed: o.seed, Writers: o.writers, Stubborn: true, Gap: o.gap, LargePercent: 4}
@@ -113,9 +113,9 @@ func (s *scene) perform(ctx context.Context, dir string) (err error) {
 	}
 	s.load, err = load.New(ctx, config)
 	if err != nil {
-		return fmt.Errorf("make a bucket: %w", err)
+		return fmt.Errorf("create bucket: %w", err)
 	}
-	fmt.Printf("formed in %s\n", formed.Round(100*time.Millisecond))
+	fmt.Printf("cluster formed in %s\n", formed.Round(100*time.Millisecond))
 	if o.clients != "" && len(s.played()) == 0 {
 		s.page.WithoutLoad()
 	}
@@ -166,7 +166,7 @@ func (s *scene) matrix(ctx context.Context) error {
 	out, err := cmd.CombinedOutput()
 	fmt.Printf("%s", out)
 	if err == nil {
-		s.say("clients through two nodes in turn: all steps passed; %s", time.Since(begin).Round(time.Second))
+		s.say("client matrix through two nodes: all steps passed in %s", time.Since(begin).Round(time.Second))
 	}
 	return err
 }
@@ -241,7 +241,7 @@ func (s *scene) census(ctx context.Context) (*census.Report, error) {
 	}
 	s.say("%s", report)
 	if report.Unsafe > 0 || report.Uneven > 0 {
-		err = fmt.Errorf("%d records are not spread evenly over the nodes, %d would not survive the loss of one", report.Uneven, report.Unsafe)
+		err = fmt.Errorf("%d records are unevenly distributed across nodes, and %d would not survive the loss of a node", report.Uneven, report.Unsafe)
 	}
 	return report, errors.Join(err, report.Whole())
 }
@@ -268,6 +268,6 @@ func (s *scene) idle(ctx context.Context) error {
 	for i, m := range all {
 		texts = append(texts, fmt.Sprintf("%s %.1f %%", m.host.Name, 100*float64(m.cpu()-before[i])/float64(time.Since(begin))))
 	}
-	s.say("idle, of a core: %s", strings.Join(texts, ", "))
+	s.say("idle CPU usage (percent of one core): %s", strings.Join(texts, ", "))
 	return nil
 }

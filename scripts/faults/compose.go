@@ -36,14 +36,14 @@ type containers struct {
 // which starts the cluster.
 func composeMain(args []string) error {
 	fs := flag.NewFlagSet("compose", flag.ContinueOnError)
-	fronts := fs.String("fronts", "", "service=host:port of each node, separated by commas")
-	ids := fs.String("containers", "", "service=container of each node, separated by spaces")
+	fronts := fs.String("fronts", "", "comma-separated list of service=host:port, one per node")
+	ids := fs.String("containers", "", "space-separated list of service=container, one per node")
 	ca := fs.String("ca", "", "CA certificate of the cluster")
-	kill := fs.String("kill", "n2", "service whose container is killed")
-	upgrade := fs.Bool("upgrade", false, "replace the containers by the image that was built last, instead of killing one")
-	maxPause := fs.Duration("max-pause", 3*time.Second, "the most that an operation may take meanwhile")
-	seed := fs.Uint64("seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	summary := fs.String("summary", "", "file to which the page of the run is appended")
+	kill := fs.String("kill", "n2", "service whose container to kill")
+	upgrade := fs.Bool("upgrade", false, "upgrade the containers to the most recently built image instead of killing one")
+	maxPause := fs.Duration("max-pause", 3*time.Second, "maximum latency of an operation during the fault")
+	seed := fs.Uint64("seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	summary := fs.String("summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func newContainers(fronts, ids, ca string) (*containers, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate", ca)
+		return nil, fmt.Errorf("no certificate found in %s", ca)
 	}
 	for _, text := range strings.Fields(ids) {
 		service, id, _ := strings.Cut(text, "=")
@@ -136,7 +136,7 @@ func (c *containers) ready(ctx context.Context) error {
 
 // waitFullRedundancy waits until the cluster reports full redundancy.
 func (c *containers) whole(ctx context.Context) error {
-	return poll(ctx, wholeLimit, "no full redundancy", func() error {
+	return poll(ctx, wholeLimit, "redundancy was not restored", func() error {
 		body, err := call(ctx, c.all[0].HTTP(), sigv4.Credentials{AccessKey: c.user, SecretKey: c.secret}, http.MethodGet, c.all[0].Address, "status")
 		if err != nil {
 			return err
@@ -146,7 +146,7 @@ func (c *containers) whole(ctx context.Context) error {
 			return err
 		}
 		if !s.Redundancy.Full {
-			return fmt.Errorf("%d below it, %v", s.Redundancy.Below, s.Trouble)
+			return fmt.Errorf("%d below full redundancy, problems: %v", s.Redundancy.Below, s.Trouble)
 		}
 		return nil
 	})
@@ -234,9 +234,9 @@ func (c *containers) restarted(ctx context.Context) error {
 	if err := c.whole(ctx); err != nil {
 		return err
 	}
-	if err := c.load.Verify(ctx, "after a restart of all"); err != nil {
+	if err := c.load.Verify(ctx, "after restarting all containers"); err != nil {
 		return err
 	}
-	fmt.Println("all containers restarted: everything is there")
+	fmt.Println("all containers restarted without data loss")
 	return nil
 }

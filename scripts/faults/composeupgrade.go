@@ -51,7 +51,7 @@ func (c *containers) upgraded(ctx context.Context, maxPause time.Duration) error
 // replaceContainer waits until it is safe to stop a node and then recreates the service's container
 // from the new image.
 func (c *containers) replace(ctx context.Context, f *load.Front) error {
-	err := poll(ctx, wholeLimit, "no node may be stopped", func() error {
+	err := poll(ctx, wholeLimit, "timed out waiting until a node can be stopped safely", func() error {
 		u, err := c.upgradeState(ctx)
 		if err == nil && !u.MayStop {
 			err = fmt.Errorf("%v", u.Wait)
@@ -77,7 +77,7 @@ func (c *containers) oneVersion(ctx context.Context) error {
 	}
 	for _, n := range u.Nodes {
 		if n.Version != u.Nodes[0].Version {
-			return fmt.Errorf("%s runs %s, and %s runs %s", n.Name, n.Version, u.Nodes[0].Name, u.Nodes[0].Version)
+			return fmt.Errorf("version mismatch: %s runs %s, but %s runs %s", n.Name, n.Version, u.Nodes[0].Name, u.Nodes[0].Version)
 		}
 	}
 	fmt.Printf("all %d containers run %s\n", len(u.Nodes), u.Nodes[0].Version)

@@ -13,7 +13,7 @@ import (
 // censusMain implements the census command, which verifies the drives of a stopped cluster.
 func censusMain(drives []string) error {
 	if len(drives) == 0 {
-		return errors.New("say which drives: the directories of all of the cluster's; no node may run")
+		return errors.New("census requires the directories of all drives of a stopped cluster")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -93,20 +93,20 @@ func (s *scene) damage(ctx context.Context, title string, m *member, dir string)
 		}
 		aside, err := os.Stat(filepath.Join(m.drives[0], dir+".damaged"))
 		if err != nil || !os.SameFile(flipped, aside) || !m.running() || m.cmd.Process.Pid != process {
-			return fmt.Errorf("%s was flipped, and the %s of that drive was not replaced by the running node (%v)", path, dir, err)
+			return fmt.Errorf("%s was corrupted, but the running node did not replace the drive's %s directory (%v)", path, dir, err)
 		}
 		rebuilt, err := s.rebuilt(begin, driveAt(before, m.drives[0]))
 		if err != nil {
 			return err
 		}
 		if rebuilt == 0 && dir == raftDir { // tables can be rebuilt locally from a complete log
-			return fmt.Errorf("after a flip in %s no replica of the drive was rebuilt", path)
+			return fmt.Errorf("no replica of the drive was rebuilt after corrupting %s", path)
 		}
-		s.say("%s: %s flipped; healed after %s, %d replicas rebuilt from others, all whole after %s", title,
+		s.say("%s: corrupted %s; healed after %s, %d replicas rebuilt from peers, full redundancy after %s", title,
 			filepath.Base(path), healed.Round(100*time.Millisecond), rebuilt, time.Since(begin).Round(100*time.Millisecond))
 		return nil
 	}
-	return fmt.Errorf("three files in %s of %s vanished after a flip", dir, m.host.Name)
+	return fmt.Errorf("three corrupted files in %s on %s were deleted before the corruption was detected", dir, m.host.Name)
 }
 
 // driveIDByPath returns the ID of the live drive at path, or "" if there is none.
@@ -148,14 +148,14 @@ func (s *scene) healed(ctx context.Context, m *member, before int64, path string
 		case err == nil && now.Healed == before+1:
 			return true, nil
 		case err == nil && now.Healed > before:
-			return false, fmt.Errorf("%d drives were healed after a flip in %s", now.Healed-before, path)
+			return false, fmt.Errorf("%d drives were healed after corrupting %s, want 1", now.Healed-before, path)
 		}
 		if waited := time.Since(start); waited > healLimit {
 			if _, errStat := os.Stat(path); err == nil && errors.Is(errStat, os.ErrNotExist) {
 				return false, nil
 			}
 			if waited > timeout {
-				return false, fmt.Errorf("%s was flipped, and nothing was healed within %s (%v)", path, timeout, err)
+				return false, fmt.Errorf("%s was corrupted, but no drive was healed within %s (%v)", path, timeout, err)
 			}
 		}
 		if err := pauseFor(ctx, 200*time.Millisecond); err != nil {

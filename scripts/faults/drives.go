@@ -17,7 +17,7 @@ const (
 func loseDrives(ctx context.Context, r *run) error {
 	r.load.Write(ctx, 60)
 	if err := r.load.Verify(ctx, "at rest"); err != nil {
-		return fmt.Errorf("before any loss: %w", err)
+		return fmt.Errorf("before deleting any drives: %w", err)
 	}
 	var pairs [][parity]int
 	for a := 1; a <= driveCount; a++ {
@@ -44,9 +44,9 @@ func loseDrives(ctx context.Context, r *run) error {
 		}
 		r.load.Write(ctx, 5)
 		if err := r.srv.whole(ctx); err != nil {
-			return fmt.Errorf("after the loss of drives %v: %w", pair, err)
+			return fmt.Errorf("after losing drives %v: %w", pair, err)
 		}
-		fmt.Printf("drives %v lost: everything read, everything rebuilt (%.0f shards)\n", pair, r.srv.metric("holdfast_repair_rebuilt_shards_total"))
+		fmt.Printf("lost drives %v: all data verified and rebuilt (%.0f shards)\n", pair, r.srv.metric("holdfast_repair_rebuilt_shards_total"))
 	}
 	if err := r.load.Verify(ctx, "at rest"); err != nil {
 		return err

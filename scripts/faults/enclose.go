@@ -48,7 +48,7 @@ func enclosed(title string, e *enclosure, run func(ctx context.Context, dir stri
 		}
 		return run(ctx, dir)
 	}
-	if page := report.New(e.kind, e.seed, 0); !able(page, "all of it", e.needs...) {
+	if page := report.New(e.kind, e.seed, 0); !able(page, "entire run", e.needs...) {
 		return page.Close(e.summary, nil)
 	}
 	dir, err := os.MkdirTemp("", "holdfast-faults-")

@@ -47,7 +47,7 @@ func eventRounds(ctx context.Context, r *run) error {
 		}
 	}
 	said, err := l.Check(ctx, eventsLimit)
-	r.page.Checked("every event arrives, in order per key: %s", said)
+	r.page.Checked("all events were delivered in per-key order: %s", said)
 	return errors.Join(err, r.srv.stop())
 }
 
@@ -92,7 +92,7 @@ func (s *scene) announced(faults int) scenario {
 		if errCheck != nil {
 			s.note(name, errCheck.Error())
 		}
-		s.page.Checked("every event arrives, in order per key, under %d faults of nodes and as many of the webhook: %s", faults, said)
+		s.page.Checked("all events were delivered in per-key order despite %d node faults and as many webhook faults: %s", faults, said)
 		if err == nil {
 			err = s.load.Verify(ctx, "after "+name)
 		}

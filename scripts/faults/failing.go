@@ -50,7 +50,7 @@ func (s *scene) failing(d defect, m *member) scenario {
 	name := d.name + " " + m.host.Name
 	return scenario{name, func(ctx context.Context) error {
 		if len(m.disks) == 0 {
-			s.skip(name, "without --disks the drives have no power of their own to cut")
+			s.skip(name, "requires --disks to simulate power cuts")
 			return nil
 		}
 		if err := injects(ctx); err != nil {
@@ -66,7 +66,7 @@ func (s *scene) failing(d defect, m *member) scenario {
 			if d.lies {
 				err = pauseFor(ctx, liesFor)
 			} else if err = m.out(ctx); err == nil {
-				s.say("%s: its drive was out after %s", name, time.Since(began).Round(100*time.Millisecond))
+				s.say("%s: drive was taken offline after %s", name, time.Since(began).Round(100*time.Millisecond))
 			}
 			if err != nil {
 				return errors.Join(err, detach())
@@ -133,7 +133,7 @@ func (m *member) inject(ctx context.Context, d defect) (detach func() error, err
 		}
 	case <-time.After(attachLimit):
 	}
-	return nil, errors.Join(fmt.Errorf("strace does not attach to %s", m.host.Name), detach())
+	return nil, errors.Join(fmt.Errorf("strace failed to attach to %s", m.host.Name), detach())
 }
 
 // waitDriveOffline waits until one of the node's drives is taken offline.
@@ -151,7 +151,7 @@ func (m *member) out(ctx context.Context) error {
 			}
 		}
 		if pauseFor(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s fails, and no drive was out after %s (%w)", m.host.Name, timeout, err)
+			return fmt.Errorf("%s has a failing drive, but none was taken offline within %s (%w)", m.host.Name, timeout, err)
 		}
 	}
 }

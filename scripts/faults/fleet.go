@@ -80,7 +80,7 @@ const diskBytes = 4 << 30
 func (f *fleet) secrets(ctx context.Context) error {
 	secret, err := exec.CommandContext(ctx, f.binary, "secret", "new").Output()
 	if err != nil {
-		return fmt.Errorf("make a cluster secret: %w", err)
+		return fmt.Errorf("generate cluster secret: %w", err)
 	}
 	random := make([]byte, 20)
 	_, _ = rand.Read(random) // never fails
@@ -139,7 +139,7 @@ func (f *fleet) form(ctx context.Context) error {
 // derived from the cluster secret.
 func (f *fleet) roots(ctx context.Context) (*x509.CertPool, error) {
 	pool, m := x509.NewCertPool(), f.members[0]
-	err := m.await(ctx, "given a certificate", startTimeout, func() bool {
+	err := m.await(ctx, "provisioned with a CA certificate", startTimeout, func() bool {
 		pem, err := os.ReadFile(filepath.Join(m.dir, "certs", "ca.pem"))
 		return err == nil && pool.AppendCertsFromPEM(pem)
 	})
@@ -222,7 +222,7 @@ func (f *fleet) whole(ctx context.Context, limit time.Duration) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w; %s", ctx.Err(), why)
 		case <-deadline.C:
-			return fmt.Errorf("no full redundancy after %s: %s", limit, why)
+			return fmt.Errorf("redundancy not restored after %s: %s", limit, why)
 		case <-tick.C:
 		}
 	}
@@ -245,7 +245,7 @@ func (f *fleet) unwhole() string {
 			told := m.troubles()
 			mu.Lock()
 			defer mu.Unlock()
-			why = fmt.Sprintf("%s answers %d, holdfast_full_redundancy is %v: %s", m.host.Name, code, v, told)
+			why = fmt.Sprintf("%s returned HTTP %d, holdfast_full_redundancy is %v: %s", m.host.Name, code, v, told)
 		}
 		return nil
 	})
@@ -262,7 +262,7 @@ func (m *member) troubles() string {
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprintf("%d wait for repair, %v", s.Repair.Queued, s.Trouble)
+	return fmt.Sprintf("%d queued for repair, problems: %v", s.Repair.Queued, s.Trouble)
 }
 
 // partitionNode drops the outbound traffic, the inbound traffic or both between m and the other
@@ -351,7 +351,7 @@ func (f *fleet) levelled(ctx context.Context, limit, steady time.Duration) (*ope
 			if err == nil {
 				err = fmt.Errorf("full redundancy %v, %v; %+v", s.Redundancy.Full, s.Trouble, s.Rebalance)
 			}
-			return nil, fmt.Errorf("not levelled after %s: %w", limit, err)
+			return nil, fmt.Errorf("rebalancing did not finish within %s: %w", limit, err)
 		}
 	}
 }
@@ -389,7 +389,7 @@ func (f *fleet) arriving(ctx context.Context, name string) error {
 			}
 		}
 		if pauseFor(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s was given no replica within %s: %w", name, startTimeout, err)
+			return fmt.Errorf("%s received no replica within %s: %w", name, startTimeout, err)
 		}
 	}
 }
@@ -410,7 +410,7 @@ func (f *fleet) without(ctx context.Context, m *member, limit time.Duration) err
 			if err == nil {
 				err = fmt.Errorf("full redundancy %v, %v", s.Redundancy.Full, s.Trouble)
 			}
-			return fmt.Errorf("the cluster does not do without %s after %s: %w", m.host.Name, limit, err)
+			return fmt.Errorf("the drives of %s were not retired and rebuilt within %s: %w", m.host.Name, limit, err)
 		}
 	}
 }

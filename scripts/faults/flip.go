@@ -29,22 +29,22 @@ func flipRounds(ctx context.Context, r *run) error {
 		r.page.Struck("bit flipped at rest")
 		err = r.srv.start(ctx)
 		if err != nil && strings.Contains(what, identityFile) && r.srv.refused(r.srv.drive(drive)) {
-			r.page.Say("with a bit flipped in %s the server refuses to start, and names the drive; it starts when that is undone", what)
+			r.page.Say("with a bit flipped in %s, the server refuses to start and identifies the drive; it starts once the bit is restored", what)
 			if err = undo(); err == nil {
 				err = r.srv.start(ctx)
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("after a flip in %s: %w", what, err)
+			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
 		if err := r.load.Verify(ctx, "at rest"); err != nil {
-			return fmt.Errorf("after a flip in %s: %w", what, err)
+			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
 		if err := r.scrub(ctx); err != nil {
-			return fmt.Errorf("after a flip in %s: %w", what, err)
+			return fmt.Errorf("after corrupting %s: %w", what, err)
 		}
 		r.load.Write(ctx, 3)
-		fmt.Printf("round %d: flipped %s; everything read, scrubbed and healed\n", round, what)
+		fmt.Printf("round %d: corrupted %s; all data verified, scrubbed and repaired\n", round, what)
 		if err := r.flipOnline(ctx, round); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func flipRounds(ctx context.Context, r *run) error {
 		return err
 	}
 	if err := r.load.Verify(ctx, "at rest"); err != nil {
-		return fmt.Errorf("after healing, with two drives lost: %w", err)
+		return fmt.Errorf("after repair, with two drives deleted: %w", err)
 	}
 	return r.srv.stop()
 }
@@ -103,7 +103,7 @@ func (r *run) flip(dir string) (what string, undo func() error, err error) {
 		return nil
 	})
 	if err != nil || len(files) == 0 {
-		return "", nil, fmt.Errorf("no file to flip a byte of in %s: %w", dir, err)
+		return "", nil, fmt.Errorf("no file to corrupt in %s: %w", dir, err)
 	}
 	path := files[r.rand.IntN(len(files))]
 	if r.rand.IntN(3) > 0 {
@@ -120,7 +120,7 @@ func (r *run) flip(dir string) (what string, undo func() error, err error) {
 		return "", nil, err
 	}
 	rel, err := filepath.Rel(filepath.Dir(dir), path)
-	return fmt.Sprintf("%s at %d of %d", rel, off, sizes[path]), undo, err
+	return fmt.Sprintf("%s at offset %d of %d", rel, off, sizes[path]), undo, err
 }
 
 // identityFile holds a drive's identity. It cannot be reconstructed, so if it is corrupt the server

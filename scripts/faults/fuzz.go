@@ -18,8 +18,8 @@ import (
 // fuzzMain runs each fuzz target in the repository in turn, for the same duration.
 func fuzzMain(args []string) error {
 	flags := flag.NewFlagSet("fuzz", flag.ExitOnError)
-	each := flags.Duration("for", 5*time.Second, "time of each target")
-	only := flags.String("only", "", "targets whose names contain one of these words, separated by commas")
+	each := flags.Duration("for", 5*time.Second, "how long to run each target")
+	only := flags.String("only", "", "run only targets whose name contains one of these comma-separated words")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -42,9 +42,9 @@ func fuzzMain(args []string) error {
 		fmt.Printf("ok  %-24s %s\n", t.dir, t.name)
 	}
 	if tried == 0 {
-		return errors.New("there is no such target")
+		return errors.New("no matching fuzz target")
 	}
-	fmt.Printf("fuzz: %d targets, %s each: none failed\n", tried, *each)
+	fmt.Printf("fuzz: %d targets passed, %s each\n", tried, *each)
 	return nil
 }
 

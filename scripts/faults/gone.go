@@ -84,7 +84,7 @@ func loseRunning(ctx context.Context, r *run) error {
 			}
 		}
 		if err := r.loseOne(ctx, how, r.srv.drive(1+r.rand.IntN(driveCount))); err != nil {
-			return fmt.Errorf("round %d, a drive was %s: %w", round, how.name, err)
+			return fmt.Errorf("round %d, drive %s: %w", round, how.name, err)
 		}
 	}
 	return r.srv.stop()
@@ -145,7 +145,7 @@ func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error 
 	}
 	r.page.Struck("drive " + how.name)
 	begin, why := time.Now(), ""
-	err := r.srv.await(ctx, "without the drive", limit.Relaxed(goneLimit), func() bool {
+	err := r.srv.await(ctx, "running without the drive", limit.Relaxed(goneLimit), func() bool {
 		why = r.srv.outFor(ctx, drive)
 		return why != ""
 	})
@@ -153,12 +153,12 @@ func (r *run) goOnWithout(ctx context.Context, how removal, drive string) error 
 		return err
 	}
 	if !strings.Contains(why, goneReason) {
-		return fmt.Errorf("the status says something else than %q: %s", goneReason, why)
+		return fmt.Errorf("drive status does not contain %q: %s", goneReason, why)
 	}
-	fmt.Printf("%s was %s; out after %s: %s\n", drive, how.name, time.Since(begin).Round(100*time.Millisecond), why)
+	fmt.Printf("%s was %s; taken offline after %s: %s\n", drive, how.name, time.Since(begin).Round(100*time.Millisecond), why)
 	acked := &r.load.Ledger().Acked
 	enough := acked.Load() + goneWrites
-	return r.srv.await(ctx, "taking writes", time.Minute, func() bool { return acked.Load() >= enough })
+	return r.srv.await(ctx, "accepting writes", time.Minute, func() bool { return acked.Load() >= enough })
 }
 
 // offlineReason returns the reason why the drive was taken offline, or "" if it is online or the

@@ -42,7 +42,7 @@ func killRounds(ctx context.Context, r *run) error {
 		if err := verify(ctx, "at rest"); err != nil {
 			return fmt.Errorf("round %d, killed after %s: %w", round, after, err)
 		}
-		fmt.Printf("round %d: killed after %s, ready again in %s, %d acknowledged so far\n",
+		fmt.Printf("round %d: killed after %s, ready again in %s, %d writes acknowledged so far\n",
 			round, after, ready.Round(time.Millisecond), r.load.Ledger().Acked.Load())
 	}
 	if err := r.leaks(ctx); err != nil {

@@ -34,11 +34,11 @@ func (l level) within(before level) bool {
 func levelOf(pid int, metrics []byte) (level, error) {
 	l := level{goroutines: int(metricOf(metrics, "go_goroutines"))}
 	if l.goroutines <= 0 {
-		return l, fmt.Errorf("process %d tells no number of goroutines", pid)
+		return l, fmt.Errorf("process %d does not report a goroutine count", pid)
 	}
 	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil || len(fds) == 0 {
-		return l, fmt.Errorf("process %d shows no open files: %w", pid, err)
+		return l, fmt.Errorf("cannot list the open files of process %d: %w", pid, err)
 	}
 	read := map[string]bool{}
 	for _, fd := range fds {
@@ -109,9 +109,9 @@ func least(ctx context.Context, look func() (level, error)) (level, error) {
 // waitForBaseline waits until a process's resource usage has returned to its baseline.
 func returns(ctx context.Context, limit time.Duration, before level, look func() (level, error)) (level, error) {
 	var l level
-	return l, poll(ctx, limit, "LEAK: before there were "+before.String(), func() (err error) {
+	return l, poll(ctx, limit, "LEAK: the baseline was "+before.String(), func() (err error) {
 		if l, err = look(); err == nil && !l.within(before) {
-			err = fmt.Errorf("%s later there are %s", limit, l)
+			err = fmt.Errorf("after %s there are %s", limit, l)
 		}
 		return err
 	})
@@ -169,7 +169,7 @@ func (r *run) leaks(ctx context.Context) error {
 	r.load.Write(ctx, leakOperations)
 	after, err := returns(ctx, levelLimit, before, look)
 	if err == nil {
-		r.page.Checked("no leak: %s, and after a load %s", before, after)
+		r.page.Checked("no leaks: %s before the load, %s after", before, after)
 	}
 	return err
 }

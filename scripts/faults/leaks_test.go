@@ -10,7 +10,7 @@ import (
 
 func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 	if _, err := os.Stat("/proc/self/fdinfo"); err != nil {
-		t.Skip("there is no /proc here")
+		t.Skip("/proc is not available")
 	}
 	look := func() level {
 		l, err := levelOf(os.Getpid(), []byte("go_goroutines 100\n"))
@@ -30,7 +30,7 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		defer f.Close()
 	}
 	if after := look(); after.files < before.files+many || after.within(before) {
-		t.Errorf("%d files were opened for writing: %s, then %s", many, before, after)
+		t.Errorf("leak of %d writable files not detected: before %s, after %s", many, before, after)
 	}
 	once := look()
 	for n := range many {
@@ -45,7 +45,7 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		defer f.Close()
 	}
 	if l := look(); l.files != once.files {
-		t.Errorf("files that were read, open once each, count as leaks: %s, then %s", once, l)
+		t.Errorf("cached read-only files counted as leaks: before %s, after %s", once, l)
 	}
 	blobs := filepath.Join(t.TempDir(), "blobs")
 	if err := os.Mkdir(blobs, 0o700); err != nil {
@@ -59,7 +59,7 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		defer f.Close()
 	}
 	if l := look(); l.files != once.files {
-		t.Errorf("files made ahead for shards count as leaks: %s, then %s", once, l)
+		t.Errorf("precreated shard files counted as leaks: before %s, after %s", once, l)
 	}
 	for range many {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -69,9 +69,9 @@ func TestWhatAProcessHoldsIsSeen(t *testing.T) {
 		defer l.Close()
 	}
 	if after := look(); after.sockets < before.sockets+many {
-		t.Errorf("%d sockets were opened: %s, then %s", many, before, after)
+		t.Errorf("leak of %d sockets not detected: before %s, after %s", many, before, after)
 	}
 	if more := (level{goroutines: 200}); more.within(level{goroutines: 100}) {
-		t.Error("twice as many goroutines are none too many")
+		t.Error("doubling the goroutine count was not detected as a leak")
 	}
 }

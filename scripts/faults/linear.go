@@ -44,12 +44,12 @@ func (s *scene) linear(faults int) scenario {
 		// outside the run's directory, so that it is kept
 		page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-%s-%d.html", bucket, s.seed))
 		v, errCheck := r.Check(ctx, page, int(struck.Seconds())*leastRate)
-		found := "found an order"
+		found := "confirmed linearizability"
 		if errCheck != nil {
 			found = "FAILED"
 			s.note(name, errCheck.Error())
 		}
-		s.page.Checked("porcupine %s of %d answers about %d keys through all nodes, %d without a clear one, under %d faults, in %s",
+		s.page.Checked("porcupine %s for %d operations on %d keys through all nodes (%d with unknown outcome, %d faults) in %s",
 			found, v.Operations, v.Keys, v.Unknown, faults, v.Took.Round(time.Millisecond))
 		return errors.Join(err, ctx.Err())
 	}}

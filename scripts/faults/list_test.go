@@ -47,7 +47,7 @@ func TestEveryListedCommandExists(t *testing.T) {
 					t.Error(err)
 				}
 			default:
-				t.Errorf("%s: what is %q?", p.name, command)
+				t.Errorf("%s: unrecognized command %q", p.name, command)
 			}
 		}
 	}
@@ -66,12 +66,12 @@ func checkTests(t *testing.T, proof string, words []string, tests []test) {
 		}
 		for alternative := range strings.SplitSeq(words[i+1], "|") {
 			if !anyTest(tests, dirs, regexp.MustCompile(alternative)) {
-				t.Errorf("%s: no test in %v is called %s", proof, dirs, alternative)
+				t.Errorf("%s: no test in %v matches %s", proof, dirs, alternative)
 			}
 		}
 		return
 	}
-	t.Errorf("%s: %v does not say which tests", proof, words)
+	t.Errorf("%s: %v has no -run flag", proof, words)
 }
 
 func anyTest(tests []test, dirs []string, name *regexp.Regexp) bool {
@@ -90,7 +90,7 @@ func anyTest(tests []test, dirs []string, name *regexp.Regexp) bool {
 // scenario.
 func checkHarness(t *testing.T, words []string) {
 	if commands[words[0]] == nil && scenes[words[0]].play == nil {
-		t.Errorf("there is no faults %s", words[0])
+		t.Errorf("unknown subcommand: faults %s", words[0])
 	}
 	if words[0] != "cluster" {
 		return
@@ -110,7 +110,7 @@ func checkHarness(t *testing.T, words []string) {
 			found = found || strings.Contains(sc.name, word)
 		}
 		if !found {
-			t.Errorf("faults %v: no scenario is called %q", words, word)
+			t.Errorf("faults %v: no scenario matches %q", words, word)
 		}
 	}
 }

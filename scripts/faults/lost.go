@@ -62,7 +62,7 @@ func loseSite(ctx context.Context, r *run) error {
 		return err
 	}
 	if _, err := sites.Compare(ctx, l.sites[0], l.sites[1], equalLimit); err != nil {
-		return fmt.Errorf("before the loss: %w", err)
+		return fmt.Errorf("before destroying the site: %w", err)
 	}
 	for round := range r.rounds {
 		if err := l.round(ctx, round); err != nil {
@@ -194,7 +194,7 @@ func (l *lostSite) round(ctx context.Context, n int) error {
 		return err
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], equalLimit)
-	l.page.Checked("both sites replicate to each other again, and have the same %d versions, markers, tags and locks", count)
+	l.page.Checked("replication resumed in both directions, and both sites have the same %d versions, delete markers, tags and locks", count)
 	return err
 }
 
@@ -271,9 +271,9 @@ func (l *lostSite) finish(ctx context.Context, user sigv4.Credentials) error {
 	}
 	count, err := sites.Compare(ctx, l.sites[0], l.sites[1], 0)
 	if err != nil {
-		return fmt.Errorf("after the import said that everything has arrived: %w", err)
+		return fmt.Errorf("after the import reported completion: %w", err)
 	}
-	l.page.Checked("the import said that everything has arrived, and all %d versions were the same on both sides", count)
+	l.page.Checked("the import reported completion, and all %d versions matched on both sites", count)
 	for _, s := range l.sites {
 		s.Waits = false
 	}
@@ -287,7 +287,7 @@ func (l *lostSite) finish(ctx context.Context, user sigv4.Credentials) error {
 	}
 	defer ann.Close()
 	if _, err := ann.Document(ctx, http.MethodGet, siteBucket, "", url.Values{"tagging": {""}}, nil); err != nil {
-		return fmt.Errorf("a user of the second site, with the key from there: %w", err)
+		return fmt.Errorf("request with an imported user's access key: %w", err)
 	}
 	return l.admin(ctx, "finish", "away")
 }

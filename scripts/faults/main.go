@@ -122,15 +122,15 @@ func mainErr() error {
 		return do(os.Args[2:])
 	}
 	if scenes[name].play == nil {
-		return errors.New("say what: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, walk, plants, fuzz or census (and --help for its flags); --list tells which test proves what")
+		return errors.New("expected a command: kill, drives, gone, flip, events, receivers, lost, cluster, bytes, refill, upgrade, sites, rescue, walk, plants, fuzz or census; add --help for its flags, or use --list to see what each test checks")
 	}
 	fs := flag.NewFlagSet(name, flag.ExitOnError)
-	fs.IntVar(&o.rounds, "rounds", 10, "how often the fault strikes")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats a run's choices")
-	fs.IntVar(&o.writers, "writers", 8, "concurrent writers")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.BoolVar(&o.keep, "keep", false, "keep the data directory and the log of a failed run")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.IntVar(&o.rounds, "rounds", 10, "number of times to inject the fault")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.IntVar(&o.writers, "writers", 8, "number of concurrent writers")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the data directory and the log if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(os.Args[2:]); err != nil {
 		return err
 	}

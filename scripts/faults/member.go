@@ -122,7 +122,7 @@ func (m *member) await(ctx context.Context, what string, limit time.Duration, ok
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.done:
-			return fmt.Errorf("%s ended (%s) while it was to be %s:\n%s", m.host.Name, m.cmd.ProcessState, what, tail(m.logPath(), 1500))
+			return fmt.Errorf("%s exited (%s) before it was %s:\n%s", m.host.Name, m.cmd.ProcessState, what, tail(m.logPath(), 1500))
 		case <-deadline.C:
 			_, body := m.fetch("/-/ready")
 			return fmt.Errorf("%s is not %s after %s: %s", m.host.Name, what, limit, bytes.TrimSpace(body))
@@ -195,7 +195,7 @@ func (m *member) crashed() error {
 		return nil
 	}
 	m.ending = true
-	return fmt.Errorf("%s ended by itself (%s):\n%s", m.host.Name, m.cmd.ProcessState, lastWords(m.logPath()))
+	return fmt.Errorf("%s exited unexpectedly (%s):\n%s", m.host.Name, m.cmd.ProcessState, lastWords(m.logPath()))
 }
 
 // crashOutput returns the last panic or fatal error in a log file, or the end of the file if there

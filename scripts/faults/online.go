@@ -36,20 +36,20 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 	if err := flipBit(path, off, r.rand.IntN(8)); err != nil {
 		return err
 	}
-	r.page.Struck("bit flipped under the server")
+	r.page.Struck("bit flipped while running")
 	flipped, err := os.Stat(filepath.Dir(path)) // the file itself may be removed by a compaction
 	if err != nil {
 		return err
 	}
-	if err := r.load.Verify(ctx, "while it is damaged"); err != nil {
-		return fmt.Errorf("after an online flip in %s: %w", what, err)
+	if err := r.load.Verify(ctx, "while corrupt"); err != nil {
+		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { r.load.Write(ctx, 3) })
 	err = r.scrub(ctx)
 	wg.Wait()
 	if err != nil {
-		return fmt.Errorf("after an online flip in %s: %w", what, err)
+		return fmt.Errorf("after corrupting %s on the running server: %w", what, err)
 	}
 	for look := range 2 {
 		after, now, err := r.healed(ctx)
@@ -57,11 +57,11 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 		case err != nil:
 			return err
 		case now != process:
-			return fmt.Errorf("the server was restarted after a flip in %s", what)
+			return fmt.Errorf("the server restarted after %s was corrupted", what)
 		case after != before+1:
-			return fmt.Errorf("%s was flipped at %d under the running server, and after %d scrubs %d drives were healed", what, off, look+1, after-before)
+			return fmt.Errorf("corrupted %s at offset %d on the running server; after %d scrubs, %d drives were healed, want 1", what, off, look+1, after-before)
 		case statErr != nil || !os.SameFile(flipped, aside):
-			return fmt.Errorf("%s was flipped, but the %s of that drive was not replaced: %w", what, part, statErr)
+			return fmt.Errorf("%s was corrupted, but the drive's %s directory was not replaced: %w", what, part, statErr)
 		}
 		if look == 0 {
 			if err := r.scrub(ctx); err != nil { // detects any remaining corruption
@@ -69,7 +69,7 @@ func (r *run) flipOnline(ctx context.Context, round int) error {
 			}
 		}
 	}
-	fmt.Printf("round %d: flipped %s at %d under the running server; healed without a restart\n", round, what, off)
+	fmt.Printf("round %d: corrupted %s at offset %d on the running server; healed without a restart\n", round, what, off)
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
 		return 0, 0, err
 	}
 	if status.Healed == nil {
-		return 0, 0, fmt.Errorf("the status does not say how many drives were healed")
+		return 0, 0, fmt.Errorf("the status does not include the number of healed drives")
 	}
 	return *status.Healed, r.srv.cmd.Process.Pid, nil
 }
@@ -94,7 +94,7 @@ func (r *run) healed(ctx context.Context) (n int64, process int, err error) {
 func (r *run) anyDrive(pattern string) (string, error) {
 	names, err := filepath.Glob(filepath.Join(r.srv.data, "drive?", pattern))
 	if err != nil || len(names) == 0 {
-		return "", fmt.Errorf("no drive has %s: %w", pattern, err)
+		return "", fmt.Errorf("no drive has a file matching %s: %w", pattern, err)
 	}
 	return filepath.Dir(filepath.Dir(names[r.rand.IntN(len(names))])), nil
 }
@@ -136,7 +136,7 @@ func tableByte(rnd *rand.Rand, drive string) (path string, off int64, err error)
 func raftByte(rnd *rand.Rand, drive string) (path string, off int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(drive, "raft", "*.log"))
 	if err != nil || len(segments) == 0 {
-		return "", 0, fmt.Errorf("no raft log in %s: %w", drive, err)
+		return "", 0, fmt.Errorf("no Raft log in %s: %w", drive, err)
 	}
 	path = slices.Min(segments)
 	b, err := os.ReadFile(path)

@@ -39,18 +39,18 @@ const simulated = "./internal/sim"
 // plantedBugs lists bugs of the kinds found in other object stores. Each is a single source edit,
 // unless secondEdits adds another.
 var planted = []plant{
-	{"an answer without fsync", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
+	{"write acknowledged without fsync", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
 		"./node/drive", "TestNothingAcknowledgedIsLostInPowerCuts"},
-	{"an answer without fsync, in a cluster", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
+	{"write acknowledged without fsync, in a cluster", "node/drive/log/writer.go", "if err := w.seg.file.Sync(); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn", "if err := error(nil); err != nil {\n\t\tw.failed = l.fail(err)\n\t\treturn",
 		simulated, "TestClusterSurvives"},
-	{"a Raft log that continues after a rejected write", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
+	{"Raft log continues after a rejected write", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		"./node/drive/log", "TestContiguousLogHasNoGapAfterOneFailedCall"},
-	{"a Raft log that continues after a rejected write, in a cluster", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
+	{"Raft log continues after a rejected write, in a cluster", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		simulated, "TestClusterSurvives -shape 3x1 -faults enospc -seeds 6"},
-	{"a Raft log that continues after a rejected write, in a server", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
+	{"Raft log continues after a rejected write, in a server", "node/drive/log/writer.go", "vfs.IsFull(err) && !l.cfg.Contiguous", "vfs.IsFull(err)",
 		byHarness, "walk --short --fault enospc --only small"},
-	{"a stop that waits for a disk that hangs", "server/ending.go", "!within(backgroundLimit, end)", "!within(time.Hour, end)", "./server", "TestStopWaitsNotForeverForBackgroundWork"},
-	{"a learner in the place of a replica on another drive", "meta/replica/move.go", "case c.voterOn(to) != 0 && from != to:", "case learner == 0 && c.voterOn(to) != 0 && from != to:",
+	{"shutdown waits for a hung disk", "server/ending.go", "!within(backgroundLimit, end)", "!within(time.Hour, end)", "./server", "TestStopWaitsNotForeverForBackgroundWork"},
+	{"learner replaces a replica on a different drive", "meta/replica/move.go", "case c.voterOn(to) != 0 && from != to:", "case learner == 0 && c.voterOn(to) != 0 && from != to:",
 		"./meta/replica", "TestALearnerTakesOnlyThePlaceOfItsDrive"},
 	{"an answer before enough shards are durable", "erasure/fanout/put.go", "quorum: spec.Scheme.K + spec.Margin", "quorum: spec.Scheme.K", "./erasure/fanout", "TestAPutIsDurableBeforeItReturns"},
 	{"a block's checksum is not looked at", "node/drive/shard/shard.go", "if want != [TrailerLen]byte(b) {", "if false {", "./node/drive", "TestEveryFlippedByteOfAShardIsFound"},
@@ -89,75 +89,75 @@ var planted = []plant{
 	{"an applied index that is saved beside the transaction", "meta/replica/applier.go", "err := saveApplied(txn, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})",
 		"err := func() error {\n\t\t\tother := a.kv.Begin(true)\n\t\t\tdefer other.Discard()\n\t\t\t_ = saveApplied(other, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})\n\t\t\treturn other.Commit()\n\t\t}()",
 		"./meta/replica", "TestNoFaultLosesAnAcknowledgedWriteOrForksAGroup"},
-	{"a command that was given up and is carried out all the same", "meta/replica/request.go", " || r.barred.has(p.data)", "", "./meta/wire", "TestALeaderThatIsBackRefusesWhatWasGivenUp"},
-	{"a read that does not wait for what is committed", "meta/replica/request.go", "if r.applied.Load() >= confirmed.index {", "if true {", "./meta/replica", "TestADamagedLogNeverLosesACommittedEntry"},
-	{"a listing that ends with what a group sent first", "object/list.go", "if len(c.entries) == 0 && c.more {", "if false {", "./object", "TestEveryListingHasWhatWasFinishedBefore"},
-	{"a condition that is forgotten where versions are kept", "meta/fsm/put.go", "if err := checkCondition(c.Condition, cur); err != nil {", "if err := checkCondition(c.Condition, cur); err != nil && c.Versioning != metapb.Versioning_ENABLED {", "./object", "TestOfManyWhoMakeAKeyOneWins"},
-	{"a deletion that takes only the first of several shards", "node/drive/shards.go", "there = append(there, s)", "there = append(there[:0], s)", "./node/drive", "TestADriveEqualsItsModel"},
-	{"a database that writes into a full file system", "node/drive/room.go", "free < least {", "free < 0 {", "./node/drive", "TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem"},
-	{"a drive that is opened on a full file system", "node/drive/room.go", "return s.admit(0)", "return nil", "./node/drive", "TestADriveWithoutRoomIsNotOpenedAndNotTouched"},
-	{"a drive that goes on after a failed fsync", "node/drive/log/writer.go", "Sync(); err != nil {\n\t\tw.failed = l.fail(err)", "Sync(); err != nil {\n\t\tw.failed = nil", "./node/drive", "TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged"},
-	{"a drive that goes on after a failed read", "node/drive/failure.go", "errors.As(err, &syncErr) || Broken(err)", "errors.As(err, &syncErr)", "./node/drive", "TestAReadErrorTakesTheDriveOut"},
-	{"a device error that is taken for a passing one", "node/drive/broken.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeTheDriveOut"},
-	{"a deleted drive that counts as healthy", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", "./node/drive", "TestDisplacedDriveGoesOut"},
-	{"a stop that waits for a drive that hangs", "server/closestorage.go", "context.Background(), limit)", "context.Background(), 100*limit)", "./server", "TestHangingDriveDoesNotHoldUpTheStop"},
-	{"a server that does not know why a drive is out", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", byHarness, "gone --rounds 1"},
-	{"a wiped drive that votes under its old ID", "meta/replica/bootstrap.go", "if slices.ContainsFunc(drives, (*opening).started) {", "if false {", "./meta/replica", "TestWipedDriveIsReplacedThroughMoveReplica"},
-	{"a replica that left while it was away, and is not told", "meta/replica/lonely.go", "r.removed(who.RaftID, who.Drive)", "_ = who", "./meta/replica", "TestAReplicaWhoseGroupMovedAwayIsDismissed"},
-	{"an early election that is tried once", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulated, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
-	{"a replica that votes right after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", simulated, "TestClusterSurvives -shape 3x1 -faults majority"},
-	{"a leader that stays on a slow node", "meta/replica/control.go", "l.onOffer(r)", "_ = 0", "./meta/replica", "TestASlowNodeLeadsNothing"},
-	{"a leader that stays on a slow disk", "meta/replica/trim.go", "l.yieldIfSlow()", "", "./meta/replica", "TestALeaderWhoseDiskIsSlowHandsOver"},
-	{"a slow drive that is not known as slow", "erasure/fanout/get.go", "if late && ctx.Err() == nil {", "if late && false {", "./erasure/fanout", "TestADriveKnownAsSlowCostsNothing"},
-	{"a late shard for which no other is read", "erasure/fanout/hedge.go", "st.g.f.stats.hedged.Add(1)\n\t\tst.step()", "st.g.f.stats.hedged.Add(1)", "./erasure/fanout", "Slow|Late"},
-	{"a sealed value whose length is not looked at", "seal/small.go", "len(sealed) < 1+nonceSize+Overhead || ", "", "./seal", "FuzzSmallRecords"},
-	{"parity of another code", "erasure/codec.go", "reedsolomon.New(s.K, s.M,", "reedsolomon.New(s.K, s.M, reedsolomon.WithCauchyMatrix(),", "./erasure", "TestParityIsThatOfTheDoc"},
-	{"a moved shard that is entered although its object has changed", "meta/fsm/data.go", "!sameDrive(p.Drives[w.Index], w.From) && ", "false && ", "./meta/fsm", "TestScripts|Rapid|Model"},
-	{"a drive that is well although its disk hangs", "node/drive/failure.go", "hangs := took >= d.cfg.hungAfter", "hangs := false", "./node/drive", "TestADriveIsOutWhileItsDiskHangs"},
-	{"a database that writes to a disk that hangs", "node/drive/kv/room.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestNoMemtableWritesToTheDisk"},
-	{"a cache that gives away what is being read", "node/cache/cache.go", "if seg.users > 0 {", "if false {", "./node/cache", "TestReadersNeverSeeAnotherBlock"},
-	{"a rebuild that believes the cache", "erasure/fanout/get.go", "\tg.open()\n", "\tg.open()\n\tg.remember()\n", "./erasure/fanout", "TestWhatIsReadAgainIsFetchedOnce"},
-	{"a field that apply fills whatever the protocol level is", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", byHarness, "upgrade --short"},
-	{"a message that is sent again after it gave its memory away", "node/client/writer.go", "q.Data, open.Sum = *w.kept, &w.sum // not given away: Exchange may send it again", "q.Given, w.kept, open.Sum = w.kept, nil, &w.sum", "./node/server", "TestShardsAreWholeAfterStreamsHaveEnded"},
-	{"another connection's answer that is taken for the old one's", "internal/rpc/stream.go", " && who.conn == s.conn", " && who.conn != nil", "./internal/rpc", "TestMemoryIsFreeOnlyIfItsConnectionSaysSo"},
-	{"a block that returns to the pool while a slow drive has it", "erasure/fanout/shard.go", "if s.busy != st || s.owned != nil {", "if true {", "./erasure/fanout", "TestSlowDriveKeepsItsBlock"},
-	{"a read buffer that is freed while its read is under way", "erasure/fanout/gather.go", "case r.state == pending:\n\t\t\tr.gone = true", "case false:\n\t\t\tr.gone = true", "./erasure/fanout", "TestALateReadTouchesNobodysBytes"},
-	{"a log buffer that is returned when its writer gives up", "node/drive/write.go", "return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {\n\t\td.landing.end(s)\n\t\tbuffer.Put(buf)\n\t})", "defer buffer.Put(buf)\n\treturn w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() { d.landing.end(s) })", "./node/drive", "TestQueuedShardKeepsItsBytes"},
-	{"a server's block that is returned before the drive has written it", "node/server/blocks.go", "defer buffer.Put(m.block)\n", "buffer.Put(m.block)\n", "./node/server", "TestADriveOfAnotherNodeConforms"},
-	{"a retention that is judged by the time of a replica", "object/replica.go", "cmd := e.command(t)\n", "cmd := e.command(t)\n\tcmd.NowMs = r.Changed.UnixMilli()\n", "./exchange/replicator", "TestReplicasKeepRetention"},
-	{"a delete marker from the future that ends a retention", "object/adopt.go", "return cmd, modifiedMs\n", "cmd.NowMs = modifiedMs\n\treturn cmd, modifiedMs\n", "./object", "TestAdoptedTimesEndNoLock"},
-	{"users who deliver replicas", "api/s3/replica.go", "return c.refuseReplica()", "_ = c.refuseReplica()", randomRights, "TestRandomRequestsKeepRights"},
-	{"a replica that lifts locks", "api/s3/replica.go", "r.LiftLocks = c.cluster.LiftLocks", "r.LiftLocks = true", randomRights, "TestRandomRequestsKeepRights"},
-	{"a replica that brings any response header", "api/s3/replica.go", "r.Attributes = a\n", "a.Headers = r.Headers\n\tr.Attributes = a\n", randomRights, "TestRandomRequestsKeepRights"},
-	{"a header that keeps changes from being replicated", "api/s3/replica.go", "if config == nil {\n\t\treturn o", "if config == nil || c.header(headerReplica) != \"\" {\n\t\treturn o", randomRights, "TestRandomRequestsKeepRights"},
-	{"replicas in clear where encryption is the default", "api/s3/replica.go", "byDefault.Method != 0 {", "false {", randomRights, "TestRandomRequestsKeepRights"},
-	{"replicas without the retention of their bucket", "api/s3/replica.go", "r.Least = recordOf(least)", "_ = recordOf(least)", randomRights, "TestRandomRequestsKeepRights"},
-	{"rules with the target of another account", "api/s3/replica.go", "if err := t.Permit(c.ctx, target, c.who.Account.ID, bucket); err != nil {\n\t\treturn err\n\t}\n\treturn t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)", "return nil", randomRights, "TestRandomRequestsKeepRights"},
-	{"objects that open although their master key is denied", "api/s3/masterkeys.go", "if opens(&c.s.cfg.KMSNames, c.who, sse.KeyID, &d) {", "if true {", randomRights, "TestRandomRequestsKeepRights"},
-	{"users that IAM obeys whatever their policies say", "api/iam/server.go", "return c.permit(about)", "_ = about\n\treturn nil", randomRights, "TestRandomIAMRequestsKeepRights"},
-	{"policies that other accounts can read and change", "identity/access/snapshot.go", "ok && of == account && m.ARN() == arn", "ok && m.ARN() == arn", randomRights, "TestRandomIAMRequestsKeepRights"},
-	{"rules that copy versions that their author may not read", "exchange/replicator/send.go", "if p.rights.CheckAuthor != nil {", "if false {", "./exchange/replicator", "TestVersionFailsIfAuthorMayNotReadIt"},
-	{"rules that copy what their author may not decrypt", "exchange/replicator/send.go", "if err == nil && !may {", "if err == nil && !may && false {", "./exchange/replicator", "TestRulesDoNotBorrowMasterKeys"},
-	{"imported service accounts that become keys of root", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)",
+	{"abandoned command is still applied", "meta/replica/request.go", " || r.barred.has(p.data)", "", "./meta/wire", "TestALeaderThatIsBackRefusesWhatWasGivenUp"},
+	{"read does not wait for committed entries", "meta/replica/request.go", "if r.applied.Load() >= confirmed.index {", "if true {", "./meta/replica", "TestADamagedLogNeverLosesACommittedEntry"},
+	{"listing stops after a group's first page", "object/list.go", "if len(c.entries) == 0 && c.more {", "if false {", "./object", "TestEveryListingHasWhatWasFinishedBefore"},
+	{"write condition is ignored in versioned buckets", "meta/fsm/put.go", "if err := checkCondition(c.Condition, cur); err != nil {", "if err := checkCondition(c.Condition, cur); err != nil && c.Versioning != metapb.Versioning_ENABLED {", "./object", "TestOfManyWhoMakeAKeyOneWins"},
+	{"delete removes only one of several shards", "node/drive/shards.go", "there = append(there, s)", "there = append(there[:0], s)", "./node/drive", "TestADriveEqualsItsModel"},
+	{"database writes to a full file system", "node/drive/room.go", "free < least {", "free < 0 {", "./node/drive", "TestADriveGoesOutBeforeItsDatabaseMeetsAFullFileSystem"},
+	{"drive is opened on a full file system", "node/drive/room.go", "return s.admit(0)", "return nil", "./node/drive", "TestADriveWithoutRoomIsNotOpenedAndNotTouched"},
+	{"drive stays online after a failed fsync", "node/drive/log/writer.go", "Sync(); err != nil {\n\t\tw.failed = l.fail(err)", "Sync(); err != nil {\n\t\tw.failed = nil", "./node/drive", "TestAFailedSyncTakesTheDriveOutAndLosesNothingAcknowledged"},
+	{"drive stays online after a failed read", "node/drive/failure.go", "errors.As(err, &syncErr) || Broken(err)", "errors.As(err, &syncErr)", "./node/drive", "TestAReadErrorTakesTheDriveOut"},
+	{"device error is treated as transient", "node/drive/broken.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeTheDriveOut"},
+	{"deleted drive counts as healthy", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", "./node/drive", "TestDisplacedDriveGoesOut"},
+	{"shutdown waits for a hung drive", "server/closestorage.go", "context.Background(), limit)", "context.Background(), 100*limit)", "./server", "TestHangingDriveDoesNotHoldUpTheStop"},
+	{"server does not report why a drive is offline", "node/drive/presence.go", "ReadIdentity(d.cfg.FS, d.cfg.Path)", "d.identity, error(nil)", byHarness, "gone --rounds 1"},
+	{"wiped drive votes with its old ID", "meta/replica/bootstrap.go", "if slices.ContainsFunc(drives, (*opening).started) {", "if false {", "./meta/replica", "TestWipedDriveIsReplacedThroughMoveReplica"},
+	{"replica removed while offline is not notified", "meta/replica/lonely.go", "r.removed(who.RaftID, who.Drive)", "_ = who", "./meta/replica", "TestAReplicaWhoseGroupMovedAwayIsDismissed"},
+	{"early election is not retried", "meta/replica/loop.go", "r.campaignAt = l.tick + uint64(len(r.config.members))*rankTicks", "r.campaignAt = 0", simulated, "TestClusterSurvives -shape 3x1 -faults majority -seeds 4"},
+	{"replica votes immediately after a crash", "meta/replica/caution.go", "if l.drive.Crashed && ", "if false && ", simulated, "TestClusterSurvives -shape 3x1 -faults majority"},
+	{"leadership stays on a slow node", "meta/replica/control.go", "l.onOffer(r)", "_ = 0", "./meta/replica", "TestASlowNodeLeadsNothing"},
+	{"leadership stays on a slow disk", "meta/replica/trim.go", "l.yieldIfSlow()", "", "./meta/replica", "TestALeaderWhoseDiskIsSlowHandsOver"},
+	{"slow drive is not marked as slow", "erasure/fanout/get.go", "if late && ctx.Err() == nil {", "if late && false {", "./erasure/fanout", "TestADriveKnownAsSlowCostsNothing"},
+	{"late shard does not trigger a hedged read", "erasure/fanout/hedge.go", "st.g.f.stats.hedged.Add(1)\n\t\tst.step()", "st.g.f.stats.hedged.Add(1)", "./erasure/fanout", "Slow|Late"},
+	{"length of a sealed value is not checked", "seal/small.go", "len(sealed) < 1+nonceSize+Overhead || ", "", "./seal", "FuzzSmallRecords"},
+	{"parity uses a different coding matrix", "erasure/codec.go", "reedsolomon.New(s.K, s.M,", "reedsolomon.New(s.K, s.M, reedsolomon.WithCauchyMatrix(),", "./erasure", "TestParityIsThatOfTheDoc"},
+	{"shard move is recorded although the object has changed", "meta/fsm/data.go", "!sameDrive(p.Drives[w.Index], w.From) && ", "false && ", "./meta/fsm", "TestScripts|Rapid|Model"},
+	{"drive counts as healthy while its disk hangs", "node/drive/failure.go", "hangs := took >= d.cfg.hungAfter", "hangs := false", "./node/drive", "TestADriveIsOutWhileItsDiskHangs"},
+	{"database writes to a hung disk", "node/drive/kv/room.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestNoMemtableWritesToTheDisk"},
+	{"cache evicts a segment that is being read", "node/cache/cache.go", "if seg.users > 0 {", "if false {", "./node/cache", "TestReadersNeverSeeAnotherBlock"},
+	{"rebuild trusts cached blocks", "erasure/fanout/get.go", "\tg.open()\n", "\tg.open()\n\tg.remember()\n", "./erasure/fanout", "TestWhatIsReadAgainIsFetchedOnce"},
+	{"apply sets a field regardless of the protocol level", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", byHarness, "upgrade --short"},
+	{"message is resent after its buffer was released", "node/client/writer.go", "q.Data, open.Sum = *w.kept, &w.sum // not given away: Exchange may send it again", "q.Given, w.kept, open.Sum = w.kept, nil, &w.sum", "./node/server", "TestShardsAreWholeAfterStreamsHaveEnded"},
+	{"response on a new connection is attributed to the old one", "internal/rpc/stream.go", " && who.conn == s.conn", " && who.conn != nil", "./internal/rpc", "TestMemoryIsFreeOnlyIfItsConnectionSaysSo"},
+	{"block is released while a slow drive still uses it", "erasure/fanout/shard.go", "if s.busy != st || s.owned != nil {", "if true {", "./erasure/fanout", "TestSlowDriveKeepsItsBlock"},
+	{"read buffer is released while the read is in flight", "erasure/fanout/gather.go", "case r.state == pending:\n\t\t\tr.gone = true", "case false:\n\t\t\tr.gone = true", "./erasure/fanout", "TestALateReadTouchesNobodysBytes"},
+	{"log buffer is released when its writer is canceled", "node/drive/write.go", "return w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() {\n\t\td.landing.end(s)\n\t\tbuffer.Put(buf)\n\t})", "defer buffer.Put(buf)\n\treturn w.commit(ctx, shard.Header{Spec: w.spec}, *buf, func() { d.landing.end(s) })", "./node/drive", "TestQueuedShardKeepsItsBytes"},
+	{"server releases a block before the drive has written it", "node/server/blocks.go", "defer buffer.Put(m.block)\n", "buffer.Put(m.block)\n", "./node/server", "TestADriveOfAnotherNodeConforms"},
+	{"retention is evaluated at the replica's timestamp", "object/replica.go", "cmd := e.command(t)\n", "cmd := e.command(t)\n\tcmd.NowMs = r.Changed.UnixMilli()\n", "./exchange/replicator", "TestReplicasKeepRetention"},
+	{"delete marker with a future timestamp ends a retention", "object/adopt.go", "return cmd, modifiedMs\n", "cmd.NowMs = modifiedMs\n\treturn cmd, modifiedMs\n", "./object", "TestAdoptedTimesEndNoLock"},
+	{"ordinary users can upload replicas", "api/s3/replica.go", "return c.refuseReplica()", "_ = c.refuseReplica()", randomRights, "TestRandomRequestsKeepRights"},
+	{"any replica can lift locks", "api/s3/replica.go", "r.LiftLocks = c.cluster.LiftLocks", "r.LiftLocks = true", randomRights, "TestRandomRequestsKeepRights"},
+	{"replica can set arbitrary response headers", "api/s3/replica.go", "r.Attributes = a\n", "a.Headers = r.Headers\n\tr.Attributes = a\n", randomRights, "TestRandomRequestsKeepRights"},
+	{"request header suppresses replication", "api/s3/replica.go", "if config == nil {\n\t\treturn o", "if config == nil || c.header(headerReplica) != \"\" {\n\t\treturn o", randomRights, "TestRandomRequestsKeepRights"},
+	{"replicas bypass default encryption", "api/s3/replica.go", "byDefault.Method != 0 {", "false {", randomRights, "TestRandomRequestsKeepRights"},
+	{"replicas bypass the bucket's default retention", "api/s3/replica.go", "r.Least = recordOf(least)", "_ = recordOf(least)", randomRights, "TestRandomRequestsKeepRights"},
+	{"rules can use another account's target", "api/s3/replica.go", "if err := t.Permit(c.ctx, target, c.who.Account.ID, bucket); err != nil {\n\t\treturn err\n\t}\n\treturn t.Permit(c.ctx, target, c.s.account(b.Owner), bucket)", "return nil", randomRights, "TestRandomRequestsKeepRights"},
+	{"objects are decrypted although the master key is denied", "api/s3/masterkeys.go", "if opens(&c.s.cfg.KMSNames, c.who, sse.KeyID, &d) {", "if true {", randomRights, "TestRandomRequestsKeepRights"},
+	{"IAM requests ignore the caller's policies", "api/iam/server.go", "return c.permit(about)", "_ = about\n\treturn nil", randomRights, "TestRandomIAMRequestsKeepRights"},
+	{"policies are accessible to other accounts", "identity/access/snapshot.go", "ok && of == account && m.ARN() == arn", "ok && m.ARN() == arn", randomRights, "TestRandomIAMRequestsKeepRights"},
+	{"rules replicate versions their author cannot read", "exchange/replicator/send.go", "if p.rights.CheckAuthor != nil {", "if false {", "./exchange/replicator", "TestVersionFailsIfAuthorMayNotReadIt"},
+	{"rules replicate versions their author cannot decrypt", "exchange/replicator/send.go", "if err == nil && !may {", "if err == nil && !may && false {", "./exchange/replicator", "TestRulesDoNotBorrowMasterKeys"},
+	{"imported service accounts become root access keys", "exchange/importer/users.go", "_, _, err := u.to.CreateKey(ctx, u.account, x.Parent, given, expires)",
 		"parent := x.Parent\n\tif parent == u.root {\n\t\tparent = \"\"\n\t}\n\t_, _, err := u.to.CreateKey(ctx, u.account, parent, given, expires)", "./exchange/importer", "TestImportAddsNoRootKeys"},
-	{"a new leader that takes all members for well", "meta/replica/peers.go", "unsettled{open: true, changed: true}, reached{}", "unsettled{}, reached{}", simulated, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
-	{"a group that is whole before its members know who they are", "meta/replica/view.go", "r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || ", "", simulated, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
-	{"a group that is handed to a replica which has just crashed", "meta/replica/control.go", "tell(l.cautious() || ", "tell(", simulated, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
-	{"a drive that is out, and stays because others need it", "cluster/reopen/restore.go", "if old.Failed() != nil {", "if old.OutOfRoom() {", simulated, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
-	{"a drive that waits to be healed, and holds up all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
+	{"new leader assumes that all members are healthy", "meta/replica/peers.go", "unsettled{open: true, changed: true}, reached{}", "unsettled{}, reached{}", simulated, "TestClusterSurvives -shape 3x1 -faults logs -seeds 12"},
+	{"group counts as healthy before members learn the config", "meta/replica/view.go", "r.unsettled.changed || p.Match < max(r.unsettled.spread, r.heardFrom[raftID].owes) || ", "", simulated, "TestClusterSurvives -shape 4x1 -faults logs,crash -seeds 12"},
+	{"leadership moves to a replica that has just crashed", "meta/replica/control.go", "tell(l.cautious() || ", "tell(", simulated, "TestClusterSurvives -shape 3x1 -faults crash,restart"},
+	{"offline drive is not reopened because others need it", "cluster/reopen/restore.go", "if old.Failed() != nil {", "if old.OutOfRoom() {", simulated, "TestClusterSurvives -shape 1x4 -faults dead,restart"},
+	{"drive waiting to be healed blocks all others", "cluster/reopen/restore.go", "return poll, why\n\t}\n\tend, err := o.turn(ctx)\n",
 		"o.busy <- struct{}{}\n\t\tfor ; why != nil && ctx.Err() == nil; why = o.needed(ctx, t, old) {\n\t\t\ttime.Sleep(sparePoll)\n\t\t}\n\t\t<-o.busy\n\t}\n\tend, err := o.turn(ctx)\n", simulated, "TestClusterSurvives -shape 1x4 -faults full,restart"},
-	{"replicas that leave a drive which is being opened again", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
-	{"a replica that is rebuilt while its drive is opened again", "meta/replica/ask.go", " && !r.badTables.Load()", "", simulated, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
-	{"two who make the same key through two nodes", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
+	{"replicas move off a drive that is being reopened", "cluster/repair/replicas.go", "return waited < reopenPatience", "return false", simulated, "TestClusterSurvives -shape 1x4 -faults drive"},
+	{"replica is rebuilt while its drive is being reopened", "meta/replica/ask.go", " && !r.badTables.Load()", "", simulated, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
+	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", byHarness, "cluster --short --only linear"},
 }
 
 // secondEdits holds the second edit of bugs that need two, keyed by bug name.
 var further = map[string]change{
-	"a new leader that takes all members for well":               {"meta/replica/spare.go", "l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks", "false"},
-	"a group that is whole before its members know who they are": {"meta/replica/parcels.go", "r.config.joint() || r.unsettled.open {", "false {"},
-	"a group that is handed to a replica which has just crashed": {"meta/replica/caution.go", "l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})", "_ = decline"},
-	"users who deliver replicas":                                 {"api/s3/source.go", "func (c *call) refuseReplica() error {", "func (c *call) refuseReplica() error {\n\tif c.cluster = (&access.Source{LiftLocks: true}); true {\n\t\treturn nil\n\t}"},
-	"a message that is sent again after it gave its memory away": {"internal/rpc/codec.go", "pool, b.spent = buffer.Pool{}, true\n\t\tb.Given = nil\n", "pool = buffer.Pool{}\n"},
+	"new leader assumes that all members are healthy":         {"meta/replica/spare.go", "l.cfg.Transport != nil && l.tick-r.ledFrom < spareTicks", "false"},
+	"group counts as healthy before members learn the config": {"meta/replica/parcels.go", "r.config.joint() || r.unsettled.open {", "false {"},
+	"leadership moves to a replica that has just crashed":     {"meta/replica/caution.go", "l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})", "_ = decline"},
+	"ordinary users can upload replicas":                      {"api/s3/source.go", "func (c *call) refuseReplica() error {", "func (c *call) refuseReplica() error {\n\tif c.cluster = (&access.Source{LiftLocks: true}); true {\n\t\treturn nil\n\t}"},
+	"message is resent after its buffer was released":         {"internal/rpc/codec.go", "pool, b.spent = buffer.Pool{}, true\n\t\tb.Given = nil\n", "pool = buffer.Pool{}\n"},
 }
 
 // A sourceEdit replaces the first occurrence of a string in a file.
@@ -175,8 +175,8 @@ func (p *plant) changes() []change {
 // checks that its test catches it.
 func plantsMain(args []string) error {
 	fs := flag.NewFlagSet("plants", flag.ExitOnError)
-	only := fs.String("only", "", "plants whose names contain one of these words, separated by commas")
-	few := fs.Bool("few", false, "a quarter of them, the next one every hour")
+	only := fs.String("only", "", "plant only bugs whose name contains one of these comma-separated words")
+	few := fs.Bool("few", false, "plant only a quarter of the bugs, rotating every hour")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func plantsMain(args []string) error {
 		caught++
 		fmt.Printf("caught  %-58s by %s; %s\n", p.name, by, time.Since(began).Round(time.Second))
 	}
-	fmt.Printf("plants: %d of %d were caught\n", caught, tried)
+	fmt.Printf("plants: caught %d of %d bugs\n", caught, tried)
 	if caught < tried || tried == 0 {
 		return errors.New("a planted bug was not caught")
 	}
@@ -235,13 +235,13 @@ func (p *plant) caught(ctx context.Context, dir string) (string, error) {
 			return name, nil
 		}
 		if found, ok := strings.CutPrefix(line, "panic: buffer: "); ok {
-			return "the pool of buffers in " + p.test + " (" + strings.TrimSpace(found) + ")", nil
+			return "buffer pool check in " + p.test + " (" + strings.TrimSpace(found) + ")", nil
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("no test failed, but: %w\n%s", err, out[:min(len(out), 1500)])
+		return "", fmt.Errorf("go test failed, but no test did: %w\n%s", err, out[:min(len(out), 1500)])
 	}
-	return "", errors.New("all tests passed with it")
+	return "", errors.New("all tests passed despite the bug")
 }
 
 // writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns
@@ -254,7 +254,7 @@ func (p *plant) overlay(dir string) (string, error) {
 			return "", err
 		}
 		if !strings.Contains(string(source), c.from) {
-			return "", fmt.Errorf("%s has changed: the plant does not fit any more", c.file)
+			return "", fmt.Errorf("cannot plant the bug: %s no longer contains the code to replace", c.file)
 		}
 		path, err := filepath.Abs(c.file)
 		if err != nil {

@@ -16,7 +16,7 @@ func TestPlantsFitTheSource(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			} else if !strings.Contains(string(source), c.from) {
-				t.Errorf("%s: %s has changed", p.name, c.file)
+				t.Errorf("%s: %s no longer contains the code to replace", p.name, c.file)
 			}
 		}
 	}

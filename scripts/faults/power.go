@@ -41,9 +41,9 @@ func (s *scene) powerCut(struck ...*member) scenario {
 				return err
 			}
 			if everyone {
-				s.say("%s: ready again %s after all were started", name, took)
+				s.say("%s: ready %s after all nodes were restarted", name, took)
 				if took > restoreLimit {
-					s.missed(name, "the cluster took longer than %s", restoreLimit)
+					s.missed(name, "recovery took longer than %s", restoreLimit)
 				}
 			}
 			return nil

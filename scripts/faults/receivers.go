@@ -46,7 +46,7 @@ type party struct {
 // setMode switches the destination to the given failure mode.
 func (p *party) become(ctx context.Context, w receivers.Way) error {
 	if err := p.Become(ctx, w); err != nil {
-		return fmt.Errorf("have %s be %s: %w", p.name, w, err)
+		return fmt.Errorf("set %s to mode %s: %w", p.name, w, err)
 	}
 	p.way, p.since = w, time.Now()
 	return nil
@@ -79,7 +79,7 @@ func (p *party) share(all map[string][]receivers.Change) map[string][]receivers.
 func (p *party) missing(ctx context.Context, all map[string][]receivers.Change) (missing []receivers.Change, err error) {
 	if !p.way.Silent() || p.newest {
 		if missing, err = p.Missing(ctx, p.share(all)); err != nil {
-			err = fmt.Errorf("look into %s, which %s: %w", p.name, p.is(), err)
+			err = fmt.Errorf("inspect %s, which %s: %w", p.name, p.is(), err)
 		}
 		return missing, err
 	}
@@ -200,21 +200,21 @@ func (t *relay) round(ctx context.Context, n int) error {
 	}
 	tests := t.test(ctx)
 	before, behind := t.ledger.Keys(), maps.Clone(t.behind)
-	err := t.await(ctx, "those that work get everything although the others are struck, and the server says what is wrong", func(s *said) (string, error) {
+	err := t.await(ctx, "waiting for healthy targets to catch up and failing targets to be reported", func(s *said) (string, error) {
 		if now := t.ledger.Keys(); !grown(before, now) {
-			return "there are no changes", nil
+			return "no new changes have been written", nil
 		}
 		for _, p := range struck {
 			if fails := p.way == receivers.Gone || p.way == receivers.Full || p.way == receivers.Refuses; fails && s.errors[p.name] == "" {
-				return fmt.Sprintf("%s is %s, and its status has no error", p.name, p.way), nil
+				return fmt.Sprintf("%s is %s, but its status shows no error", p.name, p.way), nil
 			}
 			if p.way != receivers.Slow && t.behind[p.name] == behind[p.name] {
-				return fmt.Sprintf("%s is %s, and lacks nothing", p.name, p.way), nil
+				return fmt.Sprintf("%s is %s, but has no undelivered changes", p.name, p.way), nil
 			}
 		}
 		return t.lacks(ctx, well, before)
 	})
-	fmt.Printf("round %d of %d: %s. Last it waited because %s\n", n+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.last, "requests take time"))
+	fmt.Printf("round %d of %d took %s; last reason for waiting: %s\n", n+1, t.rounds, time.Since(began).Round(100*time.Millisecond), cmp.Or(t.last, "request latency"))
 	return errors.Join(err, tests())
 }
 
@@ -247,7 +247,7 @@ func (t *relay) lacks(ctx context.Context, some []*party, all map[string][]recei
 			return "", err
 		}
 		if len(missing) > 0 {
-			return fmt.Sprintf("%s, which %s, lacks %d changes, for example %s", p.name, p.is(), len(missing), missing[0]), nil
+			return fmt.Sprintf("%s, which %s, is missing %d changes, for example %s", p.name, p.is(), len(missing), missing[0]), nil
 		}
 	}
 	return "", nil
@@ -269,7 +269,7 @@ func (t *relay) await(ctx context.Context, what string, left func(*said) (string
 		case why == "":
 			return nil
 		case time.Now().After(end):
-			return fmt.Errorf("%s: not within %s: %s", what, arriveLimit, why)
+			return fmt.Errorf("%s: timed out after %s: %s", what, arriveLimit, why)
 		}
 		t.last = why
 		if err := pauseFor(ctx, lookEvery); err != nil {
@@ -287,23 +287,23 @@ func (t *relay) complete(ctx context.Context) error {
 		}
 	}
 	all := t.ledger.Keys()
-	if err := t.await(ctx, "all get everything in the end", func(*said) (string, error) { return t.lacks(ctx, t.parties, all) }); err != nil {
+	if err := t.await(ctx, "waiting for all targets to catch up", func(*said) (string, error) { return t.lacks(ctx, t.parties, all) }); err != nil {
 		return err
 	}
 	for _, p := range t.parties {
-		if in, ok := p.Receiver.(interface{ Overtook() []string }); ok {
-			if wrong := in.Overtook(); len(wrong) > 0 {
-				t.page.Fail(p.name, fmt.Sprintf("%d events overtook others, for example %s", len(wrong), wrong[0]))
+		if in, ok := p.Receiver.(interface{ OutOfOrder() []string }); ok {
+			if wrong := in.OutOfOrder(); len(wrong) > 0 {
+				t.page.Fail(p.name, fmt.Sprintf("%d events arrived out of order, for example %s", len(wrong), wrong[0]))
 			}
 		}
 	}
-	t.page.Checked("every event of the ledger is at its receiver, in the order of its key")
+	t.page.Checked("every event in the ledger reached its receiver in per-key order")
 	n, err := sites.Compare(ctx, &sites.Site{Name: "home", Fronts: t.srv.fronts, Bucket: toldBucket}, &sites.Site{Name: "away", Fronts: t.away.srv.fronts, Bucket: toldBucket}, arriveLimit)
 	if err != nil {
 		return err
 	}
 	t.page.Checked("both sites have the same %d versions", n)
 	n, err = t.store.compare(ctx)
-	t.page.Checked("another kind of store has the same %d newest versions", n)
+	t.page.Checked("the third-party store has the same %d newest versions", n)
 	return err
 }

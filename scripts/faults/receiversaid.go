@@ -47,7 +47,7 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 	}
 	code, metrics := t.srv.fetch("/-/metrics")
 	if code != http.StatusOK {
-		return nil, fmt.Errorf("/-/metrics answers %d", code)
+		return nil, fmt.Errorf("/-/metrics returned HTTP %d", code)
 	}
 	status, err := t.replicated(ctx, before)
 	if err != nil {
@@ -57,7 +57,7 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 	for _, p := range t.parties {
 		at := slices.IndexFunc(all, func(one targets.Status) bool { return one.Name == p.name })
 		if at < 0 {
-			return nil, fmt.Errorf("the status does not have %s", p.name)
+			return nil, fmt.Errorf("target %s is missing from the status", p.name)
 		}
 		s.errors[p.name] = all[at].LastError
 		missing, err := p.missing(ctx, before)
@@ -73,26 +73,26 @@ func (t *relay) look(ctx context.Context) (*said, error) {
 		t.behind[p.name]++
 		for _, c := range missing {
 			if (p.every || p.newest) && status[c.Version] == "COMPLETED" && c.Event == receivers.Put {
-				wrong = append(wrong, fmt.Errorf("%s %s, and the replication of %s is COMPLETED, but it is not there", p.name, p.is(), c))
+				wrong = append(wrong, fmt.Errorf("%s %s, and %s is marked COMPLETED, but it was not delivered", p.name, p.is(), c))
 			}
 		}
 		lies := func(what string) {
-			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes are not there, for example %s", p.name, p.is(), what, len(missing), missing[0]))
+			wrong = append(wrong, fmt.Errorf("%s %s, and %s, but %d changes were not delivered, for example %s", p.name, p.is(), what, len(missing), missing[0]))
 		}
 		oldest := slices.MinFunc(missing, func(a, b receivers.Change) int { return a.Acked.Compare(b.Acked) })
 		// a lower bound, because a change precedes its acknowledgment
 		lag := began.Sub(oldest.Acked).Truncate(time.Second)
 		if all[at].Backlog == 0 {
-			lies("its status says that nothing waits")
+			lies("its status shows no backlog")
 		}
 		if metricOf(metrics, fmt.Sprintf("holdfast_events_backlog{target=%q}", p.name)) == 0 {
-			lies("the metric of its backlog is 0")
+			lies("its backlog metric is 0")
 		}
 		if told := time.Duration(all[at].Behind) * time.Second; told < lag {
-			lies(fmt.Sprintf("its status says that it is %s behind instead of %s", told, lag))
+			lies(fmt.Sprintf("its status shows a lag of %s instead of %s", told, lag))
 		}
 		if told := metricOf(metrics, fmt.Sprintf("holdfast_events_backlog_seconds{target=%q}", p.name)); told >= 0 && told < lag.Seconds() {
-			lies(fmt.Sprintf("the metric says that it is %.1f s behind instead of %s", told, lag))
+			lies(fmt.Sprintf("its metric shows a lag of %.1f s instead of %s", told, lag))
 		}
 	}
 	return s, errors.Join(wrong...)
@@ -110,14 +110,14 @@ func (t *relay) replicated(ctx context.Context, all map[string][]receivers.Chang
 			left--
 			info, err := t.srv.fronts.All()[0].Core().StatObject(ctx, toldBucket, changes[i].Key, minio.StatObjectOptions{VersionID: changes[i].Version})
 			if err != nil {
-				return nil, fmt.Errorf("ask for %s: %w", changes[i], err)
+				return nil, fmt.Errorf("stat %s: %w", changes[i], err)
 			}
 			switch s := info.ReplicationStatus; {
 			// the store rejected the version permanently
 			case s == "COMPLETED", s == "PENDING", s == "FAILED" && strings.HasPrefix(changes[i].Key, storeName+"/"):
 				status[changes[i].Version] = s
 			default:
-				return nil, fmt.Errorf("%s has the replication status %q", changes[i], s)
+				return nil, fmt.Errorf("%s has unexpected replication status %q", changes[i], s)
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (t *relay) test(ctx context.Context) (result func() error) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			wrong = errors.Join(wrong, fmt.Errorf("%s %s, and its test says: %v", p.name, p.is(), err))
+			wrong = errors.Join(wrong, fmt.Errorf("%s %s, but its test returned: %v", p.name, p.is(), err))
 		})
 	}
 	return func() error { cancel(); all.Wait(); return wrong }

@@ -118,17 +118,17 @@ func (s *store) compare(ctx context.Context) (n int, err error) {
 			if o.Err != nil {
 				return 0, o.Err
 			}
-			all[i][o.Key] = fmt.Sprintf("%d bytes with the MD5 %s", o.Size, o.ETag)
+			all[i][o.Key] = fmt.Sprintf("%d bytes with MD5 %s", o.Size, o.ETag)
 		}
 	}
 	for key := range all[1] {
 		if all[0][key] == "" {
-			return 0, fmt.Errorf("the other kind of store still has %s, which was deleted", key)
+			return 0, fmt.Errorf("the third-party store still has deleted key %s", key)
 		}
 	}
 	for key, text := range all[0] {
 		if all[1][key] != text {
-			return 0, fmt.Errorf("%s has %s, and in the other kind of store %q", key, text, all[1][key])
+			return 0, fmt.Errorf("%s has %s on the source, but %q in the third-party store", key, text, all[1][key])
 		}
 	}
 	return len(all[0]), nil

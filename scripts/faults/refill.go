@@ -71,11 +71,11 @@ func (f filler) content() []byte {
 func refillMain(args []string) error {
 	o := clusterOptions{nodes: 4, writers: 2, gap: 100 * time.Millisecond, repairAfter: time.Hour}
 	fs := flag.NewFlagSet("refill", flag.ExitOnError)
-	rounds := fs.Int("rounds", 3, "how often the cluster is filled and emptied")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	rounds := fs.Int("rounds", 3, "number of times to fill and empty the cluster")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (r *refill) run(ctx context.Context, dir string, rounds int) (err error) {
 		return err
 	}
 	if err := r.fleet.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("form cluster: %w", err)
 	}
 	r.load, err = load.New(ctx, load.Config{Fronts: r.fleet.fronts, Bucket: "ledger", Seed: r.seed, Writers: r.writers, Gap: r.gap})
 	if err != nil {

@@ -44,13 +44,13 @@ const (
 func rescueMain(args []string) error {
 	o := rescueOptions{clusterOptions: clusterOptions{nodes: 3, drives: 2, repairAfter: time.Minute}}
 	fs := flag.NewFlagSet("rescue", flag.ContinueOnError)
-	fs.IntVar(&o.rounds, "rounds", 8, "how often some drives are taken away, and the others rescued")
-	fs.IntVar(&o.changes, "changes", 150, "random changes of the content, besides one of each kind")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.StringVar(&o.old, "old", "", "holdfast binary that writes the drives; \"release\": build the last one")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.IntVar(&o.rounds, "rounds", 8, "number of times to remove drives and recover from the rest")
+	fs.IntVar(&o.changes, "changes", 150, "number of random changes to make after writing one object of each kind")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.StringVar(&o.old, "old", "", "holdfast binary that writes the drives, or \"release\" to build the previous release")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func rescueMain(args []string) error {
 		}
 	}
 	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "rescue", summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("rescue: %d nodes with %d drives each, which lose up to %d of them", o.nodes, o.drives, mostLost), e, func(ctx context.Context, dir string) error {
+	return enclosed(fmt.Sprintf("rescue: %d nodes with %d drives each, losing up to %d drives", o.nodes, o.drives, mostLost), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		w := &wreck{rescueOptions: o, dir: dir, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New("rescue", o.seed, 0)}
 		return w.page.Close(o.summary, w.perform(ctx))
@@ -85,7 +85,7 @@ func (w *wreck) perform(ctx context.Context) error {
 	if w.old == lastRelease {
 		var err error
 		if w.old, err = buildCommit(ctx, w.dir, previousRelease); errors.Is(err, errNoCommit) { // a shallow clone
-			w.page.Say("SKIPPED: the last release, %s, is not in this clone", previousRelease)
+			w.page.Say("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
 			return nil
 		} else if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (w *wreck) perform(ctx context.Context) error {
 	if w.compared < leastCame {
 		return fmt.Errorf("only %d versions were compared", w.compared)
 	}
-	w.page.Checked("%d versions of %d came back from what was left of the drives, byte for byte; nothing came that could not, and the drives are as they were", w.compared, len(w.versions))
+	w.page.Checked("recovered %d versions over all rounds (%d stored), byte for byte; nothing unexpected was recovered, and the drives are unchanged", w.compared, len(w.versions))
 	return nil
 }
 
@@ -118,7 +118,7 @@ func (w *wreck) fill(ctx context.Context) error {
 		m.binary = w.old
 	}
 	if err := f.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("form cluster: %w", err)
 	}
 	if _, err := f.admin(ctx, "master-key", "create", stock.MasterKey); err != nil {
 		return err
@@ -217,21 +217,21 @@ func (w *wreck) round(ctx context.Context, round int) error {
 	if runErr != nil && (!errors.As(runErr, &exit) || exit.ExitCode() != 1) {
 		return fmt.Errorf("%w: %s", runErr, exit.Stderr)
 	}
-	w.page.Struck(fmt.Sprintf("%d drives gone", lost))
+	w.page.Struck(fmt.Sprintf("%d drives removed", lost))
 	came, err := w.compare(to, kept)
 	if err != nil {
-		return fmt.Errorf("%d of %d drives were gone: %w\n%s", lost, len(ids), err, out)
+		return fmt.Errorf("with %d of %d drives removed: %w\n%s", lost, len(ids), err, out)
 	}
 	// If two of a group's three replicas are lost, recent changes may be lost too, so the command
 	// may report an incomplete result even though it recovered everything.
 	if whole := came == len(w.versions); whole != (runErr == nil) && (!whole || lost < 2) {
-		return fmt.Errorf("%d of %d versions came, and the command said: %w", came, len(w.versions), runErr)
+		return fmt.Errorf("recovered %d of %d versions, but the command returned: %w", came, len(w.versions), runErr)
 	}
 	after, err := fingerprint(dirs)
 	if err == nil && after != before {
-		err = errors.New("the drives were changed")
+		err = errors.New("the rescue command modified the drives")
 	}
-	w.page.Say("without %d of %d drives %d of %d versions came", lost, len(ids), came, len(w.versions))
+	w.page.Say("with %d of %d drives removed, %d of %d versions were recovered", lost, len(ids), came, len(w.versions))
 	return errors.Join(err, os.RemoveAll(to))
 }
 
@@ -273,7 +273,7 @@ func (w *wreck) compare(dir string, kept []id.Drive) (came int, err error) {
 		want := expected(v, p, there, named)
 		switch {
 		case string(e.State) != want:
-			errs = append(errs, fmt.Errorf("%v is %q (%s), not %q", name, e.State, e.Reason, want))
+			errs = append(errs, fmt.Errorf("%v has state %q (%s), want %q", name, e.State, e.Reason, want))
 		case ok && e.State == rescue.Came:
 			came++
 			if err := same(dir, v, &e); err != nil {
@@ -314,7 +314,7 @@ func expected(v *stock.Version, p census.Place, there func(id.Drive) bool, named
 // compareVersion checks a recovered version against its ledger entry.
 func same(dir string, v *stock.Version, e *rescue.Entry) error {
 	if e.DeleteMarker != v.Marker || e.Newest != v.Newest {
-		return fmt.Errorf("a marker: %v, the newest: %v", e.DeleteMarker, e.Newest)
+		return fmt.Errorf("flags differ from the ledger: delete marker %v, newest %v", e.DeleteMarker, e.Newest)
 	}
 	if v.Marker {
 		return nil
@@ -324,11 +324,11 @@ func same(dir string, v *stock.Version, e *rescue.Entry) error {
 		return err
 	}
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != v.SHA256 || e.Size != uint64(v.Size) {
-		return fmt.Errorf("%d bytes with another SHA-256 than the %d of the ledger", len(b), v.Size)
+		return fmt.Errorf("content mismatch: recovered %d bytes, the ledger has %d", len(b), v.Size)
 	}
 	if e.Metadata["colour"] != v.Metadata || e.Tags != v.Tags || e.Headers["Content-Type"] != "text/x-stock" || e.Encryption != v.Sealed ||
 		e.LockMode != v.Mode || !e.LockUntil.Equal(v.Until) || e.LegalHold != v.Hold {
-		return fmt.Errorf("the list has %+v, and the ledger %+v", e, v)
+		return fmt.Errorf("attribute mismatch: recovered %+v, the ledger has %+v", e, v)
 	}
 	return nil
 }

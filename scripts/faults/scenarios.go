@@ -132,7 +132,7 @@ func (s *scene) blackout(rotten *member) scenario {
 			if path, err := s.flipIn(rotten.drives[0], raftDir); err != nil {
 				return err
 			} else if path != "" {
-				s.say("%s: a bit of %s of %s was flipped", name, filepath.Base(path), rotten.host.Name)
+				s.say("%s: flipped a bit in %s on %s", name, filepath.Base(path), rotten.host.Name)
 			}
 			for _, m := range s.fleet.all() {
 				if err := m.launch(); err != nil {
@@ -209,10 +209,10 @@ func (s *scene) level(ctx context.Context, title string, m *member) error {
 		}
 	}
 	if shards == 0 {
-		s.note(title, "the new node was given no shards")
+		s.note(title, "the new node received no shards")
 	}
 	moved := status.Rebalance
-	s.say("%s: level %s after it was ready; %d shards and %d replicas moved, %.1f MB; at the least %.1f MB; it has %d shards now",
+	s.say("%s: rebalanced %s after the node was ready; moved %d shards and %d replicas, %.1f MB (minimum %.1f MB); the node now has %d shards",
 		title, time.Since(begin).Round(100*time.Millisecond), moved.MovedShards, moved.MovedReplicas, float64(moved.MovedBytes)/1e6, float64(moved.LeastBytes)/1e6, shards)
 	return nil
 }
@@ -258,7 +258,7 @@ func (s *scene) rolling() scenario {
 		report := sdks.Stop()
 		fmt.Println("  " + report.String())
 		if len(report.Failed) > 0 {
-			s.note(name, "SDKs' requests failed: "+report.Failed[0])
+			s.note(name, "SDK requests failed: "+report.Failed[0])
 		}
 		return err
 	}}

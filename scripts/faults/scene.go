@@ -113,7 +113,7 @@ func (r *row) judge(when string, rep load.Report, maxPause time.Duration) {
 		r.failures = append(r.failures, when+": "+fmt.Sprintf(format, args...))
 	}
 	if n := len(rep.Failed); n > 0 {
-		fail("%d operations had no clear answer, whatever was tried: %v", n, rep.Failed[:min(n, 3)])
+		fail("%d operations failed despite retries: %v", n, rep.Failed[:min(n, 3)])
 	}
 	if n := len(rep.Hung); n > 0 {
 		fail("%d requests timed out: %v", n, rep.Hung[:min(n, 3)])

@@ -104,9 +104,9 @@ func (s *server) await(ctx context.Context, what string, limit time.Duration, ok
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.done:
-			return fmt.Errorf("the server ended (%s) while waiting for it to be %s", s.cmd.ProcessState, what)
+			return fmt.Errorf("the server exited (%s) before it was %s", s.cmd.ProcessState, what)
 		case <-deadline.C:
-			return fmt.Errorf("not %s within %s", what, limit)
+			return fmt.Errorf("the server was not %s within %s", what, limit)
 		case <-tick.C:
 		}
 	}
@@ -120,7 +120,7 @@ func (s *server) roots() (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, errors.New("ca.pem holds no certificate")
+		return nil, errors.New("no certificate found in ca.pem")
 	}
 	return pool, nil
 }

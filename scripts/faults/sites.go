@@ -47,15 +47,15 @@ const (
 func sitesMain(args []string) error {
 	o := sitesOptions{clusterOptions: clusterOptions{nodes: 3, drives: 1, repairAfter: time.Minute}}
 	fs := flag.NewFlagSet("sites", flag.ContinueOnError)
-	fs.DurationVar(&o.cutFor, "cut-for", 3*time.Minute, "how long the link is cut")
-	fs.BoolVar(&o.upgrade, "upgrade", false, "upgrade one site from the last release, and then the other one, instead of cutting the link")
-	fs.StringVar(&o.old, "old", "", "with --upgrade: holdfast binary of the last release; default: build it")
-	fs.IntVar(&o.writers, "writers", 4, "concurrent writers per site")
-	fs.DurationVar(&o.gap, "gap", 150*time.Millisecond, "mean pause of a writer between operations")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it, with an extra protocol level for --upgrade")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.DurationVar(&o.cutFor, "cut-for", 3*time.Minute, "how long to cut the link between the sites")
+	fs.BoolVar(&o.upgrade, "upgrade", false, "upgrade the sites from the previous release, one at a time, instead of cutting the link")
+	fs.StringVar(&o.old, "old", "", "with --upgrade, the holdfast binary of the previous release (default: build from source)")
+	fs.IntVar(&o.writers, "writers", 4, "number of concurrent writers per site")
+	fs.DurationVar(&o.gap, "gap", 150*time.Millisecond, "mean delay between a writer's operations")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source, with an extra protocol level for --upgrade)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func sitesMain(args []string) error {
 		kind = "sites --upgrade"
 	}
 	e := &enclosure{binary: o.binary, extraLevel: o.upgrade, seed: o.seed, keep: o.keep, kind: kind, summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("sites: two clusters of %d nodes with drives and one without", o.nodes), e, func(ctx context.Context, dir string) error {
+	return enclosed(fmt.Sprintf("sites: two clusters, each with %d storage nodes and one front node", o.nodes), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		p := &pair{sitesOptions: o, page: report.New(kind, o.seed, 0)}
 		return p.page.Close(o.summary, p.perform(ctx, dir))
@@ -86,7 +86,7 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 		if play = p.playUpgrade; p.old == "" {
 			p.old, err = buildCommit(ctx, dir, previousRelease)
 			if errors.Is(err, errNoCommit) { // a shallow clone
-				p.page.Say("SKIPPED: the last release, %s, is not in this clone", previousRelease)
+				p.page.Say("SKIPPED: the previous release, %s, is not in this clone", previousRelease)
 				return nil
 			}
 			if err != nil {
@@ -109,7 +109,7 @@ func (p *pair) perform(ctx context.Context, dir string) (err error) {
 		}
 		defer f.end()
 		if err := f.form(ctx); err != nil {
-			return fmt.Errorf("form the cluster %s: %w", name, err)
+			return fmt.Errorf("form cluster %s: %w", name, err)
 		}
 		p.fleets[i], p.sites[i] = f, &sites.Site{Name: name, Fronts: f.fronts, Bucket: siteBucket}
 		if err := f.fronts.All()[0].Core().MakeBucket(ctx, siteBucket, minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
@@ -211,7 +211,7 @@ func (p *pair) play(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.page.Checked("both sites have the same %d versions, markers, tags and locks in the same order, %s after the last write", n, time.Since(began).Round(time.Second))
+	p.page.Checked("both sites have the same %d versions, delete markers, tags and locks in the same order, %s after the last write", n, time.Since(began).Round(time.Second))
 	for _, w := range watches {
 		said, err := w.Result(p.cutFor - w.Short)
 		p.page.Checked("%s", said)
@@ -229,7 +229,7 @@ func (p *pair) strike(ctx context.Context) error {
 	if err == nil {
 		err = p.cut(ctx)
 	}
-	p.page.Struck("cut of the link")
+	p.page.Struck("link cut")
 	if err == nil {
 		err = pauseFor(ctx, p.cutFor/2)
 	}
@@ -251,7 +251,7 @@ func (p *pair) strike(ctx context.Context) error {
 	}
 	if err == nil { // kill the node that receives the replicas
 		p.fleets[1].bystanders[0].kill()
-		p.page.Struck("kill of the target")
+		p.page.Struck("replication target killed")
 		err = p.fleets[1].bystanders[0].start(ctx)
 	}
 	if err == nil {
@@ -287,7 +287,7 @@ func (f *fleet) lag(context.Context) (time.Duration, error) {
 		return nil
 	})
 	if answers < len(f.all()) {
-		return 0, errors.New("not all nodes have answered")
+		return 0, errors.New("not all nodes returned metrics")
 	}
 	return time.Duration(most * float64(time.Second)), nil
 }

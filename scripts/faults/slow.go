@@ -137,9 +137,9 @@ func (s *scene) beside(name string, hinder func(context.Context, *member) (*hind
 		if err != nil {
 			return err
 		}
-		s.say("%s: it led %d groups, and %d after %s; reads through the others took %s, and meanwhile %s", name, led, left, handOver, before, meanwhile)
+		s.say("%s: the node led %d groups, and %d after %s; read latency through other nodes was %s before and %s during the fault", name, led, left, handOver, before, meanwhile)
 		if meanwhile.P99 > max(slowLimit*before.P99, slowFloor) {
-			s.missed(name, "reads took %s before, and %s meanwhile", before, meanwhile)
+			s.missed(name, "read latency was %s before and %s during the fault", before, meanwhile)
 		}
 		return nil
 	}}

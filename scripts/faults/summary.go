@@ -26,12 +26,12 @@ func (s *scene) missed(where, format string, args ...any) {
 
 // String formats the result as a progress message.
 func (r *row) String() string {
-	text := fmt.Sprintf("%-16s %5.1fs  %5d ops  longest %6s  p99 get %s → %s, put %s → %s  whole after %s",
+	text := fmt.Sprintf("%-16s %5.1fs  %5d ops  longest %6s  p99 get %s → %s, put %s → %s  recovered after %s",
 		r.name, r.lasted.Seconds(), r.fault.Operations, ms(r.fault.Longest),
 		ms(r.calm.P99["get"]), ms(r.fault.P99["get"]), ms(r.calm.P99["put"]), ms(r.fault.P99["put"]), r.recovered.Round(100*time.Millisecond))
-	text += "\n" + strings.Repeat(" ", 17) + "the longest: " + r.fault.LongestWhat
+	text += "\n" + strings.Repeat(" ", 17) + "slowest operation: " + r.fault.LongestWhat
 	if errs := r.fault.ErrorsText(); errs != "" {
-		text += "\n" + strings.Repeat(" ", 17) + "attempts that were made again: " + errs
+		text += "\n" + strings.Repeat(" ", 17) + "retried errors: " + errs
 	}
 	return text
 }
@@ -72,7 +72,7 @@ func (s *scene) close(err error) error {
 		s.page.Say("%s", s.table())
 	}
 	if n := s.survived.Load(); n > 0 {
-		s.page.Checked("no leak in nodes that lived through a fault, looked at %d times", n)
+		s.page.Checked("no leaks in nodes that survived a fault (%d checks)", n)
 	}
 	if s.load != nil {
 		s.page.Done(report.Of(s.load))

@@ -52,8 +52,8 @@ func (s *scene) terms() error {
 		}
 	}
 	if len(leaders) == 0 {
-		return fmt.Errorf("no log says who led a group (%q)", reignMessage)
+		return fmt.Errorf("no log contains the leader election message %q", reignMessage)
 	}
-	s.say("leaders: %d terms of all groups had one leader each, the highest is %d", len(leaders), highest)
+	s.say("leaders: each of %d terms across all groups had a single leader; the highest term is %d", len(leaders), highest)
 	return nil
 }

@@ -36,15 +36,15 @@ type upgradeOptions struct {
 func upgradeMain(args []string) error {
 	o := upgradeOptions{clusterOptions: clusterOptions{drives: 1, gap: 40 * time.Millisecond, repairAfter: time.Minute, faultFor: 0}}
 	fs := flag.NewFlagSet("upgrade", flag.ContinueOnError)
-	fs.BoolVar(&o.short, "short", false, "four nodes instead of six, and fewer checks at the end, as in CI")
+	fs.BoolVar(&o.short, "short", false, "use four nodes instead of six and run fewer final checks, as CI does")
 	fs.StringVar(&o.from, "from", previousRelease, "commit to upgrade from")
-	fs.StringVar(&o.old, "old", "", "holdfast binary to upgrade from; default: build it from that commit")
-	fs.StringVar(&o.next, "holdfast", "", "holdfast binary to upgrade to; default: build it, with one protocol level more than this version has")
-	fs.IntVar(&o.writers, "writers", 8, "concurrent writers")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.DurationVar(&o.maxPause, "max-pause", 5*time.Second, "the most that an operation may take, from its first attempt")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.StringVar(&o.old, "old", "", "holdfast binary to upgrade from (default: build the --from commit)")
+	fs.StringVar(&o.next, "holdfast", "", "holdfast binary to upgrade to (default: build from source, with an extra protocol level)")
+	fs.IntVar(&o.writers, "writers", 8, "number of concurrent writers")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.DurationVar(&o.maxPause, "max-pause", 5*time.Second, "maximum latency of an operation, including retries")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func upgradeMain(args []string) error {
 		}
 	}
 	e := &enclosure{binary: o.next, extraLevel: true, seed: o.seed, keep: o.keep, kind: o.kind(), summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("upgrade: %d nodes with drives and one without, from %s", o.nodes, o.from), e, func(ctx context.Context, dir string) error {
+	return enclosed(fmt.Sprintf("upgrade: %d storage nodes and one front node, from %s", o.nodes, o.from), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		u := &upgrade{scene: &scene{clusterOptions: o.clusterOptions, rand: rand.New(rand.NewPCG(o.seed, 0)), page: report.New(o.kind(), o.seed, clusterLeast)}, old: o.old}
 		return u.close(u.perform(ctx, dir, &o))
@@ -86,7 +86,7 @@ func (u *upgrade) buildOld(ctx context.Context, dir, commit string) (err error) 
 	u.old, err = buildCommit(ctx, dir, commit)
 	// in a shallow clone, upgrade from HEAD to HEAD with an extra level
 	if errors.Is(err, errNoCommit) && commit == previousRelease {
-		u.say("%s is not in this clone: the upgrade begins at HEAD", commit)
+		u.say("%s is not in this clone; upgrading from HEAD instead", commit)
 		u.old, err = buildCommit(ctx, dir, "HEAD")
 	}
 	return err
@@ -104,11 +104,11 @@ func (u *upgrade) perform(ctx context.Context, dir string, o *upgradeOptions) (e
 		m.binary = u.old
 	}
 	if err := u.fleet.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster of the old version: %w", err)
+		return fmt.Errorf("form cluster with the old version: %w", err)
 	}
 	u.load, err = load.New(ctx, load.Config{Fronts: u.fleet.fronts, Bucket: "ledger", Seed: u.seed, Writers: u.writers, Stubborn: true, Gap: u.gap, LargePercent: 4})
 	if err != nil {
-		return fmt.Errorf("make a bucket: %w", err)
+		return fmt.Errorf("create bucket: %w", err)
 	}
 	if err := u.steps(ctx, o.next == ""); err != nil {
 		u.diagnose()
@@ -179,7 +179,7 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 	told := sdks.Stop()
 	u.say("%s: %s", name, told)
 	if len(told.Failed) > 0 {
-		u.note(name, "SDKs' requests failed: "+told.Failed[0])
+		u.note(name, "SDK requests failed: "+told.Failed[0])
 	}
 	// outside the run's directory, so that it is kept
 	page := filepath.Join(os.TempDir(), fmt.Sprintf("holdfast-upgrade-%d-%d.html", len(u.rows), u.seed))
@@ -187,7 +187,7 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 	if errCheck != nil {
 		u.note(name, errCheck.Error())
 	} else {
-		u.page.Checked("porcupine found an order of %d answers about %d keys while %d nodes were replaced", v.Operations, v.Keys, len(members))
+		u.page.Checked("porcupine confirmed linearizability for %d operations on %d keys while %d nodes were replaced", v.Operations, v.Keys, len(members))
 	}
 	return errors.Join(err, ctx.Err())
 }
@@ -196,9 +196,9 @@ func (u *upgrade) replace(ctx context.Context, name string, members []*member, b
 // identical, and restarts it.
 func (u *upgrade) compare(ctx context.Context) error {
 	if err := u.census(ctx); err != nil {
-		return fmt.Errorf("half-way: %w", err)
+		return fmt.Errorf("with mixed versions: %w", err)
 	}
-	u.page.Checked("all replicas of each group are equal while versions are mixed")
+	u.page.Checked("all replicas of each group are identical in the mixed-version cluster")
 	for _, m := range u.fleet.all() {
 		if err := m.launch(); err != nil {
 			return err
@@ -233,13 +233,13 @@ func (u *upgrade) finish(ctx context.Context, extraLevel bool) error {
 	if err := m.launch(); err != nil {
 		return err
 	}
-	if err := m.await(ctx, "refused, for its version is too old now", startTimeout, func() bool {
+	if err := m.await(ctx, "rejected for its outdated version", startTimeout, func() bool {
 		code, body := m.fetch("/-/ready")
 		return code == http.StatusServiceUnavailable && bytes.Contains(body, []byte("protocol level"))
 	}); err != nil {
 		return err
 	}
-	u.page.Checked("the old version is refused after the upgrade was finished, and says why")
+	u.page.Checked("after the upgrade was finished, the old version is rejected and reports why")
 	if err := m.stop(); err != nil {
 		return err
 	}
@@ -273,7 +273,7 @@ func (f *fleet) mayStop(ctx context.Context, limit time.Duration) error {
 			if err == nil {
 				err = fmt.Errorf("%v", u.Wait)
 			}
-			return fmt.Errorf("no node may be stopped after %s: %w", limit, err)
+			return fmt.Errorf("still unsafe to stop a node after %s: %w", limit, err)
 		}
 	}
 }

@@ -63,20 +63,20 @@ func walkMain(args []string) error {
 	var w walk
 	e := &enclosure{kind: "walk", needs: walkNeeds()}
 	fs := flag.NewFlagSet("walk", flag.ExitOnError)
-	fs.BoolVar(&w.short, "short", false, "points by chance for a minute instead of all")
-	fs.StringVar(&w.only, "only", "", "operations whose names contain one of these words, separated by commas")
-	fs.StringVar(&w.fault, "fault", "", "power or enospc; default: both")
-	fs.Uint64Var(&e.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&e.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.BoolVar(&e.keep, "keep", false, "keep the directory with the drives' images and the log of a run that failed")
-	fs.StringVar(&e.summary, "summary", "", "file to which the page of the run is appended")
+	fs.BoolVar(&w.short, "short", false, "test random crash points for about a minute instead of all of them")
+	fs.StringVar(&w.only, "only", "", "test only operations whose name contains one of these comma-separated words")
+	fs.StringVar(&w.fault, "fault", "", "fault to inject: power or enospc (default: both)")
+	fs.Uint64Var(&e.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&e.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&e.keep, "keep", false, "keep the drive images and the log if the run fails")
+	fs.StringVar(&e.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if !slices.Contains([]string{"", "power", "enospc"}, w.fault) {
 		return fmt.Errorf("--fault must be power or enospc, got %q", w.fault)
 	}
-	return enclosed("walk: a power cut or a lack of space at each step of an operation", e, func(ctx context.Context, dir string) error {
+	return enclosed("walk: inject a power cut or an out-of-space error at each step of an operation", e, func(ctx context.Context, dir string) error {
 		w.page = report.New(e.kind, e.seed, walkLeast)
 		w.rand = rand.New(rand.NewPCG(e.seed, 0))
 		begin := time.Now()
@@ -233,7 +233,7 @@ func (w *walk) points(ctx context.Context) ([]point, error) {
 			}
 		}
 	}
-	w.page.Say("%d operations have %d points at which the power may go", len(of), total)
+	w.page.Say("%d operations have %d crash points", len(of), total)
 	return turns, nil
 }
 
@@ -256,7 +256,7 @@ func (w *walk) all(ctx context.Context, points []point) error {
 		became, where, err := w.strike(ctx, p)
 		if err != nil {
 			if where == "" {
-				where = "it had no more by then"
+				where = "the operation finished earlier"
 			}
 			return fmt.Errorf("%s, power cut before step %d (%s): %w", p.operation.name, p.step, where, err)
 		}
@@ -268,7 +268,7 @@ func (w *walk) all(ctx context.Context, points []point) error {
 	for _, of := range tried {
 		n += of
 	}
-	w.page.Checked("%d points of %d: %d × nothing had happened, %d × all of it, %d × it was acknowledged; %s a point",
+	w.page.Checked("tested %d of %d crash points: %d not applied, %d fully applied, %d acknowledged; %s per point",
 		n, len(points), came["old"], came["new"], came["acknowledged"], (time.Since(begin) / time.Duration(max(n, 1))).Round(time.Millisecond))
 	return nil
 }
@@ -321,9 +321,9 @@ func (w *walk) recover(ctx context.Context) error {
 			return nil
 		}
 		if at := w.watch.Struck(); at == "" {
-			return fmt.Errorf("start after a power cut (before step %d of the start before): %w", w.startAt, err)
+			return fmt.Errorf("restart after a power cut (startup crash step %d): %w", w.startAt, err)
 		}
-		w.page.Struck("power cut in a start")
+		w.page.Struck("power cut during startup")
 		w.startAt = 0
 	}
 }
@@ -363,15 +363,15 @@ func (w *walk) judge(ctx context.Context, d *deed, acknowledged bool) (became st
 		return "new", nil
 	case acknowledged || !slices.Equal(got, d.before):
 		w.done.Wrong++
-		return "", fmt.Errorf("LOST or WRONG: %s/%s has the versions %v; before it was %v, after it %v, acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
+		return "", fmt.Errorf("LOST or WRONG: %s/%s has versions %v; want %v (before) or %v (after), acknowledged: %v", d.bucket, d.key, got, d.before, d.after, acknowledged)
 	}
 	if err := d.do(ctx); err != nil {
-		return "", fmt.Errorf("it had not happened, and cannot be done again: %w", err)
+		return "", fmt.Errorf("retry of the interrupted operation failed: %w", err)
 	}
 	w.done.Writes++
 	if got, err = w.look(ctx, d); err == nil && !slices.Equal(got, d.after) {
 		w.done.Wrong++
-		err = fmt.Errorf("LOST or WRONG: done again, %s/%s has the versions %v, and not %v", d.bucket, d.key, got, d.after)
+		err = fmt.Errorf("LOST or WRONG after retry: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return "old", err
 }
@@ -385,7 +385,7 @@ func (w *walk) finale(ctx context.Context) error {
 		}
 		if !slices.Equal(got, d.after) {
 			w.done.Wrong++
-			return fmt.Errorf("LOST or WRONG in the end: %s/%s has the versions %v, and not %v", d.bucket, d.key, got, d.after)
+			return fmt.Errorf("LOST or WRONG in the final check: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 		}
 	}
 	if err := w.srv.whole(ctx); err != nil {

@@ -213,7 +213,7 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 		case o.Err != nil:
 			return nil, fmt.Errorf("list the versions of %s/%s: %w", d.bucket, d.key, o.Err)
 		case o.IsLatest != (len(all) == 0):
-			return nil, fmt.Errorf("MIXED: version %d of %s/%s says whether it is the latest: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
+			return nil, fmt.Errorf("MIXED: version %d of %s/%s has an incorrect IsLatest value: %v", len(all)+1, d.bucket, d.key, o.IsLatest)
 		case o.IsDeleteMarker:
 			all = append(all, marker)
 			continue
@@ -235,7 +235,7 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 		listed = o
 	}
 	if listed.ETag != newest.ETag || listed.Size != newest.Size {
-		return nil, fmt.Errorf("MIXED: %s/%s is listed with %d bytes, ETag %q, its newest version with %d bytes, ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
+		return nil, fmt.Errorf("MIXED: %s/%s is listed with %d bytes and ETag %q, but its newest version has %d bytes and ETag %q", d.bucket, d.key, listed.Size, listed.ETag, newest.Size, newest.ETag)
 	}
 	sum, err := w.read(ctx, d, newest, "")
 	var gone minio.ErrorResponse
@@ -243,7 +243,7 @@ func (w *walk) look(ctx context.Context, d *deed) ([]string, error) {
 		return all, nil
 	}
 	if err == nil && (len(all) == 0 || sum != all[0]) {
-		err = fmt.Errorf("MIXED: %s/%s reads as %s, its versions as %v", d.bucket, d.key, sum, all)
+		err = fmt.Errorf("MIXED: %s/%s has digest %s, but its versions are %v", d.bucket, d.key, sum, all)
 	}
 	return all, err
 }
@@ -258,7 +258,7 @@ func (w *walk) read(ctx context.Context, d *deed, listed minio.ObjectInfo, versi
 	defer body.Close()
 	content, err := io.ReadAll(body)
 	if err == nil && (int64(len(content)) != listed.Size || info.ETag != listed.ETag) {
-		err = errors.New("its size or ETag is not as listed")
+		err = errors.New("size or ETag does not match the listing")
 	}
 	if err != nil {
 		return "", fmt.Errorf("MIXED: read version %q of %s/%s: %w", version, d.bucket, d.key, err)

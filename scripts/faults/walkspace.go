@@ -212,7 +212,7 @@ func (w *walk) failSteps(ctx context.Context, deadline time.Time) error {
 		errno := []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}[w.rand.IntN(2)]
 		occurred, err := w.failStep(ctx, p, errno)
 		if err != nil {
-			return fmt.Errorf("%s, %q at step %d of the kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
+			return fmt.Errorf("%s, %q at step %d of kind %q: %w", p.activity.name, errno, p.n, p.kind, err)
 		}
 		if tried++; occurred {
 			failed++
@@ -242,7 +242,7 @@ func (w *walk) failStep(ctx context.Context, p spacePoint, errno syscall.Errno) 
 	case err != nil:
 		return occurred, err
 	case !d.acknowledged && !occurred:
-		return false, errors.New("the operation failed although no step did")
+		return false, errors.New("the operation failed although no error was injected")
 	case !d.acknowledged:
 		w.done.Doubtful++
 	}
@@ -276,7 +276,7 @@ func (w *walk) checkLog() error {
 		// A --short run does not fail any database steps.
 		replaced := !w.short && strings.Contains(line, replacedMessage) && !strings.Contains(line, lostTableMessage)
 		if replaced || strings.Contains(line, gapMessage) {
-			return fmt.Errorf("the failure caused damage: %s", strings.TrimSpace(line))
+			return fmt.Errorf("the injected error caused corruption: %s", strings.TrimSpace(line))
 		}
 	}
 	return err
@@ -303,7 +303,7 @@ func (w *walk) awaitWritable(ctx context.Context, d *deed) error {
 	}
 	if d.acknowledged && !slices.Equal(got, d.after) {
 		w.done.Wrong++
-		return fmt.Errorf("LOST or WRONG: %s/%s has the versions %v, want %v", d.bucket, d.key, got, d.after)
+		return fmt.Errorf("LOST or WRONG: %s/%s has versions %v, want %v", d.bucket, d.key, got, d.after)
 	}
 	return nil
 }

@@ -25,12 +25,12 @@ func worstMain(args []string) error {
 	o := clusterOptions{drives: 1, repairAfter: 20 * time.Second}
 	sizes, changes := []int{4, 6}, 0
 	fs := flag.NewFlagSet("worst", flag.ContinueOnError)
-	fs.IntVar(&o.nodes, "nodes", 0, "nodes of the cluster; default: once 4, and once 6")
-	fs.IntVar(&changes, "changes", 60, "random changes of the content, besides one of each kind")
-	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "repeats the choices of a run")
-	fs.StringVar(&o.binary, "holdfast", "", "holdfast binary; default: build it")
-	fs.BoolVar(&o.keep, "keep", false, "keep the directory with drives and logs of a run that failed")
-	fs.StringVar(&o.summary, "summary", "", "file to which the page of the run is appended")
+	fs.IntVar(&o.nodes, "nodes", 0, "number of nodes (default: one run with 4 and one with 6)")
+	fs.IntVar(&changes, "changes", 60, "number of random changes to make after writing one object of each kind")
+	fs.Uint64Var(&o.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
+	fs.StringVar(&o.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
+	fs.BoolVar(&o.keep, "keep", false, "keep the drives and logs if the run fails")
+	fs.StringVar(&o.summary, "summary", "", "append the report to this file")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func worstMain(args []string) error {
 		sizes = []int{o.nodes}
 	}
 	e := &enclosure{binary: o.binary, seed: o.seed, keep: o.keep, kind: "worst", summary: o.summary, needs: clusterNeeds(false)}
-	return enclosed(fmt.Sprintf("worst: clusters of %v nodes lose half of them for good", sizes), e, func(ctx context.Context, dir string) error {
+	return enclosed(fmt.Sprintf("worst: clusters of %v nodes permanently lose half of their nodes", sizes), e, func(ctx context.Context, dir string) error {
 		o.binary, o.seed = e.binary, e.seed
 		page := report.New("worst", o.seed, 0)
 		return page.Close(o.summary, func() error {
@@ -74,7 +74,7 @@ func (d *worstDay) perform(ctx context.Context, dir string) error {
 	defer f.end()
 	d.fleet = f
 	if err := f.form(ctx); err != nil {
-		return fmt.Errorf("form a cluster: %w", err)
+		return fmt.Errorf("form cluster: %w", err)
 	}
 	if _, err := f.admin(ctx, "master-key", "create", stock.MasterKey); err != nil {
 		return err
@@ -142,11 +142,11 @@ func (d *worstDay) mixCopies(ctx context.Context) error {
 	case <-m.done:
 		m.ending = true
 	case <-time.After(startTimeout):
-		return fmt.Errorf("%s runs with an old copy", m.host.Name)
+		return fmt.Errorf("%s started from an outdated backup", m.host.Name)
 	}
 	const reason = "copies from different times were mixed"
 	if text := tail(m.logPath(), 4000); !strings.Contains(text, reason) {
-		return fmt.Errorf("%s does not say %q:\n%s", m.host.Name, reason, text)
+		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, reason, text)
 	}
 	if err := errors.Join(os.RemoveAll(m.drives[0]), m.start(ctx), f.whole(ctx, wholeLimit)); err != nil {
 		return err
@@ -174,7 +174,7 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 	}
 	for _, m := range append(f.members[half:], f.bystanders...) {
 		if m.kill(); m.launch() != nil {
-			return fmt.Errorf("%s does not start", m.host.Name)
+			return fmt.Errorf("%s failed to start", m.host.Name)
 		}
 	}
 	id, err := d.revive(ctx, half)
@@ -207,9 +207,9 @@ func (d *worstDay) loseHalf(ctx context.Context) error {
 		return err
 	}
 	if err := f.whole(ctx, wholeLimit); err != nil {
-		return fmt.Errorf("after lost data was given up: %w", err)
+		return fmt.Errorf("after marking the missing data as lost: %w", err)
 	}
-	d.page.Checked("%d nodes, half of them lost: %d of %d versions are lost and have names, and the others have the right bytes", len(f.members), len(lost), len(d.stock.Versions()))
+	d.page.Checked("lost half of %d nodes: %d of %d versions are listed as lost, and the rest are intact", len(f.members), len(lost), len(d.stock.Versions()))
 	return d.compare(ctx, lost)
 }
 
@@ -227,7 +227,7 @@ func (d *worstDay) revive(ctx context.Context, missing int) (string, error) {
 	end := time.Now().Add(startTimeout)
 	for err := look(); err != nil || len(l.Missing) != missing; err = look() {
 		if time.Now().After(end) {
-			return "", fmt.Errorf("revive says %+v, %w", l, err)
+			return "", fmt.Errorf("revive reported %+v: %w", l, err)
 		}
 		if err := pauseFor(ctx, time.Second); err != nil {
 			return "", err
@@ -236,7 +236,7 @@ func (d *worstDay) revive(ctx context.Context, missing int) (string, error) {
 	id, code := l.Cluster.String(), l.Code
 	l = revive.Losses{}
 	if err := look("--confirm", code); err != nil || len(l.Lost) > 0 {
-		return "", fmt.Errorf("revive has left %+v, %w", l, err)
+		return "", fmt.Errorf("revive did not recover all groups: %+v: %w", l, err)
 	}
 	return id, nil
 }

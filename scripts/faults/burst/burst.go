@@ -197,10 +197,10 @@ func (l *Load) Operations() (string, error) {
 		}
 		for failure := range l.failed {
 			if strings.HasPrefix(failure, op+": ") {
-				return list(l.done), fmt.Errorf("burst: no %q went well: %s", op, list(l.failed))
+				return list(l.done), fmt.Errorf("burst: no %q operation succeeded: %s", op, list(l.failed))
 			}
 		}
-		if err := limit.Missed("burst: no %q was attempted", op); err != nil {
+		if err := limit.Missed("burst: no %q operation was attempted", op); err != nil {
 			return list(l.done), err
 		}
 	}

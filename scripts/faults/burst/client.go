@@ -142,7 +142,7 @@ func (c *client) write(ctx context.Context, op string, k *key, o object, do func
 		c.l.acked.Add(1)
 	case load.Refused(err):
 		c.l.refused.Add(1)
-		c.l.violate(k, "REFUSED: %s %s through %s: %v", op, k.name, o.through.Name, err)
+		c.l.violate(k, "REJECTED: %s %s through %s: %v", op, k.name, o.through.Name, err)
 	default:
 		c.l.doubtful.Add(1)
 	}
@@ -200,6 +200,6 @@ func (c *client) get(ctx context.Context) {
 	if err == nil {
 		c.l.reads.Add(1)
 	} else if load.Refused(err) {
-		c.l.violate(k, "REFUSED: %s %s through %s: %v", op, k.name, front.Name, err)
+		c.l.violate(k, "REJECTED: %s %s through %s: %v", op, k.name, front.Name, err)
 	}
 }

@@ -122,9 +122,9 @@ func (g generator) difference(b []byte, c content, owner func(write uint64) stri
 		}
 	}
 	if first < 0 {
-		return fmt.Sprintf("%d bytes instead of %d", len(b), len(want))
+		return fmt.Sprintf("got %d bytes, want %d", len(b), len(want))
 	}
-	return fmt.Sprintf("%d wrong bytes between %d and %d of %d: %s", n, first, last, len(want), g.trace(b[first:last+1], owner))
+	return fmt.Sprintf("%d corrupt bytes between offsets %d and %d of %d: %s", n, first, last, len(want), g.trace(b[first:last+1], owner))
 }
 
 // identifySource describes which write the bytes in b came from.
@@ -134,11 +134,11 @@ func (g generator) trace(b []byte, owner func(write uint64) string) string {
 		g.cell.Decrypt(cell[:], b[i:])
 		write, at := binary.BigEndian.Uint64(cell[:]), binary.BigEndian.Uint64(cell[8:])
 		if name := owner(write); name != "" && at < 1<<32 {
-			return fmt.Sprintf("they are those of write %d, %s, from %d", write, name, int64(at)*cellLen-int64(i))
+			return fmt.Sprintf("they belong to write %d, %s, from %d", write, name, int64(at)*cellLen-int64(i))
 		}
 	}
 	if head := b[:min(len(b), 4*cellLen)]; bytes.Count(head, head[:1]) == len(head) {
 		return fmt.Sprintf("they are all %#x", head[0])
 	}
-	return fmt.Sprintf("no write has them: %x", b[:min(len(b), cellLen)])
+	return fmt.Sprintf("they match no write: %x", b[:min(len(b), cellLen)])
 }

@@ -21,7 +21,7 @@ func bytesOf(t *testing.T, g generator, c content) []byte {
 	t.Helper()
 	b, err := io.ReadAll(g.reader(c))
 	if err != nil || int64(len(b)) != c.size() {
-		t.Fatalf("%d bytes of %d: %v", len(b), c.size(), err)
+		t.Fatalf("read %d of %d bytes: %v", len(b), c.size(), err)
 	}
 	return b
 }
@@ -38,7 +38,7 @@ func TestWrongBytesNameTheirOwner(t *testing.T) {
 		}
 		copy(b[300+shift:600], bytesOf(t, g, other)[2000:])
 		if g.equal(b, mine, true) {
-			t.Fatal("wrong bytes are not seen")
+			t.Fatal("corrupt bytes were not detected")
 		}
 		if got := g.difference(b, mine, owner); !strings.Contains(got, "write 2, other, from 2000") && !strings.Contains(got, "write 2, other, from 2001") {
 			t.Errorf("shift %d: %s", shift, got)
@@ -67,18 +67,18 @@ func TestReadersMayFindWhatWasPossibleMeanwhile(t *testing.T) {
 	before := k.now()
 	k.begin(a)
 	if k.settled() != nil || len(k.since(before)) != 2 {
-		t.Error("during a write the key has the old state or the new one")
+		t.Error("during a write, both the old and the new state must be possible")
 	}
 	k.end(nil)
 	if k.settled() != a || len(k.since(before)) != 2 {
-		t.Error("after a write the key has its object, and who began to read before may have found the old state")
+		t.Error("after a write, the new state must be definite, but earlier reads may return the old state")
 	}
 	k.begin(b)
 	k.end(io.ErrUnexpectedEOF)
 	if retired, _ := k.closed(); !retired || k.settled() != nil || len(k.since(k.now())) != 2 {
-		t.Error("without an answer both states are possible, and the key is not written any more")
+		t.Error("after an unknown outcome, both states must be possible and the key must be retired")
 	}
 	if load.Refused(io.ErrUnexpectedEOF) {
-		t.Error("a broken connection is no refusal")
+		t.Error("a broken connection must not count as a rejection")
 	}
 }

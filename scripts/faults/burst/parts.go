@@ -11,7 +11,7 @@ import (
 const partLen = 5 << 20
 
 // errInBody represents an error that S3 sends in the body of a 200 response.
-var errInBody = errors.New("burst: the answer is 200 without an ETag")
+var errInBody = errors.New("burst: 200 response has no ETag")
 
 // multipart performs a two-part upload. Each part is either uploaded or copied, and each request
 // picks its node independently.

@@ -59,11 +59,11 @@ func (l *Load) read(ctx context.Context, body *bytes.Buffer, k *key, front *load
 	last := states[len(states)-1]
 	switch {
 	case status == http.StatusNotFound:
-		l.violate(k, "LOST: %s (%d bytes) is not there, read through %s", k.name, last.content.size(), front.Name)
+		l.violate(k, "LOST: %s (%d bytes) was not found through %s", k.name, last.content.size(), front.Name)
 	case err != nil && body.Len() == 0:
 		return nil, err
 	default:
-		l.violate(k, "WRONG BYTES: %s (%d bytes), stored through %s and read through %s, range %v of %d possible states: %s",
+		l.violate(k, "WRONG BYTES: %s (%d bytes), stored through %s and read through %s, range %v, %d possible states: %s",
 			k.name, last.content.size(), nameOf(last.through), front.Name, r, len(states), l.generator.difference(body.Bytes(), r.of(last.content), l.owner))
 	}
 	return nil, err
@@ -144,4 +144,4 @@ func (l *Load) verifyKey(ctx context.Context, r *rand.Rand, body *bytes.Buffer, 
 	}
 }
 
-var errAlone = errors.New("burst: no other node is well")
+var errAlone = errors.New("burst: no other node is healthy")

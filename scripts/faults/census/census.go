@@ -99,7 +99,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 		c.meta, err = client.New(client.Config{Host: c.host, Timeout: patience})
 	}
 	if err != nil {
-		return fmt.Errorf("census: open the drives: %w", err)
+		return fmt.Errorf("census: open drives: %w", err)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (c *census) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := c.meta.Ready(ctx); err != nil {
-		return fmt.Errorf("census: the groups find no leaders: %w: %s", err, c.unsettled(ctx))
+		return fmt.Errorf("census: not all groups elected a leader: %w: %s", err, c.unsettled(ctx))
 	}
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -146,7 +146,7 @@ func (c *census) unsettled(ctx context.Context) string {
 		}
 		for _, r := range g.Replicas {
 			if r.Applied < g.Last && r.Failed == "" && member(g, r.RaftID) {
-				return fmt.Sprintf("the replica of group %d on drive %s has applied %d of %d", g.Group, r.Drive, r.Applied, g.Last)
+				return fmt.Sprintf("the replica of group %d on drive %s has applied %d of %d entries", g.Group, r.Drive, r.Applied, g.Last)
 			}
 		}
 	}
@@ -165,11 +165,11 @@ func member(g replica.GroupStatus, raftID uint64) bool {
 func (c *census) readLayout(ctx context.Context) error {
 	a, err := c.meta.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
-		return fmt.Errorf("census: read the layout: %w", err)
+		return fmt.Errorf("census: read layout: %w", err)
 	}
 	c.layout = a.GetLayout()
 	if got := c.layout.GetCluster().GetGroups(); got != c.meta.Groups() {
-		return fmt.Errorf("census: the cluster has %d groups, not %d", got, c.meta.Groups())
+		return fmt.Errorf("census: the cluster has %d groups, want %d", got, c.meta.Groups())
 	}
 	return nil
 }

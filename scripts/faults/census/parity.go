@@ -71,8 +71,8 @@ func (c *census) odd(codec *erasure.Codec, scheme erasure.Scheme, stored [][]byt
 			break
 		}
 		if ok, err := fits(codec, scheme, stored, i); ok && err == nil {
-			return fmt.Sprintf("shard %d, on drive %s, does not fit the others, which fit together", i, shards[i].ID())
+			return fmt.Sprintf("shard %d on drive %s is inconsistent with all other shards", i, shards[i].ID())
 		}
 	}
-	return "the shards do not fit together"
+	return "the shards are inconsistent"
 }

@@ -58,7 +58,7 @@ func Where(ctx context.Context, drives []string, all []Named) (places []Place, s
 func (c *census) where(ctx context.Context, n Named, replicas map[uint32][]id.Drive) (Place, error) {
 	b, err := c.meta.Ask(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: n.Bucket}}})
 	if err != nil || len(b.Buckets) != 1 {
-		return Place{}, errors.Join(errors.New("there is no such bucket"), err)
+		return Place{}, errors.Join(errors.New("bucket not found"), err)
 	}
 	p := Place{BucketID: id.Bucket(b.Buckets[0].Id)}
 	group := meta.GroupOf(c.meta.Groups(), p.BucketID, n.Key)

@@ -32,7 +32,7 @@ func voters(g replica.GroupStatus) (n int) {
 
 func (c *census) countGroup(ctx context.Context, g replica.GroupStatus, want int) {
 	if n := voters(g); n < want || g.Joint {
-		c.report.find("replicas", "group %d has %d voting members of %d, between two configurations: %v", g.Group, n, want, g.Joint)
+		c.report.find("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, want, g.Joint)
 	}
 	type content struct{ index, sum uint64 }
 	var first content
@@ -48,13 +48,13 @@ func (c *census) countGroup(ctx context.Context, g replica.GroupStatus, want int
 			c.report.find("replicas", "group %d, replica %d on drive %s: %v", g.Group, m.RaftID, m.Drive, err)
 			continue
 		case !m.Voter:
-			c.report.find("replicas", "group %d, replica %d on drive %s has no vote", g.Group, m.RaftID, m.Drive)
+			c.report.find("replicas", "group %d, replica %d on drive %s is not a voter", g.Group, m.RaftID, m.Drive)
 		case first == content{}:
 			first = content{index, sum}
 		case first.index != index:
-			c.report.find("replicas", "group %d: the replica on drive %s stands at %d, another at %d", g.Group, m.Drive, index, first.index)
+			c.report.find("replicas", "group %d: the replica on drive %s is at index %d, but another is at %d", g.Group, m.Drive, index, first.index)
 		case first.sum != sum:
-			c.report.find("DIVERGED", "group %d: the replica on drive %s has the hash %016x at %d, another %016x", g.Group, m.Drive, sum, index, first.sum)
+			c.report.find("DIVERGED", "group %d: the replica on drive %s has hash %016x at index %d, but another has %016x", g.Group, m.Drive, sum, index, first.sum)
 		}
 		c.report.Replicas++
 	}

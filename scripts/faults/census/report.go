@@ -95,7 +95,7 @@ func (r *Report) Whole() error {
 		}
 	}
 	if r.Queued > 0 {
-		all = append(all, fmt.Sprintf("repair: %d records wait for it", r.Queued))
+		all = append(all, fmt.Sprintf("repair: %d records are queued", r.Queued))
 	}
 	if len(all) == 0 {
 		return nil
@@ -105,9 +105,9 @@ func (r *Report) Whole() error {
 }
 
 func (r *Report) String() string {
-	return fmt.Sprintf("census: %d shards (%.1f MB) of %d records in %s on %d drives of %d nodes read and verified, all shards of %d records compared and equal, "+
-		"%d records short, %d unsafe, %d uneven; "+
-		"%d replicas of %d groups compared by hash, %d of each; %d strays, %d left replicas, %d garbage, %d to repair; %s",
+	return fmt.Sprintf("census: verified %d shards (%.1f MB) of %d records with scheme %s on %d drives of %d nodes; parity matches for %d records; "+
+		"%d records degraded, %d unsafe, %d uneven; "+
+		"compared %d replicas of %d groups by hash, %d per group; %d orphaned shards, %d stale replicas, %d garbage records, %d queued for repair; %s",
 		r.Shards, float64(r.Bytes)/1e6, r.Records, r.Scheme, r.ActiveDrives, r.ActiveNodes, r.Equal, r.Short, r.Unsafe, r.Uneven,
 		r.Replicas, r.Groups, r.Factor, r.Strays, r.LeftReplicas, r.Garbage, r.Queued, r.Took.Round(100*time.Millisecond))
 }

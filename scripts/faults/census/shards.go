@@ -44,7 +44,7 @@ func (c *census) countShards(ctx context.Context) error {
 func (c *census) plan() error {
 	scheme := erasure.Scheme{K: int(c.layout.GetCluster().GetK()), M: int(c.layout.GetCluster().GetM())}
 	if err := scheme.Validate(); err != nil {
-		return fmt.Errorf("census: the cluster's scheme: %w", err)
+		return fmt.Errorf("census: invalid erasure scheme: %w", err)
 	}
 	c.report.Scheme = scheme
 	c.report.nodeOf, c.report.states = map[id.Drive]string{}, map[id.Drive]metapb.Drive_State{}
@@ -52,7 +52,7 @@ func (c *census) plan() error {
 	for _, d := range c.layout.GetDrives() {
 		drive, err := id.FromBytes[id.Drive](d.Id)
 		if err != nil {
-			return fmt.Errorf("census: the layout: %w", err)
+			return fmt.Errorf("census: invalid drive ID in layout: %w", err)
 		}
 		node := string(d.Node)
 		c.report.nodeOf[drive], c.report.states[drive] = node, d.State
@@ -152,7 +152,7 @@ func (c *census) countRecord(ctx context.Context, r *metapb.DataRecord) {
 		}
 		d, err := id.FromBytes[id.Drive](b)
 		if err != nil || used[d] {
-			c.report.find("records", "%s.%d: drive %x is named twice, or is none", data, i, b)
+			c.report.find("records", "%s.%d: drive ID %x is duplicated or invalid", data, i, b)
 			continue
 		}
 		used[d] = true
@@ -168,7 +168,7 @@ func (c *census) countRecord(ctx context.Context, r *metapb.DataRecord) {
 		}
 	}
 	if whole < layout.K {
-		c.report.find("LOST", "%s has %d of the %d shards that are needed", data, whole, layout.K)
+		c.report.find("LOST", "%s has only %d of the %d required shards", data, whole, layout.K)
 	}
 	c.report.record(layout.K+layout.M-whole, nodes, layout.M)
 	if whole == layout.Shards() {
@@ -183,7 +183,7 @@ func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d 
 	open, here := c.drives[d]
 	switch state, known := c.report.states[d]; {
 	case !here:
-		return 0, errors.New("the drive is not among those that were opened")
+		return 0, errors.New("the drive was not included in the census")
 	case !known:
 		return 0, errors.New("the drive is not in the layout")
 	case state != metapb.Drive_ACTIVE:
@@ -194,7 +194,7 @@ func (c *census) look(ctx context.Context, layout erasure.Layout, s shardKey, d 
 		return 0, err
 	}
 	if want := layout.Spec(s.Data, int(s.Index)); spec != want {
-		return 0, fmt.Errorf("it is %+v, the record says %+v", spec, want)
+		return 0, fmt.Errorf("shard has spec %+v, but the record specifies %+v", spec, want)
 	}
 	return int64(spec.Length), open.Verify(ctx, s, nil)
 }

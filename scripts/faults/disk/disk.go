@@ -79,7 +79,7 @@ func (d *Disk) control(request uintptr, flag uint32) error {
 	}
 	defer dir.Close()
 	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, dir.Fd(), request, uintptr(unsafe.Pointer(&flag))); errno != 0 {
-		return fmt.Errorf("disk: ioctl %#x of %s: %w", request, d.Dir, errno)
+		return fmt.Errorf("disk: ioctl %#x on %s: %w", request, d.Dir, errno)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ const (
 )
 
 func (m Mode) String() string {
-	return [...]string{"works", "answers 500", "hangs", "is dead", "", "is full", "is slow"}[m]
+	return [...]string{"works", "answers 500", "hangs", "is down", "", "is full", "is slow"}[m]
 }
 
 // slowDelay is how long the webhook takes to handle a request in Slow mode.

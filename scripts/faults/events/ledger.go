@@ -84,7 +84,7 @@ func (l *Ledger) ask(ctx context.Context, method, path string, body []byte) erro
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, 64<<10))
 	if err == nil && res.StatusCode >= 300 {
-		err = fmt.Errorf("%s %s answered %s: %s", method, path, res.Status, text)
+		err = fmt.Errorf("%s %s returned %s: %s", method, path, res.Status, text)
 	}
 	return err
 }
@@ -133,9 +133,9 @@ func (l *Ledger) Check(ctx context.Context, limit time.Duration) (string, error)
 	said := fmt.Sprintf("%d changes, %d events", total, l.receiver.arrived)
 	switch {
 	case len(missing) > 0:
-		return said, fmt.Errorf("%d events have not arrived after %s, for example %s", len(missing), limit, missing[0])
+		return said, fmt.Errorf("%d events were not delivered within %s, for example %s", len(missing), limit, missing[0])
 	case len(l.receiver.wrong) > 0:
-		return said, fmt.Errorf("%d events overtook others, for example %s", len(l.receiver.wrong), l.receiver.wrong[0])
+		return said, fmt.Errorf("%d events arrived out of order, for example %s", len(l.receiver.wrong), l.receiver.wrong[0])
 	case total == 0:
 		return said, errors.New("no write was acknowledged")
 	}

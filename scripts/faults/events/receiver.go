@@ -60,7 +60,7 @@ func (r *receiver) note(key string, number int) {
 		r.seen[key] = map[int]bool{}
 	}
 	if !r.seen[key][number] && number < r.newest[key] {
-		r.wrong = append(r.wrong, fmt.Sprintf("%s: change %d came after %d", key, number, r.newest[key]))
+		r.wrong = append(r.wrong, fmt.Sprintf("%s: change %d arrived after change %d", key, number, r.newest[key]))
 	}
 	r.seen[key][number] = true
 	r.newest[key] = max(r.newest[key], number)

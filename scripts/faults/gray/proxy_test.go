@@ -52,10 +52,10 @@ func TestEveryByteArrivesLater(t *testing.T) {
 	}
 	got, err := io.ReadAll(c)
 	if err != nil || !bytes.Equal(got, sent) {
-		t.Errorf("%d bytes of %d came back: %v", len(got), len(sent), err)
+		t.Errorf("received %d of %d bytes: %v", len(got), len(sent), err)
 	}
 	if took := time.Since(began); took < 2*delay {
-		t.Errorf("there and back took %s", took)
+		t.Errorf("round trip took only %s", took)
 	}
 	cancel()
 	if err := <-done; err != nil {

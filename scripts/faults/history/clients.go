@@ -76,10 +76,10 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 	}
 	c := cfg.Fronts.Some(rand.New(rand.NewPCG(cfg.Seed, 0))).Core()
 	if err := c.MakeBucket(ctx, cfg.Bucket, minio.MakeBucketOptions{}); err != nil {
-		return nil, fmt.Errorf("history: make a bucket: %w", err)
+		return nil, fmt.Errorf("history: create bucket: %w", err)
 	}
 	if err := c.EnableVersioning(ctx, cfg.Bucket); err != nil {
-		return nil, fmt.Errorf("history: switch versions on: %w", err)
+		return nil, fmt.Errorf("history: enable versioning: %w", err)
 	}
 	for n := range cfg.Clients {
 		w := &client{Recorder: r, number: n, rand: rand.New(rand.NewPCG(cfg.Seed, uint64(n)+1))}

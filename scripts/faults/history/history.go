@@ -101,10 +101,10 @@ func (h *History) check(path string) (Verdict, error) {
 	case porcupine.Ok:
 		return v, nil
 	case porcupine.Unknown:
-		return v, fmt.Errorf("history: no order was found for %d operations within %s, and none was ruled out", v.Operations, checkLimit)
+		return v, fmt.Errorf("history: linearizability check of %d operations timed out after %s", v.Operations, checkLimit)
 	}
 	if err := porcupine.VisualizePath(model, info, path); err != nil {
-		return v, fmt.Errorf("history: NOT LINEARIZABLE, and it cannot be drawn: %w", err)
+		return v, fmt.Errorf("history: NOT LINEARIZABLE; cannot write the visualization: %w", err)
 	}
-	return v, fmt.Errorf("history: NOT LINEARIZABLE: %s shows where every order ends", path)
+	return v, fmt.Errorf("history: NOT LINEARIZABLE; see %s for the counterexample", path)
 }

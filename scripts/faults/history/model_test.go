@@ -16,16 +16,16 @@ func TestWrongHistoriesAreFound(t *testing.T) {
 	in := func(k kind, value, want uint32) input { return input{key: "k", kind: k, value: value, want: want} }
 	one, two := op{in(put, 1, 0), output{}, 1, 2}, op{in(put, 2, 0), output{}, 3, 4}
 	for name, ops := range map[string][]op{
-		"a stale read":                       {one, two, {in(get, 0, 0), output{value: 1}, 5, 6}},
-		"a lost write":                       {one, {in(get, 0, 0), output{failed: true}, 5, 6}},
-		"a read back in time":                {one, {in(put, 2, 0), output{unknown: true}, 3, never}, {in(get, 0, 0), output{value: 2}, 5, 6}, {in(get, 0, 0), output{value: 1}, 7, 8}},
-		"two that were the first":            {{in(putIfAbsent, 1, 0), output{}, 1, 4}, {in(putIfAbsent, 2, 0), output{}, 1, 4}},
-		"a match with what was there before": {one, two, {in(putIfMatch, 3, 1), output{}, 5, 6}},
-		"a refusal without a reason":         {one, {in(putIfMatch, 3, 1), output{failed: true}, 5, 6}},
-		"a deletion undone":                  {one, {in(remove, 0, 0), output{}, 3, 4}, {in(get, 0, 0), output{value: 1}, 5, 6}},
-		"a version that came back":           {one, two, {in(removeVersion, 0, 1), output{}, 5, 6}, {in(getVersion, 0, 1), output{}, 7, 8}},
-		"versions in another order":          {one, two, {in(versions, 0, 0), output{stack: push(push("", 2), 1)}, 9, 10}},
-		"a version that nobody wrote":        {one, {in(versions, 0, 0), output{stack: push(push("", 1), 9)}, 9, 10}},
+		"stale read":                     {one, two, {in(get, 0, 0), output{value: 1}, 5, 6}},
+		"lost write":                     {one, {in(get, 0, 0), output{failed: true}, 5, 6}},
+		"non-monotonic read":             {one, {in(put, 2, 0), output{unknown: true}, 3, never}, {in(get, 0, 0), output{value: 2}, 5, 6}, {in(get, 0, 0), output{value: 1}, 7, 8}},
+		"two successful creates":         {{in(putIfAbsent, 1, 0), output{}, 1, 4}, {in(putIfAbsent, 2, 0), output{}, 1, 4}},
+		"match with an outdated ETag":    {one, two, {in(putIfMatch, 3, 1), output{}, 5, 6}},
+		"spurious precondition failure":  {one, {in(putIfMatch, 3, 1), output{failed: true}, 5, 6}},
+		"deletion undone":                {one, {in(remove, 0, 0), output{}, 3, 4}, {in(get, 0, 0), output{value: 1}, 5, 6}},
+		"deleted version reappears":      {one, two, {in(removeVersion, 0, 1), output{}, 5, 6}, {in(getVersion, 0, 1), output{}, 7, 8}},
+		"versions listed out of order":   {one, two, {in(versions, 0, 0), output{stack: push(push("", 2), 1)}, 9, 10}},
+		"version that was never written": {one, {in(versions, 0, 0), output{stack: push(push("", 1), 9)}, 9, 10}},
 	} {
 		for cut := range 2 {
 			h := newHistory()
@@ -35,7 +35,7 @@ func TestWrongHistoriesAreFound(t *testing.T) {
 			}
 			_, err := h.check(filepath.Join(t.TempDir(), "page.html"))
 			if (err != nil) != (cut == 0) {
-				t.Errorf("%s, %d answers left out: %v", name, cut, err)
+				t.Errorf("%s, with %d operations omitted: %v", name, cut, err)
 			}
 		}
 	}

@@ -90,7 +90,7 @@ func (f *Fronts) Add(name, address string) (*Front, error) {
 		Creds: credentials.NewStaticV4(f.access.User, f.access.Password, ""), Secure: true, Transport: x.transport, MaxRetries: 1, Region: "us-east-1",
 	})
 	if err != nil {
-		return nil, fmt.Errorf("load: front %s: %w", name, err)
+		return nil, fmt.Errorf("load: create client for %s: %w", name, err)
 	}
 	x.core = &minio.Core{Client: client}
 	f.all = append(f.all, x)

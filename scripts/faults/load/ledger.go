@@ -137,7 +137,7 @@ func (l *Ledger) compare(when, key string, got state) {
 	a := l.account(key)
 	a.seen = true
 	if want := a.acked; !a.right(got) {
-		l.wrong = append(l.wrong, fmt.Sprintf("LOST or WRONG %s: %s is %x (absent is zero), acknowledged is %x, in doubt %d others", when, key, got[:4], want[:4], len(a.doubts)))
+		l.wrong = append(l.wrong, fmt.Sprintf("LOST or WRONG %s: %s has hash %x (zero means absent), want %x or one of %d unconfirmed writes", when, key, got[:4], want[:4], len(a.doubts)))
 	}
 }
 
@@ -180,7 +180,7 @@ func (l *Ledger) readAs(ctx context.Context, c *minio.Core, key string, sealed b
 		return absent, err
 	}
 	if n != info.Size {
-		return absent, fmt.Errorf("load: %s has %d bytes, %d came: %w", key, info.Size, n, io.ErrUnexpectedEOF)
+		return absent, fmt.Errorf("load: %s has %d bytes, but only %d were received: %w", key, info.Size, n, io.ErrUnexpectedEOF)
 	}
 	return stateOf(b.Bytes()), nil
 }
@@ -226,7 +226,7 @@ func (l *Ledger) compareListing(when string, known map[string]outline, listed ma
 	}
 	for key, o := range known {
 		if o.there && !o.doubtful && !listed[key] {
-			l.violate("UNLISTED %s: %s is there but not listed", when, key)
+			l.violate("UNLISTED %s: %s exists but is not listed", when, key)
 		}
 	}
 }

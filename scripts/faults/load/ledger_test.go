@@ -32,10 +32,10 @@ func TestWhatWasAcknowledgedMustBeRead(t *testing.T) {
 		l.settle("k", two, false, written)
 		l.settle("k", stateOf([]byte("x")), false, denied)
 		if l.compare("", "k", two); len(l.Violations()) != 0 {
-			t.Errorf("%s: what was acknowledged last is a violation", name)
+			t.Errorf("%s: reading the last acknowledged write was reported as a violation", name)
 		}
 		if l.compare("", "k", got); len(l.Violations()) != 1 {
-			t.Errorf("%s: not noticed", name)
+			t.Errorf("%s: violation not detected", name)
 		}
 	}
 }
@@ -44,25 +44,25 @@ func TestAnUnansweredWriteMayHappenAndThenStays(t *testing.T) {
 	l := ledger(t)
 	l.settle("k", one, false, written)
 	if l.settle("k", two, false, silent) {
-		t.Error("a key whose write may still happen is written again")
+		t.Error("key is still writable after a write with an unknown outcome")
 	}
 	l.compare("", "k", one)
 	l.compare("", "k", two)
 	if v := l.Violations(); len(v) != 0 {
-		t.Errorf("either may be read until the new one was: %v", v)
+		t.Errorf("both states must be valid until the new one is read: %v", v)
 	}
 	if l.compare("", "k", one); len(l.Violations()) != 1 {
-		t.Error("a write that was seen was undone, and nobody noticed")
+		t.Error("reverting an observed write was not detected")
 	}
 }
 
 func TestAWriteThatMayHappenTwiceRetiresItsKey(t *testing.T) {
 	l := ledger(t)
 	if l.settle("k", one, false, late) {
-		t.Error("its first attempt may come after whatever is written next")
+		t.Error("key is still writable although an earlier attempt may be applied later")
 	}
 	if l.settle("k", two, false, written) {
-		t.Error("a retired key came back")
+		t.Error("retired key became writable again")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestAReportHasThePauseAndTheFailures(t *testing.T) {
 	s.attempt("put", attemptTimeout(), silent, &Front{Name: "n3"}, Cut)
 	r := s.phase("next")
 	if r.Longest < 4*time.Second || r.Longest > 30*time.Second {
-		t.Errorf("the longest is %s", r.Longest)
+		t.Errorf("Longest = %s, want about 4s", r.Longest)
 	}
 	if p := r.P99["get"]; p < 99*time.Millisecond || p > 30*time.Second {
 		t.Errorf("p99 is %s", p)
@@ -119,7 +119,7 @@ func TestAReportHasThePauseAndTheFailures(t *testing.T) {
 		t.Errorf("failed %v, hung %v", r.Failed, r.Hung)
 	}
 	if s.phase("").Operations != 0 {
-		t.Error("a new phase begins with what was before")
+		t.Error("new phase includes operations from the previous phase")
 	}
 }
 
@@ -133,9 +133,9 @@ func TestARequestIsExcusedByWhatBefellItsFrontMeanwhile(t *testing.T) {
 	f.Set("n1", Dead)
 	f.Set("n1", Well)
 	if how := f.since(x, begin); how != Dead {
-		t.Errorf("begun before a pause, answered after it: %v", how)
+		t.Errorf("request that overlaps an outage: condition = %v", how)
 	}
 	if how := f.since(x, time.Now()); how != Well {
-		t.Errorf("begun after a pause: %v", how)
+		t.Errorf("request started after an outage: condition = %v", how)
 	}
 }

@@ -159,7 +159,7 @@ const oldShare = 20
 func (l *Load) verify(ctx context.Context, when string, share int) error {
 	defer func(began time.Time) { l.read.Add(int64(time.Since(began))) }(time.Now())
 	if l.fronts.await(ctx) != nil {
-		return fmt.Errorf("load: verify %s: no front is well: %w", when, ctx.Err())
+		return fmt.Errorf("load: verify %s: no node is healthy: %w", when, ctx.Err())
 	}
 	all := l.ledger.outlines(func(string) bool { return true })
 	keys := make(chan string)

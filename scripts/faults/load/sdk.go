@@ -39,7 +39,7 @@ type SDKReport struct {
 }
 
 func (r SDKReport) String() string {
-	return fmt.Sprintf("SDKs with their own retries: %d operations, %d failed", r.Operations, len(r.Failed))
+	return fmt.Sprintf("SDK clients with default retries: %d operations, %d failed", r.Operations, len(r.Failed))
 }
 
 // The number of clients per SDK, and the mean delay between a client's operations.
@@ -93,7 +93,7 @@ func (s *SDKs) run(ctx context.Context, l *Load, r *rand.Rand, prefix string, pu
 		if err == nil {
 			got, err := get(ctx, key)
 			if err == nil && !bytes.Equal(got, body) {
-				err = fmt.Errorf("WRONG: %s is not what was put before", key)
+				err = fmt.Errorf("WRONG: content of %s differs from the upload", key)
 			}
 			s.count("get", err)
 		}

@@ -45,7 +45,7 @@ func (s *stats) attempt(op string, took time.Duration, out outcome, front *Front
 	if out.verdict == unclear {
 		what := Label(out.err)
 		if how != Well {
-			what += " (node struck)"
+			what += " (faulty node)"
 		}
 		s.now.errors[what]++
 	}
@@ -73,9 +73,9 @@ func (s *stats) operation(op string, begin time.Time, story []string, out outcom
 	t.attempts = max(t.attempts, len(story))
 	if took > t.longest {
 		if len(story) > toldAttempts {
-			story = append([]string{fmt.Sprintf("%d attempts, at last", len(story))}, story[len(story)-toldAttempts:]...)
+			story = append([]string{fmt.Sprintf("%d attempts, ending with", len(story))}, story[len(story)-toldAttempts:]...)
 		}
-		t.longest, t.longestWhat = took, fmt.Sprintf("%s begun %+dms: %s", op, begin.Sub(t.begin).Milliseconds(), strings.Join(story, ", "))
+		t.longest, t.longestWhat = took, fmt.Sprintf("%s started at %+dms: %s", op, begin.Sub(t.begin).Milliseconds(), strings.Join(story, ", "))
 	}
 }
 

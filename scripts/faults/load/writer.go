@@ -142,7 +142,7 @@ func (w *writer) put(ctx context.Context, through *Front, key string, slot int, 
 // follows an attempt with an unknown outcome, because that attempt may have caused it.
 func (w *writer) unrefused(what string, out outcome) {
 	if out.verdict == refused && !out.doubtful {
-		w.l.ledger.violate("REFUSED: %s: %v", what, out.err)
+		w.l.ledger.violate("REJECTED: %s: %v", what, out.err)
 	}
 }
 
@@ -164,7 +164,7 @@ func (w *writer) putOnce(ctx context.Context, through *Front) {
 	key := fmt.Sprintf("%sonce/%05d", w.prefix, w.once)
 	out := w.put(ctx, through, key, -1, w.body(), "absent")
 	if out.verdict == refused && !out.doubtful {
-		w.l.ledger.violate("CONDITION: %s was refused (%v), but was never there", key, out.err)
+		w.l.ledger.violate("CONDITION: creating %s was rejected (%v), but the key never existed", key, out.err)
 	}
 }
 

@@ -22,7 +22,7 @@ func Enter(env ...string) (entered bool, err error) {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return false, fmt.Errorf("netns: find this program: %w", err)
+		return false, fmt.Errorf("netns: locate executable: %w", err)
 	}
 	// The child and its descendants are killed when the thread that created it exits.
 	runtime.LockOSThread()
@@ -35,7 +35,7 @@ func Enter(env ...string) (entered bool, err error) {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	if err := cmd.Start(); err != nil {
-		return false, fmt.Errorf("netns: namespaces of its own (root has them, users if the kernel lets them): %w", err)
+		return false, fmt.Errorf("netns: create namespaces (requires root or unprivileged user namespaces): %w", err)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
@@ -76,7 +76,7 @@ func Probe() error {
 	cmd := exec.Command("true")
 	cmd.SysProcAttr = own()
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("the kernel gives this user no namespaces: %w", err)
+		return fmt.Errorf("this user cannot create namespaces: %w", err)
 	}
 	return nil
 }

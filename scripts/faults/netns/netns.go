@@ -37,7 +37,7 @@ type Host struct {
 // New creates a network without hosts. It must be called in the child process started by Enter.
 func New(ctx context.Context) (*Net, error) {
 	if os.Getenv(inside) == "" {
-		return nil, errors.New("netns: not inside; call Enter first")
+		return nil, errors.New("netns: Enter must be called before New")
 	}
 	for _, program := range programs() {
 		if _, err := exec.LookPath(program); err != nil {

@@ -30,7 +30,7 @@ func (in *Inbox) Take(text []byte) error {
 		}
 	}
 	if err := json.Unmarshal(text, &m); err != nil {
-		return fmt.Errorf("a message cannot be read: %w: %s", err, text)
+		return fmt.Errorf("invalid event message: %w: %s", err, text)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -55,7 +55,7 @@ func (in *Inbox) note(key string, e event) {
 		return
 	}
 	if at < len(all) {
-		in.wrong = append(in.wrong, fmt.Sprintf("%s of %s (%s) came after %s (%s)", e.name, key, e.sequencer, all[len(all)-1].name, all[len(all)-1].sequencer))
+		in.wrong = append(in.wrong, fmt.Sprintf("%s of %s (%s) arrived after %s (%s)", e.name, key, e.sequencer, all[len(all)-1].name, all[len(all)-1].sequencer))
 	}
 	if in.keys == nil {
 		in.keys = map[string][]event{}

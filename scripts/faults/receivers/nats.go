@@ -55,7 +55,7 @@ func (n *NATS) Become(ctx context.Context, w Way) error {
 			return err
 		}
 		if err := await(ctx, func() bool { return n.denies() == n.refuses }); err != nil {
-			return fmt.Errorf("nats does not read its settings: %w", err)
+			return fmt.Errorf("nats did not reload its configuration: %w", err)
 		}
 	}
 	if w == Full { // read all messages first, because a limited stream may discard old ones

@@ -159,7 +159,7 @@ func answers(ctx context.Context, address string, ended <-chan struct{}) error {
 		}
 		select {
 		case <-ended:
-			return errors.New("it ended")
+			return errors.New("process exited during startup")
 		case <-ctx.Done():
 			return err
 		case <-time.After(20 * time.Millisecond):

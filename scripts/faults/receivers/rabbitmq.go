@@ -106,7 +106,7 @@ func (r *RabbitMQ) eval(ctx context.Context, expression string) error {
 	if err == nil && string(out) == "{ok, done}" {
 		return nil
 	}
-	return fmt.Errorf("rabbitmq: its settings cannot be changed: %s: %v", out, err)
+	return fmt.Errorf("rabbitmq: cannot change settings: %s: %v", out, err)
 }
 
 func (r *RabbitMQ) open(do func(*amqp.Channel) error) error {

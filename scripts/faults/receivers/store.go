@@ -57,7 +57,7 @@ func RunStore(args []string, user sigv4.Credentials) error {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return errors.New("the CA file has no certificate")
+		return errors.New("no certificate found in the CA file")
 	}
 	var way atomic.Int32
 	proxy := &httputil.ReverseProxy{
@@ -117,7 +117,7 @@ func (s *Store) Missing(ctx context.Context, all map[string][]Change) (missing [
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		if n > 0 && n < s.seen[key] {
-			s.wrong = append(s.wrong, fmt.Sprintf("change %d of %s came after change %d", n, key, s.seen[key]))
+			s.wrong = append(s.wrong, fmt.Sprintf("change %d of %s arrived after change %d", n, key, s.seen[key]))
 		}
 		s.seen[key] = max(n, s.seen[key])
 		if n < last.Number && (n > 0 || last.Event != Deleted && !s.deleted(last)) {

@@ -85,7 +85,7 @@ func (p *Page) Skip(fault, why string) {
 	defer p.mu.Unlock()
 	p.skipped = append(p.skipped, fault+": "+why)
 	if os.Getenv(MustRun) == "1" {
-		p.failures = append(p.failures, fault+" must run, but "+why)
+		p.failures = append(p.failures, fault+" must not be skipped: "+why)
 	}
 	fmt.Fprintf(p.out, "SKIPPED %s: %s\n", fault, why)
 }
@@ -149,7 +149,7 @@ func (p *Page) Close(summary string, err error) error {
 
 func (p *Page) judge() {
 	if p.done.Wrong > 0 {
-		p.failures = append(p.failures, fmt.Sprintf("%d lost or wrong", p.done.Wrong))
+		p.failures = append(p.failures, fmt.Sprintf("%d lost or corrupt", p.done.Wrong))
 	}
 	switch rate := p.done.rate(); {
 	case rate >= p.least:
@@ -177,8 +177,8 @@ func (p *Page) text() string {
 	}
 	fmt.Fprintf(&b, "== %s ==\n", p.kind)
 	row("run", "%s, %s, seed %d", p.begin.UTC().Format("2006-01-02 15:04 UTC"), time.Since(p.begin).Round(time.Second), p.seed)
-	row("operations", "%d writes acknowledged, %d refused, %d without an answer; %d reads compared", p.done.Writes, p.done.Refused, p.done.Doubtful, p.done.Reads)
-	row("rate", "%.1f writes a second under load; at least %g are wanted", p.done.rate(), p.least)
+	row("operations", "%d writes acknowledged, %d rejected, %d with unknown outcome; %d reads verified", p.done.Writes, p.done.Refused, p.done.Doubtful, p.done.Reads)
+	row("rate", "%.1f writes per second under load (minimum %g)", p.done.rate(), p.least)
 	total, kinds := 0, slices.Sorted(maps.Keys(p.faults))
 	for i, k := range kinds {
 		total += p.faults[k]
@@ -186,7 +186,7 @@ func (p *Page) text() string {
 	}
 	row("faults", "%d: %s", total, orNone(strings.Join(kinds, ", ")))
 	row("skipped", "%s", orNone(strings.Join(p.skipped, "; ")))
-	ledger := fmt.Sprintf("ledger of all answers: %d lost or wrong, in %s", p.done.Wrong, p.done.Checked.Round(100*time.Millisecond))
+	ledger := fmt.Sprintf("ledger: %d lost or corrupt, verified in %s", p.done.Wrong, p.done.Checked.Round(100*time.Millisecond))
 	row("checkers", "%s", strings.Join(append([]string{ledger}, p.checks...), "\n            "))
 	for _, l := range p.lines {
 		b.WriteString(l + "\n")

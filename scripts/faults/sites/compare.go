@@ -62,7 +62,7 @@ func difference(a, b *Site, x, y map[string]string) error {
 				break
 			}
 			if x[v.key+" "+v.id] == "" {
-				all = append(all, fmt.Sprintf("%s %s was acknowledged by %s and is lost", v.key, v.id, s.Name))
+				all = append(all, fmt.Sprintf("%s %s was acknowledged by %s but is lost", v.key, v.id, s.Name))
 			}
 		}
 	}
@@ -145,16 +145,16 @@ func (s *Site) describe(ctx context.Context, r *rand.Rand, o *minio.ObjectInfo) 
 		if o.IsLatest {
 			newest, err := c.StatObject(ctx, s.Bucket, o.Key, minio.StatObjectOptions{})
 			if err != nil || newest.VersionID != o.VersionID {
-				text += fmt.Sprintf(" %s reads %q instead: %v", s.Name, newest.VersionID, err)
+				text += fmt.Sprintf(" %s returns version %q instead: %v", s.Name, newest.VersionID, err)
 			}
 		}
 		if !s.Waits && (info.ReplicationStatus == "PENDING" || info.ReplicationStatus == "FAILED") {
-			text += " " + s.Name + " says " + info.ReplicationStatus
+			text += " " + s.Name + " reports " + info.ReplicationStatus
 		}
 		return nil
 	})
 	if err != nil {
-		err = fmt.Errorf("read %s %s of %s: %w", o.Key, o.VersionID, s.Name, err)
+		err = fmt.Errorf("read %s %s from %s: %w", o.Key, o.VersionID, s.Name, err)
 	}
 	return text, err
 }

@@ -36,7 +36,7 @@ const lasting = 3
 func (w *Watch) Run(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		if err := w.look(ctx); err != nil {
-			return fmt.Errorf("the lag of %s: %w", w.To.Name, err)
+			return fmt.Errorf("measure the lag of %s: %w", w.To.Name, err)
 		}
 		select {
 		case <-stop:
@@ -68,7 +68,7 @@ func (w *Watch) look(ctx context.Context) error {
 	if reported >= min(least, most)-w.Short && reported <= max(least, most)+w.Long {
 		w.row = 0
 	} else if w.row++; w.row >= lasting {
-		w.wrong = append(w.wrong, fmt.Sprintf("%s was %s behind, and %s reported %s", w.To.Name, most.Round(time.Second), w.From.Name, reported.Round(time.Second)))
+		w.wrong = append(w.wrong, fmt.Sprintf("%s was %s behind, but %s reported %s", w.To.Name, most.Round(time.Second), w.From.Name, reported.Round(time.Second)))
 	}
 	return nil
 }
@@ -110,12 +110,12 @@ func (s *Site) has(ctx context.Context, r *rand.Rand, v version) (bool, error) {
 // Result returns a summary of the samples. It returns an error if the reported lag was persistently
 // incorrect or never reached minPeakLag.
 func (w *Watch) Result(least time.Duration) (string, error) {
-	said := fmt.Sprintf("the lag that %s reported was right at %d looks, up to %s", w.From.Name, w.looks-len(w.wrong), w.longest.Round(time.Second))
+	said := fmt.Sprintf("the lag reported by %s was correct in %d samples and peaked at %s", w.From.Name, w.looks-len(w.wrong), w.longest.Round(time.Second))
 	switch {
 	case len(w.wrong) > 0:
-		return said, fmt.Errorf("the lag was wrong at %d of %d looks, for example: %s", len(w.wrong), w.looks, slices.MaxFunc(w.wrong, func(a, b string) int { return len(a) - len(b) }))
+		return said, fmt.Errorf("the reported lag was incorrect in %d of %d samples, for example: %s", len(w.wrong), w.looks, slices.MaxFunc(w.wrong, func(a, b string) int { return len(a) - len(b) }))
 	case w.longest < least:
-		return said, fmt.Errorf("%s reported a lag of %s at most, although the link was cut for longer", w.From.Name, w.longest)
+		return said, fmt.Errorf("%s reported a lag of at most %s, although the link was cut for longer", w.From.Name, w.longest)
 	}
 	return said, nil
 }

@@ -136,7 +136,7 @@ func (s *Site) hold(ctx context.Context, r *rand.Rand) error {
 	case res.StatusCode == http.StatusNotFound, res.StatusCode == http.StatusMethodNotAllowed, strings.Contains(res.Code, "NoSuch"):
 		return nil // the newest version is a delete marker, or there is none yet
 	case err != nil:
-		return fmt.Errorf("hold %s: %w", key, err)
+		return fmt.Errorf("set legal hold on %s: %w", key, err)
 	}
 	return nil
 }

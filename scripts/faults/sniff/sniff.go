@@ -51,7 +51,7 @@ const (
 func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ALL)))
 	if err != nil {
-		return nil, fmt.Errorf("sniff: a packet socket: %w", err)
+		return nil, fmt.Errorf("sniff: open packet socket: %w", err)
 	}
 	s := &Sniffer{fd: fd, between: map[netip.Addr]bool{}, patterns: patterns, done: make(chan struct{}), report: Report{Found: map[string]int{}, First: map[string]string{}}}
 	for _, a := range between {
@@ -63,7 +63,7 @@ func Start(between []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	}
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 100_000}); err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("sniff: a time limit for reads: %w", err)
+		return nil, fmt.Errorf("sniff: set read timeout: %w", err)
 	}
 	return s, nil
 }

@@ -38,7 +38,7 @@ func Exec(args []string) error {
 		return err
 	}
 	if err := unix.Sendmsg(socketFD, []byte{0}, unix.UnixRights(listener), nil, 0); err != nil {
-		return fmt.Errorf("steps: hand over the listener: %w", err)
+		return fmt.Errorf("steps: send seccomp listener to parent: %w", err)
 	}
 	unix.CloseOnExec(socketFD)
 	return fmt.Errorf("steps: run %s: %w", args[0], syscall.Exec(args[0], args, os.Environ()))
@@ -59,7 +59,7 @@ func filter() (listener int, err error) {
 	fd, _, errno := unix.RawSyscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
 	runtime.KeepAlive(code)
 	if errno != 0 {
-		return 0, fmt.Errorf("steps: the kernel does not tell of system calls (seccomp): %w", errno)
+		return 0, fmt.Errorf("steps: seccomp user notifications are unavailable: %w", errno)
 	}
 	return int(fd), nil
 }

@@ -66,7 +66,7 @@ func TestAProgramEndsBeforeTheStepThatWasNamed(t *testing.T) {
 		cmd.Stderr = os.Stderr
 		w, err := Start(cmd, at)
 		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EPERM) {
-			t.Skipf("this kernel has no such notifications: %v", err)
+			t.Skipf("this kernel has no seccomp notifications: %v", err)
 		}
 		if err != nil {
 			t.Fatal(err)

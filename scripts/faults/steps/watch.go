@@ -38,7 +38,7 @@ func start(w *Watch) (*Watch, error) {
 	cmd := w.cmd
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("steps: find this program: %w", err)
+		return nil, fmt.Errorf("steps: locate executable: %w", err)
 	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -69,7 +69,7 @@ func receive(socket int) (int, error) {
 	}
 	messages, err := unix.ParseSocketControlMessage(rights[:n])
 	if err != nil || len(messages) != 1 {
-		return 0, errors.New("steps: the program could not be put under watch; its output says why")
+		return 0, errors.New("steps: cannot trace the program; see its output for the reason")
 	}
 	fds, err := unix.ParseUnixRights(&messages[0])
 	if err != nil {

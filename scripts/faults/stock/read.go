@@ -31,7 +31,7 @@ func (s *Stock) Same(ctx context.Context, core *minio.Core, v *Version) (wrong b
 		return false, err
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != v.SHA256 || n != int64(v.Size) {
-		return true, fmt.Errorf("%d bytes with SHA-256 %s, not the %d that were put", n, got, v.Size)
+		return true, fmt.Errorf("content mismatch: read %d bytes with SHA-256 %s, wrote %d bytes", n, got, v.Size)
 	}
 	return false, nil
 }

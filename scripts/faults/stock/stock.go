@@ -58,7 +58,7 @@ func New(ctx context.Context, core *minio.Core, seed uint64, key []byte) (*Stock
 	}
 	for _, b := range []string{Plain, Versioned, Locked} {
 		if err := core.MakeBucket(ctx, b, minio.MakeBucketOptions{ObjectLocking: b == Locked}); err != nil {
-			return nil, fmt.Errorf("make bucket %s: %w", b, err)
+			return nil, fmt.Errorf("create bucket %s: %w", b, err)
 		}
 	}
 	return s, core.EnableVersioning(ctx, Versioned)
@@ -228,7 +228,7 @@ func (s *Stock) multipart(ctx context.Context, bucket, key, kind string) error {
 	}
 	id, err := s.core.NewMultipartUpload(ctx, bucket, key, how)
 	if err != nil {
-		return fmt.Errorf("begin an upload of %s/%s: %w", bucket, key, err)
+		return fmt.Errorf("create multipart upload for %s/%s: %w", bucket, key, err)
 	}
 	var parts []minio.CompletePart
 	whole := sha256.New()
@@ -241,7 +241,7 @@ func (s *Stock) multipart(ctx context.Context, bucket, key, kind string) error {
 		}
 		p, err := s.core.PutObjectPart(ctx, bucket, key, id, n+1, bytes.NewReader(body), int64(size), options)
 		if err != nil {
-			return fmt.Errorf("put a part of %s/%s: %w", bucket, key, err)
+			return fmt.Errorf("upload part of %s/%s: %w", bucket, key, err)
 		}
 		parts, v.Size = append(parts, minio.CompletePart{PartNumber: n + 1, ETag: p.ETag}), v.Size+size
 	}
