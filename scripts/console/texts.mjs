@@ -1,4 +1,4 @@
-// Checks the languages of the console: each text of the pages has a translation, and each translation is of a text.
+// Checks that every string in the console has a translation and that every translation is used.
 
 import { readdirSync, readFileSync } from 'node:fs';
 
@@ -6,10 +6,13 @@ const web = 'api/console/web/';
 const load = (path) => import('data:text/javascript,' + encodeURIComponent(readFileSync(web + path, 'utf8')));
 const { keyOf, translate } = await load('phrases.js');
 
-/** What has a meaning of its own in JavaScript: comments, strings, regular expressions, templates with their tags, and braces. */
+/** Matches comments, strings, regular expressions, template starts with their tags, and braces. */
 const tokens = /\/\/.*|\/\*[^]*?\*\/|'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|(?<=[(,=:[!&|?{};>]\s*)\/(?:\\.|\[(?:\\.|[^\]\\])*\]|[^/\\\n])+\/|(\w*)`|[{}]/g;
 
-/** Calls found with the tag and the strings of each template from a place on, and with quoted strings. Returns where the code ends: at a brace that closes more than was opened. */
+/**
+ * Scans source starting at from, and calls found for each template and quoted string. Returns the
+ * offset after the first unmatched closing brace, or the length of source.
+ */
 function scan(source, from, found) {
   for (let depth = 0, at = from; ;) {
     tokens.lastIndex = at;
@@ -48,11 +51,11 @@ function template(source, from, tag, found) {
 }
 
 const problems = [];
-/** The worker has no pages. */
+/** The source files to check. The worker has no user interface. */
 const files = readdirSync(web, { recursive: true }).filter((name) => name.endsWith('.js') && !/^(vendor\/|lang\/|worker)/.test(name));
-/** How a text for people begins. */
+/** Matches the start of a user-visible sentence. */
 const prose = /^[A-Z][a-z]+ [a-z]+\b/;
-/** The texts of the pages, with where they are. */
+/** Maps each translation key to a file that uses it. */
 const keys = new Map();
 for (const name of files) {
   const source = readFileSync(web + name, 'utf8');
@@ -65,7 +68,7 @@ for (const name of files) {
     } else if (tag === 't') {
       add(keyOf(strings));
     } else if (prose.test(strings[0])) {
-      problems.push(`${name}: write t before the text ${JSON.stringify(keyOf(strings))}`);
+      problems.push(`${name}: missing t tag on the string ${JSON.stringify(keyOf(strings))}`);
     }
   });
   for (const [, values] of source.matchAll(/\b(?:plural|wordFor)\(((?:[^()]|\((?:[^()]|\([^()]*\))*\))*)\)/g)) {
@@ -73,19 +76,19 @@ for (const name of files) {
   }
 }
 
-/** The parts of a text that a translation has to have, too. */
+/** Returns the placeholders and tags that a translation must preserve. */
 const parts = (text) => (text.match(/\{\d+\}|<\/?\w+>/g) ?? []).sort().join(' ');
 for (const name of readdirSync(web + 'lang')) {
   const { texts } = await load('lang/' + name);
   for (const [key, where] of keys) {
     const text = texts[key];
     if (text === undefined) {
-      problems.push(`lang/${name} has no text for ${JSON.stringify(key)} (${where})`);
+      problems.push(`lang/${name} has no translation for ${JSON.stringify(key)} (${where})`);
     } else if (typeof text === 'string' && parts(text) !== parts(key)) {
-      problems.push(`lang/${name}: ${JSON.stringify(text)} needs the same values and elements as ${JSON.stringify(key)} (${where})`);
+      problems.push(`lang/${name}: ${JSON.stringify(text)} must have the same placeholders and tags as ${JSON.stringify(key)} (${where})`);
     }
   }
-  problems.push(...Object.keys(texts).filter((key) => !keys.has(key)).map((key) => `lang/${name}: no page has ${JSON.stringify(key)}`));
+  problems.push(...Object.keys(texts).filter((key) => !keys.has(key)).map((key) => `lang/${name}: unused translation ${JSON.stringify(key)}`));
 }
 problems.forEach((problem) => console.error(problem));
 process.exitCode = problems.length ? 1 : 0;

@@ -1,11 +1,11 @@
-// The frame: navigation, the page that the address names, and what lies above all pages.
+// The application shell: navigation, the current page and global overlays.
 
-import { choose, html, language, languages, t, useEffect, useState } from './language.js';
+import { setLanguage, html, language, languages, t, useEffect, useState } from './language.js';
 import { MyKeys } from './pages/accesskeys.js';
 import { Activity } from './pages/activity.js';
 import { BucketAccess } from './pages/bucketaccess.js';
 import { Buckets } from './pages/buckets.js';
-import { OpenSettings } from './pages/closed.js';
+import { OpenSettings } from './pages/settingsguard.js';
 import { Cluster } from './pages/cluster.js';
 import { Group, User } from './pages/entity.js';
 import { hasUnsavedKeys, Keys } from './pages/keys.js';
@@ -22,14 +22,16 @@ import { nextTheme, startTheme } from './theme.js';
 import { isActive, transfers } from './transfers.js';
 import { Confirm } from './ui/dialog.js';
 import { Navigation } from './ui/navigation.js';
-import { Button } from './ui/parts.js';
+import { Button } from './ui/components.js';
 import { toast, Toasts } from './ui/toast.js';
 
 /** @typedef {import('./api/sign.js').Session} Session */
 
 /**
- * The pages by the first part of the address. Each gets the session and the other parts. Those with an icon are in the navigation.
- * @type {Record<string, {title: string, icon?: string, within?: string, page: (props: {session: Session, parts: string[]}) => unknown}>}
+ * Pages, keyed by the first route segment. Each page receives the session and the remaining
+ * segments. Pages with an icon appear in the navigation.
+ * @type {Record<string, {title: string, icon?: string, within?: string,
+ *   page: (props: {session: Session, parts: string[]}) => unknown}>}
  */
 const pages = {
   buckets: { title: t`Buckets`, icon: 'bucket', page: Buckets },
@@ -64,8 +66,10 @@ function Frame({ who }) {
   const [leaving, setLeaving] = useState(false);
   useEffect(() => {
     document.title = [name === parts[0] && parts[1], title, 'Holdfast'].filter(Boolean).join(' · ');
-    if (document.activeElement?.tagName !== 'INPUT') { // else the user types a name to find, which is in the address, too
-      /** @type {HTMLElement | null} */ (document.querySelector('main h1'))?.focus(); // so that screen readers read the new page
+    // Keep the focus while the user types a search, which also changes the route.
+    if (document.activeElement?.tagName !== 'INPUT') {
+      // Makes screen readers announce the new page.
+      /** @type {HTMLElement | null} */ (document.querySelector('main h1'))?.focus();
       scrollTo(0, 0);
     }
   }, [address]);
@@ -75,7 +79,7 @@ function Frame({ who }) {
         <a class="brand" href=${link('buckets')}><img src="icon.svg" alt="" />Holdfast</a>
         <${Navigation} pages=${pages} current=${within} session=${who} />
         <div class="who"><span title=${who.arn}>${nameOf(who.arn)}</span>
-          <select aria-label="Language" title="Language" onChange=${(/** @type {any} */ e) => choose(e.target.value)}>${languages.map((code) => html`<option value=${code} selected=${code === language}>${code.toUpperCase()}</option>`)}</select>
+          <select aria-label="Language" title="Language" onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>${languages.map((code) => html`<option value=${code} selected=${code === language}>${code.toUpperCase()}</option>`)}</select>
           <${Button} kind="plain" icon="theme" label="Change theme" onClick=${() => toast(t`Theme: ${nextTheme()}`)} />
           <${Button} kind="plain" icon="exit" label="Sign out" onClick=${() => (transfers.get().some(isActive) || hasUnsavedKeys() ? setLeaving(true) : signOut())} /></div>
       </header>
@@ -83,11 +87,14 @@ function Frame({ who }) {
     </div>
     <${Transfers} />
     ${leaving && html`<${Confirm} title="Sign out?" action="Sign out" close=${() => setLeaving(false)} submit=${signOut}>
-      ${hasUnsavedKeys() && html`<p><b>You have not saved all of your SSE-C keys.</b> Nobody can read an object again without its key. <a href=${link('keys')} onClick=${() => setLeaving(false)}>Save them</a></p>`}
-      ${transfers.get().some(isActive) && html`<p>Transfers stop. To finish an upload later, choose the same file again: what has arrived is not sent twice.</p>`}</${Confirm}>`}`;
+      ${hasUnsavedKeys() && html`<p><b>You have not saved all of your SSE-C keys.</b> Objects cannot be read without their key. <a href=${link('keys')} onClick=${() => setLeaving(false)}>Save them</a></p>`}
+      ${transfers.get().some(isActive) && html`<p>Transfers in progress will stop. To resume an upload later, choose the same file again.</p>`}</${Confirm}>`}`;
 }
 
-/** The fragment of the address names the page, so the link must not change it. @param {Event} event */
+/**
+ * Moves the focus to the main content without changing the URL fragment, which holds the route.
+ * @param {Event} event
+ */
 function skip(event) {
   event.preventDefault();
   /** @type {HTMLElement | null} */ (document.querySelector('main h1'))?.focus();

@@ -1,4 +1,4 @@
-// What browsers have and the type checker does not know.
+// Browser APIs that the type checker does not declare.
 
 interface TrustedTypePolicy {
   createHTML(text: string): string;

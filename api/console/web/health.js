@@ -1,9 +1,12 @@
-// The problems of the cluster, for the mark in the navigation.
+// Cluster health, for the badge in the navigation.
 
 import { store } from './store.js';
 
-/** How many there are; -1 while the cluster does not respond. */
+/** The number of cluster problems, or -1 while the cluster is not responding. */
 export const problems = store(0);
 
-/** @param {import('./api/admin.js').Status | undefined} status @param {unknown} error of the last request */
-export const noteHealth = (status, error) => { problems.set(error ? -1 : status?.trouble?.length ?? 0); };
+/**
+ * @param {import('./api/admin.js').Status | undefined} status
+ * @param {unknown} error the error from the last request
+ */
+export const recordHealth = (status, error) => { problems.set(error ? -1 : status?.trouble?.length ?? 0); };

@@ -1,15 +1,24 @@
-// The language of the pages. The code has the texts in English; html and t put those of another language in their place.
+// Localization. The source code contains English strings, which html and t replace with their
+// translations.
 //
-// To add a language, write its file in lang/, with the keys of lang/de.js, and name it in the list below. scripts/console/check says what is missing.
+// To add a language, create a file in lang/ with the same keys as lang/de.js and add it to the list
+// below. scripts/console/check reports missing translations.
 
 import { html as build } from './vendor/preact.js';
 import { keyOf, translate } from './phrases.js';
 
 export * from './vendor/preact.js';
 
-/** Texts by their English ones. Words that follow a number have a form for each category of Intl.PluralRules. @typedef {Record<string, string | Record<string, string>>} Texts */
+/**
+ * Translations, keyed by English string. Countable nouns have one form per Intl.PluralRules
+ * category.
+ * @typedef {Record<string, string | Record<string, string>>} Texts
+ */
 
-/** The languages by their codes, beside English. @type {Record<string, () => Promise<{texts: Texts}>>} */
+/**
+ * Loaders for the languages other than English, keyed by language code.
+ * @type {Record<string, () => Promise<{texts: Texts}>>}
+ */
 const files = {
   de: () => import('./lang/de.js'),
 };
@@ -17,9 +26,9 @@ const files = {
 export const languages = ['en', ...Object.keys(files)];
 
 const wanted = [localStorage.getItem('language') ?? '', ...navigator.languages];
-/** What the user chose, or the browser prefers. */
+/** The language that the user selected, or else the browser's preferred language. */
 export const language = wanted.map((l) => l.split('-')[0]).find((l) => languages.includes(l)) ?? 'en';
-/** The same with a region if the browser names one, for numbers and dates. */
+/** The language with the browser's region, if any, for formatting numbers and dates. */
 export const locale = navigator.languages.find((l) => l.split('-')[0] === language) ?? language;
 document.documentElement.lang = language;
 
@@ -30,29 +39,38 @@ const forms = new Intl.PluralRules(language);
 const find = (key) => (typeof texts[key] === 'string' ? texts[key] : key);
 
 /**
- * Translates a text: t`Delete ${name}?`. Values stay as they are. @param {TemplateStringsArray} strings @param {unknown[]} values
+ * Translates a template string, as in t`Delete ${name}?`. Interpolated values are not translated.
+ * @param {TemplateStringsArray} strings
+ * @param {unknown[]} values
  * @returns {string}
  */
 export const t = (strings, ...values) => find(keyOf(strings)).replace(/\{(\d+)\}/g, (_, n) => String(values[n - 1]));
 
-/** Returns the word that follows a number. @param {number} n @param {string} one in English */
+/**
+ * Returns the form of a noun that matches the count n.
+ * @param {number} n
+ * @param {string} one the English singular
+ */
 export function wordFor(n, one) {
   const word = texts[one];
   return typeof word === 'object' ? word[forms.select(n)] ?? word.other : n === 1 ? one : one.replace(/(?<![aeiou])y$/, 'ie') + 's';
 }
 
-/** Translated templates, so that each is translated once. @type {Map<TemplateStringsArray, ReturnType<typeof translate>>} */
+/**
+ * Cache of translated templates.
+ * @type {Map<TemplateStringsArray, ReturnType<typeof translate>>}
+ */
 const templates = new Map();
 
-/** Makes a part of a page from a template, whose own text it translates. @type {typeof build} */
+/** Renders an HTML template and translates its literal text. @type {typeof build} */
 export const html = language === 'en' ? build : (strings, ...values) => {
   const made = templates.get(strings) ?? translate(strings, find);
   templates.set(strings, made);
   return build(/** @type {any} */ (made.strings), ...made.order.map((i) => values[i]));
 };
 
-/** Keeps the choice, and loads the page again. @param {string} code */
-export function choose(code) {
+/** Saves the selected language and reloads the page. @param {string} code */
+export function setLanguage(code) {
   localStorage.setItem('language', code);
   location.reload();
 }

@@ -1,25 +1,28 @@
-// Finds the texts in the templates of the pages, and puts those of another language in their place. scripts/console/texts.mjs runs this, too.
+// Extracts translatable strings from HTML templates and substitutes their translations. Also used
+// by scripts/console/texts.mjs.
 
-/** Attributes of elements and properties of components that people read. */
+/** Matches element attributes and component properties that contain user-visible text. */
 const attributes = / (title|label|placeholder|aria-label|lead|hint|action|cancel|what|none)="([^"]*)"/g;
-/** A run of text, with the elements that belong to its sentence; or another tag, which ends a run. */
+/** Matches a run of text including its inline elements, or any other tag, which ends the run. */
 const runs = /(?:[^<\n]|<(a|b|code|bdi|span)(?: [^>]*)?>[^<]*<\/\1>)+|<[^>]*>/g;
 const words = /\p{L}/u;
 
 /**
- * Returns a template as one text, in which {0} stands for the first value.
+ * Joins a template into one string, with {0} as the placeholder for the first value.
  * @param {readonly string[]} strings
  */
 const joined = (strings) => strings.reduce((all, s, i) => `${all}{${i - 1}}${s}`);
 
 /**
- * Translates a run. Its key has {1}, {2} … for its values, and elements without their attributes: "Ask the <a>owner</a> of {1}".
- * @param {string} run @param {(key: string) => string} find
+ * Translates a run of text. The lookup key has {1}, {2} … in place of values and omits element
+ * attributes: "Ask the <a>owner</a> of {1}".
+ * @param {string} run
+ * @param {(key: string) => string} find
  * @returns {string}
  */
 function translateRun(run, find) {
   const [, open, inner, close] = run.match(/^(\s*<[^>]*>)([^<]*)(<[^>]*>\s*)$/) ?? [];
-  if (open) { // an element alone does not belong to a sentence
+  if (open) { // a standalone element is not part of a sentence
     return open + translateRun(inner, find) + close;
   }
   /** @type {Record<string, string[]>} */
@@ -35,8 +38,9 @@ function translateRun(run, find) {
 }
 
 /**
- * Translates a template. Returns its new strings, and which values go between them.
- * @param {readonly string[]} strings @param {(key: string) => string} find returns the text for a key
+ * Translates a template. Returns the new strings and the order of the values between them.
+ * @param {readonly string[]} strings
+ * @param {(key: string) => string} find returns the translation of a key
  */
 export function translate(strings, find) {
   const parts = joined(strings).replace(runs, (run) => (/^<[^>]*>$/.test(run) ? run : translateRun(run, find)))
@@ -44,5 +48,8 @@ export function translate(strings, find) {
   return { strings: parts.filter((_, i) => i % 2 === 0), order: parts.filter((_, i) => i % 2).map(Number) };
 }
 
-/** Returns the key of a text with values: "Delete {1}?". @param {readonly string[]} strings */
+/**
+ * Returns the translation key of a template string, such as "Delete {1}?".
+ * @param {readonly string[]} strings
+ */
 export const keyOf = (strings) => strings.reduce((all, s, i) => `${all}{${i}}${s}`);

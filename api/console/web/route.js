@@ -1,4 +1,5 @@
-// The page that is shown is in the fragment of the address, which the browser does not send to the server: #/objects/BUCKET/PREFIX.
+// Routing. The current page is stored in the URL fragment, which the browser does not send to the
+// server: #/objects/BUCKET/PREFIX.
 
 import { store } from './store.js';
 
@@ -10,12 +11,12 @@ const read = () => location.hash.replace(/^#\/?/, '').split('/').map((part) => {
   }
 });
 
-/** The parts of the fragment. @type {import('./store.js').Store<string[]>} */
+/** The segments of the URL fragment. @type {import('./store.js').Store<string[]>} */
 export const route = store(read());
 
 addEventListener('hashchange', () => route.set(read()));
 
-/** Returns the address of a page. Slashes in a part are encoded. @param {string[]} parts */
+/** Returns the URL of a page. Slashes within a segment are escaped. @param {string[]} parts */
 export const link = (...parts) => '#/' + parts.map(encodeURIComponent).join('/');
 
 /** @param {string[]} parts */

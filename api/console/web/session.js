@@ -1,38 +1,44 @@
-// Who is signed in.
+// Session management.
 //
-// When a sign-in ends by itself, everything waits for the same user: requests, transfers, and what stands in forms. When somebody signs
-// out or another user signs in, all of that ends.
+// When a session expires, requests, transfers and form input are kept until the same user signs in
+// again. They are discarded on sign-out or when a different user signs in.
 
 import { t } from './language.js';
 import { forgetAllKeys } from './api/customerkey.js';
-import { ApiError, keyGone, send } from './api/request.js';
+import { ApiError, invalidKeyCodes, send } from './api/request.js';
 import { newSession, SignedOut } from './api/sign.js';
 import { parse, text } from './api/xml.js';
-import { forget, hold, keep, kept, watchLeaving } from './kept.js';
+import { deleteSession, markSignedIn, saveSession, loadSession, trackUnload } from './sessionstore.js';
 import { store } from './store.js';
 
 /** @typedef {import('./api/sign.js').Session} Session */
 
-/** Who is or was signed in; null after somebody signed out. The same object stays when the same user signs in again. */
+/**
+ * The current or expired session, or null after sign-out. The object is reused when the same user
+ * signs in again.
+ */
 export const session = store(/** @type {Session | null} */ (null));
 
-/** Whether the session works, and if not, why. */
+/** Whether the session is valid and, if not, the reason. */
 export const status = store({ signedIn: false, why: '' });
 
-/** What the server answers if the secret key does not belong to the access key, beside the answers to one that it does not know. */
-const wrongKey = ['SignatureDoesNotMatch', ...keyGone];
+/** Error codes for a wrong secret key or an unknown access key. */
+const wrongKey = ['SignatureDoesNotMatch', ...invalidKeyCodes];
 const tabs = new BroadcastChannel('session');
 
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer;
-/** Lets the requests go on that wait for a new sign-in, or ends them. @type {(error?: Error) => void} */
+/**
+ * Resumes the requests that are waiting for a new sign-in, or fails them with error.
+ * @type {(error?: Error) => void}
+ */
 let wake = () => {};
 
-/** Reads the settings of the server, and how far its clock is from this one. */
+/** Fetches the server's settings and measures its clock offset. */
 export async function serverSettings() {
   const response = await fetch('config.json', { cache: 'no-cache' });
   if (!response.ok) {
-    throw new Error(t`The server does not respond. Reload the page to try again.`);
+    throw new Error(t`The server is not responding. Reload the page to try again.`);
   }
   const now = Date.parse(response.headers.get('date') ?? '');
   /** @type {{region: string, version: string}} */
@@ -40,7 +46,7 @@ export async function serverSettings() {
   return { ...settings, offset: Math.abs(now - Date.now()) > 5000 ? now - Date.now() : 0 };
 }
 
-/** Asks the server who has these credentials. @param {Session} made */
+/** Looks up the ARN and account of a session. @param {Session} made */
 async function identify(made) {
   const body = 'Action=GetCallerIdentity&Version=2011-06-15';
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
@@ -51,36 +57,36 @@ async function identify(made) {
 }
 
 /**
- * Signs in, after asking the server whether the credentials work.
+ * Verifies the credentials with the server and signs in.
  * @param {{accessKey: string, secretKey: string, token?: string, expires?: number}} credentials
  */
 export async function signIn({ accessKey, secretKey, token, expires }) {
   const { region, offset } = await serverSettings();
   const made = await newSession({ accessKey, secretKey, token, expires, region, offset });
   await identify(made).catch((error) => {
-    throw error instanceof ApiError && wrongKey.includes(error.code) ? new Error(t`The access key or the secret key is wrong.`) : error;
+    throw error instanceof ApiError && wrongKey.includes(error.code) ? new Error(t`The access key or secret key is incorrect.`) : error;
   });
-  await keep(made); // first, because a new tab that finds nothing signs out
-  begin(made);
+  await saveSession(made); // store first, because a new tab signs out if it finds no session
+  startSession(made);
   tabs.postMessage('in');
 }
 
 /** @param {Session} made */
-function begin(made) {
+function startSession(made) {
   const before = session.get();
   if (before && before.arn !== made.arn) {
-    leave();
+    discardSession();
   }
   clearTimeout(timer);
-  timer = setTimeout(() => end(t`Your sign-in has ended.`), made.expires - Date.now() - made.offset);
+  timer = setTimeout(() => expireSession(t`Your session has expired.`), made.expires - Date.now() - made.offset);
   session.set(before?.arn === made.arn ? Object.assign(before, made, { again: undefined }) : made);
   status.set({ signedIn: true, why: '' });
-  hold();
+  markSignedIn();
   wake();
 }
 
-/** Asks for a new sign-in of the same user. @param {string} why */
-function end(why) {
+/** Expires the session and prompts the same user to sign in again. @param {string} why */
+function expireSession(why) {
   const now = session.get();
   if (!now || !status.get().signedIn) {
     return;
@@ -88,13 +94,13 @@ function end(why) {
   clearTimeout(timer);
   now.expires = 0;
   now.again = new Promise((resolve, reject) => { wake = (error) => (error ? reject(error) : resolve()); });
-  now.again.catch(() => {}); // perhaps nothing waits
+  now.again.catch(() => {}); // there may be no waiters
   status.set({ signedIn: false, why });
-  forget();
+  deleteSession();
 }
 
-/** Ends all that the user has begun. @param {string} [why] */
-function leave(why = '') {
+/** Discards the session and cancels its pending work. @param {string} [why] */
+function discardSession(why = '') {
   clearTimeout(timer);
   const now = session.get();
   if (now) {
@@ -106,42 +112,46 @@ function leave(why = '') {
   forgetAllKeys();
 }
 
-/** Forgets credentials and SSE-C keys, and ends transfers, in all tabs. */
+/** Discards credentials and SSE-C keys and cancels transfers in all tabs. */
 export function signOut() {
-  exits++;
-  leave();
-  forget();
+  signOutCount++;
+  discardSession();
+  deleteSession();
   tabs.postMessage('out');
 }
 
-/** How often somebody signed out, in any tab. */
-let exits = 0;
+/** The number of sign-outs seen in any tab. */
+let signOutCount = 0;
 
-/** Takes over the sign-in of another tab, or of this one before a reload. */
+/** Restores the session of another tab, or of this tab before a reload. */
 export async function restore() {
-  const before = exits;
-  const made = isSecureContext ? await kept() : undefined; // the sign-in page says what to do about it
-  if (made && !status.get().signedIn && exits === before) {
-    begin(made);
+  const before = signOutCount;
+  // The sign-in page explains that HTTPS is required.
+  const made = isSecureContext ? await loadSession() : undefined;
+  if (made && !status.get().signedIn && signOutCount === before) {
+    startSession(made);
   }
 }
 
-/** Signs in and out with the other tabs. The page of a link does not: its visitor is nobody, whoever else uses the browser. */
-export function followTabs() {
+/**
+ * Synchronizes sign-in and sign-out with other tabs. The share link page does not call it, because
+ * its visitor must stay anonymous even if another tab is signed in.
+ */
+export function syncTabs() {
   tabs.onmessage = ({ data }) => {
     if (data === 'in') {
       restore();
       return;
     }
-    exits++;
+    signOutCount++;
     if (session.get()) {
-      leave(t`You signed out in another tab.`);
+      discardSession(t`You signed out in another tab.`);
     }
   };
-  watchLeaving(() => status.get().signedIn);
+  trackUnload(() => status.get().signedIn);
 }
 
-addEventListener('keygone', () => end(t`The server does not accept your access key any more.`));
+addEventListener('keygone', () => expireSession(t`Your access key is no longer valid.`));
 
-/** Returns the name of a user from an ARN. @param {string} arn */
+/** Returns the user name in an ARN. @param {string} arn */
 export const nameOf = (arn) => (arn.endsWith(':root') ? 'root' : arn.split('/').slice(1).join('/') || arn);

@@ -1,4 +1,4 @@
-// Values that several parts of the page share and watch.
+// Observable values shared between components.
 
 import { useEffect, useState } from './vendor/preact.js';
 
@@ -24,7 +24,12 @@ export function store(value) {
   };
 }
 
-/** Returns the value, and renders again when it changes. @template T @param {Store<T>} from @returns {T} */
+/**
+ * Returns the store's value and re-renders the component when it changes.
+ * @template T
+ * @param {Store<T>} from
+ * @returns {T}
+ */
 export function useStore(from) {
   const [value, setValue] = useState(from.get());
   useEffect(() => {

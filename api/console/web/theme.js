@@ -1,4 +1,4 @@
-// Light, dark, or as the system. The browser keeps the choice.
+// The color theme: light, dark or system. The selection is saved in the browser.
 
 import { t } from './language.js';
 
@@ -13,7 +13,7 @@ const apply = (theme) => { document.documentElement.dataset.theme = theme; };
 
 export const startTheme = () => apply(current());
 
-/** Goes on to the next theme and returns its name. */
+/** Switches to the next theme and returns its name. */
 export function nextTheme() {
   const next = order[(order.indexOf(current()) + 1) % order.length];
   localStorage.setItem('theme', next);

@@ -1,4 +1,5 @@
-// Uploads and downloads. They go on while the user looks at other pages, and wait when the connection or the sign-in ends.
+// The upload and download queue. Transfers continue across page navigation, and pause when the
+// connection is lost or the session expires.
 
 import { keyHeaders } from './api/customerkey.js';
 import { save } from './api/download.js';
@@ -8,10 +9,14 @@ import { session } from './session.js';
 import { store } from './store.js';
 
 /** @typedef {import('./api/sign.js').Session} Session */
-/** handed: the browser goes on alone, and does not tell how it ends. @typedef {'waiting' | 'running' | 'done' | 'handed' | 'failed' | 'canceled'} State */
+/**
+ * The state "handed" means that the browser has taken over the download and will not report its
+ * outcome.
+ * @typedef {'waiting' | 'running' | 'done' | 'handed' | 'failed' | 'canceled'} State
+ */
 
 /**
- * A transfer changes in place, so that thousands cost nothing while nobody looks.
+ * A transfer is mutated in place, which keeps updates cheap with thousands of transfers.
  * @typedef {object} Transfer
  * @property {number} id
  * @property {'upload' | 'download'} kind
@@ -20,20 +25,23 @@ import { store } from './store.js';
  * @property {number} size
  * @property {number} done bytes
  * @property {State} state
- * @property {string} note what it waits for, or why it failed
- * @property {(reason?: Error) => void} cancel an upload can go on later if reason is SignedOut
+ * @property {string} note the reason for waiting or failing
+ * @property {(reason?: Error) => void} cancel an upload can be resumed later if reason is SignedOut
  * @property {() => void} again
  */
 
-/** What run gets: how to say how far it is, and what it waits for. @typedef {import('./api/patience.js').Patience & {progress: (bytes: number) => void}} Running */
+/**
+ * The argument of run, with callbacks that report progress and the reason for a wait.
+ * @typedef {import('./api/retry.js').RetryContext & {progress: (bytes: number) => void}} Running
+ */
 
 /** All transfers, in the order in which they were added. */
 export const transfers = store(/** @type {Transfer[]} */ ([]));
 
-/** Browsers open six connections to a server, and the pages need one. */
-const mostConnections = 5;
-/** Pages need not draw progress more often than this, in milliseconds. */
-const drawn = 200;
+/** Browsers open at most six connections per server. One is reserved for the pages. */
+const maxConnections = 5;
+/** The minimum interval between progress updates, in milliseconds. */
+const updateInterval = 200;
 let connections = 0;
 let lastId = 0;
 /** @type {{needs: number, start: () => Promise<void>}[]} */
@@ -44,19 +52,19 @@ let drawing;
 export const isActive = (/** @type {Transfer} */ t) => t.state === 'running' || t.state === 'waiting';
 const active = () => transfers.get().filter(isActive);
 
-/** Tells the pages that something has changed. */
+/** Schedules a notification to subscribers. */
 function changed() {
-  drawing ??= setTimeout(() => { drawing = undefined; transfers.set([...transfers.get()]); }, drawn);
+  drawing ??= setTimeout(() => { drawing = undefined; transfers.set([...transfers.get()]); }, updateInterval);
 }
 
 /**
- * Queues a transfer. run ends when the signal is aborted.
+ * Queues a transfer. run must stop when its signal is aborted.
  * @param {Pick<Transfer, 'kind' | 'bucket' | 'key' | 'size'>} what
  * @param {(running: Running) => Promise<'handed' | void>} run
  * @returns {Promise<boolean>} whether it succeeded
  */
 export function add(what, run) {
-  if (!connections && !queue.length) { // the list is about one batch, and what failed before
+  if (!connections && !queue.length) { // a new batch keeps only the earlier failures in the list
     transfers.set(transfers.get().filter((t) => t.state === 'failed'));
   }
   return new Promise((resolve) => {
@@ -101,7 +109,8 @@ async function attempt(t, signal, run) {
     const end = await run({ signal, waiting, progress });
     Object.assign(t, { state: end ?? 'done', done: t.size, note: '' });
   } catch (error) {
-    if (error instanceof DOMException && error.name === 'AbortError') { // the user closed the browser's dialog for the file
+    // The user dismissed the browser's save dialog.
+    if (error instanceof DOMException && error.name === 'AbortError') {
       t.state = 'canceled';
     } else if (!signal.aborted) {
       Object.assign(t, { state: 'failed', note: error instanceof Error ? error.message : String(error) });
@@ -111,7 +120,7 @@ async function attempt(t, signal, run) {
 }
 
 function startNext() {
-  for (let next = queue[0]; next && connections + next.needs <= mostConnections; next = queue[0]) {
+  for (let next = queue[0]; next && connections + next.needs <= maxConnections; next = queue[0]) {
     const { needs, start } = next;
     queue.shift();
     connections += needs;
@@ -121,8 +130,9 @@ function startNext() {
 
 /** @param {Session} session @param {{bucket: string, key: string, file: File, customerKey?: import('./api/customerkey.js').CustomerKey, arrived?: () => void}} what */
 export function addUpload(session, { bucket, key, file, customerKey, arrived }) {
-  const headers = keyHeaders(customerKey); // the key may be forgotten on its page meanwhile
-  return add({ kind: 'upload', bucket, key, size: file.size }, (running) => upload({ ...running, session, bucket, key, file, headers }).then(() => { noLongerUnsent(bucket, key); arrived?.(); }));
+  // Copy now, because the user may remove the key during the upload.
+  const headers = keyHeaders(customerKey);
+  return add({ kind: 'upload', bucket, key, size: file.size }, (running) => upload({ ...running, session, bucket, key, file, headers }).then(() => { removeUnsent(bucket, key); arrived?.(); }));
 }
 
 /** @param {Session} session @param {{bucket: string, key: string, size: number, version?: string, customerKey?: import('./api/customerkey.js').CustomerKey}} what */
@@ -134,33 +144,40 @@ export const clearFinished = () => transfers.set(active());
 
 export const cancelAll = () => active().forEach((t) => t.cancel());
 
-/** @param {State} state of the transfers that begin again */
-export const tryAgain = (state) => transfers.get().filter((t) => t.state === state).forEach((t) => t.again());
+/** @param {State} state the state of the transfers to retry */
+export const retryAll = (state) => transfers.get().filter((t) => t.state === state).forEach((t) => t.again());
 
-// Transfers wait when a sign-in has ended by itself. Nothing goes on after somebody signed out.
+// Cancel all transfers on sign-out. If the session merely expires, they wait instead.
 session.watch(() => {
   if (!session.get()) {
     active().forEach((t) => t.cancel(new SignedOut()));
     transfers.set([]);
-    forgetUnsent();
+    clearUnsent();
   }
 });
 
-/** Files that were not uploaded when a page was closed: how many, and where to. @typedef {{files: number, bucket: string, marks?: number[]}} Unsent */
+/**
+ * The number and destination of the files that had not been uploaded when the page was closed.
+ * @typedef {{files: number, bucket: string, marks?: number[]}} Unsent
+ */
 const unsentItem = 'unsent';
 
-/** Tells one name from another, and does not give it away. @param {string} key */
-const mark = (key) => [...key].reduce((sum, c) => Math.imul(sum ^ (c.codePointAt(0) ?? 0), 16777619), 2166136261) >>> 0;
+/** Hashes an object key so that it can be recognized without being stored. @param {string} key */
+const hashKey = (key) => [...key].reduce((sum, c) => Math.imul(sum ^ (c.codePointAt(0) ?? 0), 16777619), 2166136261) >>> 0;
 
-/** Notes that a file has arrived after all. @param {string} bucket @param {string} key */
-function noLongerUnsent(bucket, key) {
+/**
+ * Removes a file from the unsent list after it has been uploaded.
+ * @param {string} bucket
+ * @param {string} key
+ */
+function removeUnsent(bucket, key) {
   const was = unsent.get();
-  const marks = was?.marks?.filter((m) => m !== mark(key));
+  const marks = was?.marks?.filter((m) => m !== hashKey(key));
   if (!was || was.bucket !== bucket || !marks || marks.length === was.marks?.length) {
     return;
   }
   if (!marks.length) {
-    forgetUnsent();
+    clearUnsent();
     return;
   }
   const left = { bucket, files: marks.length, marks };
@@ -168,10 +185,10 @@ function noLongerUnsent(bucket, key) {
   unsent.set(left);
 }
 
-/** Remembers no names: other people may use the browser, too. */
+/** The unsent files. Object names are not stored, because the browser may be shared. */
 export const unsent = store(/** @type {Unsent | null} */ (JSON.parse(localStorage.getItem(unsentItem) ?? 'null')));
 
-export function forgetUnsent() {
+export function clearUnsent() {
   localStorage.removeItem(unsentItem);
   unsent.set(null);
 }
@@ -179,12 +196,12 @@ export function forgetUnsent() {
 addEventListener('pagehide', () => {
   const left = active().filter((t) => t.kind === 'upload');
   if (left.length) {
-    localStorage.setItem(unsentItem, JSON.stringify({ files: left.length, bucket: left[0].bucket, marks: left.map((t) => mark(t.key)) }));
+    localStorage.setItem(unsentItem, JSON.stringify({ files: left.length, bucket: left[0].bucket, marks: left.map((t) => hashKey(t.key)) }));
   }
 });
 
 addEventListener('beforeunload', (event) => {
   if (active().length) {
-    event.preventDefault(); // the browser asks whether to leave
+    event.preventDefault(); // makes the browser ask for confirmation
   }
 });

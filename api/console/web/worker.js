@@ -1,10 +1,15 @@
-// Service worker that turns a signed request into a download of the browser, which writes it to disk while it arrives.
-// Only a worker can add headers to a download, and SSE-C keys must be in headers. It gets one signed request per download and forgets
-// it at once; it never sees the user's credentials, and it stores nothing.
+// A service worker that turns a signed request into a browser download, which is streamed to disk.
+// Only a worker can add headers to a download, and SSE-C keys must be sent in headers. The worker
+// receives one signed request per download and discards it after use. It never sees the user's
+// credentials and stores nothing.
 
 const prefix = '/-/console/download/';
 
-/** Without url, the page makes the file, such as a ZIP archive. @typedef {{url?: string, headers: Record<string, string>, name: string, port: MessagePort}} Download */
+/**
+ * If url is absent, the page generates the content, such as a ZIP archive.
+ * @typedef {{url?: string, headers: Record<string, string>, name: string,
+ *   port: MessagePort}} Download
+ */
 
 /** @type {Map<string, Download>} */
 const waiting = new Map();
@@ -15,7 +20,7 @@ worker.addEventListener('install', () => worker.skipWaiting());
 worker.addEventListener('activate', (/** @type {any} */ event) => event.waitUntil(worker.clients.claim()));
 
 worker.addEventListener('message', (/** @type {MessageEvent} */ event) => {
-  if (event.data.id) { // else the page only keeps the worker awake
+  if (event.data.id) { // messages without an ID are keep-alives
     waiting.set(event.data.id, { ...event.data, port: event.ports[0] });
     event.ports[0].postMessage({ ready: true });
   }
@@ -31,44 +36,52 @@ worker.addEventListener('fetch', (/** @type {any} */ event) => {
   }
 });
 
-/** A connection on which nothing moves for so long is given up, in milliseconds. */
-const still = 120_000;
+/** A connection is aborted after being idle for this long, in milliseconds. */
+const idleTimeout = 120_000;
 
 /** @param {Download} download */
 async function start({ url, headers, name, port }) {
   if (!url) {
-    return saved(fromPage(port), name);
+    return attachmentResponse(streamFromPage(port), name);
   }
   const abort = new AbortController();
   port.onmessage = () => abort.abort();
   /** @template T @param {Promise<T>} answer */
-  const soon = (answer) => {
-    const timer = setTimeout(() => abort.abort(), still);
+  const withIdleTimeout = (answer) => {
+    const timer = setTimeout(() => abort.abort(), idleTimeout);
     return answer.finally(() => clearTimeout(timer));
   };
   try {
-    const response = await soon(fetch(url, { headers, cache: 'no-store', credentials: 'omit', signal: abort.signal }));
+    const response = await withIdleTimeout(fetch(url, { headers, cache: 'no-store', credentials: 'omit', signal: abort.signal }));
     if (!response.ok || !response.body) {
       port.postMessage({ status: response.status, body: await response.text() });
       return new Response(null, { status: 204 });
     }
-    return saved(counted(response.body, port, soon), name, { 'content-length': response.headers.get('content-length') ?? '' });
+    return attachmentResponse(withProgress(response.body, port, withIdleTimeout), name, { 'content-length': response.headers.get('content-length') ?? '' });
   } catch {
     port.postMessage({ status: 0, body: '' });
     return new Response(null, { status: 204 });
   }
 }
 
-/** Makes an answer that the browser saves and never opens. @param {ReadableStream<Uint8Array>} body @param {string} name @param {Record<string, string>} [more] */
-const saved = (body, name, more) => new Response(/** @type {any} */ (body), {
+/**
+ * Creates a response that the browser saves as a file and never renders.
+ * @param {ReadableStream<Uint8Array>} body
+ * @param {string} name
+ * @param {Record<string, string>} [more]
+ */
+const attachmentResponse = (body, name, more) => new Response(/** @type {any} */ (body), {
   headers: {
     'content-type': 'application/octet-stream', 'content-disposition': `attachment; filename*=UTF-8''${name}`,
     'content-security-policy': "default-src 'none'; sandbox", 'x-content-type-options': 'nosniff', ...more,
   },
 });
 
-/** Asks the page for piece after piece. If the page stops, the download fails. @param {MessagePort} port */
-const fromPage = (port) => new ReadableStream({
+/**
+ * Returns a stream that pulls chunks from the page. The download fails if the page aborts.
+ * @param {MessagePort} port
+ */
+const streamFromPage = (port) => new ReadableStream({
   pull: (controller) => new Promise((resolve) => {
     port.onmessage = ({ data }) => {
       data.piece ? controller.enqueue(data.piece) : data.ended ? controller.close() : controller.error(new Error('The page stopped.'));
@@ -79,15 +92,20 @@ const fromPage = (port) => new ReadableStream({
   cancel: () => port.postMessage({ canceled: true }),
 });
 
-/** Tells the page how much has arrived. @param {ReadableStream<Uint8Array>} body @param {MessagePort} port @param {<T>(answer: Promise<T>) => Promise<T>} soon */
-function counted(body, port, soon) {
+/**
+ * Wraps a stream to report its progress to the page.
+ * @param {ReadableStream<Uint8Array>} body
+ * @param {MessagePort} port
+ * @param {<T>(answer: Promise<T>) => Promise<T>} withIdleTimeout
+ */
+function withProgress(body, port, withIdleTimeout) {
   let done = 0;
-  let told = 0;
+  let lastReport = 0;
   const reader = body.getReader();
   return new ReadableStream({
     async pull(controller) {
       try {
-        const { done: ended, value } = await soon(reader.read());
+        const { done: ended, value } = await withIdleTimeout(reader.read());
         if (ended) {
           controller.close();
           port.postMessage({ done, ended });
@@ -95,8 +113,8 @@ function counted(body, port, soon) {
         }
         done += value.length;
         controller.enqueue(value);
-        if (Date.now() - told > 200) {
-          told = Date.now();
+        if (Date.now() - lastReport > 200) {
+          lastReport = Date.now();
           port.postMessage({ done });
         }
       } catch (error) {

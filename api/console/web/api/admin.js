@@ -1,4 +1,4 @@
-// The operators' API. Only the first root may use it.
+// Client for the admin API, which only the primary root user can call.
 
 import { t } from '../language.js';
 import { send } from './request.js';
@@ -6,8 +6,11 @@ import { send } from './request.js';
 /** @typedef {import('./sign.js').Session} Session */
 
 /**
- * Calls the operators' API: GET unless change is true. Returns its JSON.
- * @param {Session} session @param {string} what such as "drives/drain" @param {Record<string, string>} [query] @param {AbortSignal} [signal]
+ * Sends a GET request to the admin API and returns the JSON response.
+ * @param {Session} session
+ * @param {string} what such as "drives/drain"
+ * @param {Record<string, string>} [query]
+ * @param {AbortSignal} [signal]
  * @returns {Promise<any>}
  */
 export const readAdmin = async (session, what, query = {}, signal) => (await send(session, { path: '/-/admin/v1/' + what, query, signal })).json();
@@ -15,24 +18,43 @@ export const readAdmin = async (session, what, query = {}, signal) => (await sen
 /** @param {Session} session @param {string} what @param {Record<string, string>} [query] @returns {Promise<any>} */
 export const changeAdmin = async (session, what, query = {}) => (await send(session, { method: 'POST', path: '/-/admin/v1/' + what, query })).json();
 
-/** How long figures may take that a page asks for again and again, in milliseconds. Later they are not those of now. */
-const patience = 12_000;
+/** The timeout for polling requests, in milliseconds. A later response would be stale. */
+const pollTimeout = 12_000;
 
-/** Reads figures that a page keeps up to date. A node that accepts connections and does not answer is one that does not respond. @param {Session} session @param {string} what @param {AbortSignal} signal @returns {Promise<any>} */
-export async function follow(session, what, signal) {
-  const limit = AbortSignal.timeout(patience);
+/**
+ * Like readAdmin, but with a timeout, so that a node that accepts connections and then hangs is
+ * reported as not responding.
+ * @param {Session} session
+ * @param {string} what
+ * @param {AbortSignal} signal
+ * @returns {Promise<any>}
+ */
+export async function pollAdmin(session, what, signal) {
+  const limit = AbortSignal.timeout(pollTimeout);
   try {
     return await readAdmin(session, what, {}, AbortSignal.any([signal, limit]));
   } catch (error) {
-    throw limit.aborted && !signal.aborted ? new Error(t`The server does not respond. Check its log and the connection.`) : error;
+    throw limit.aborted && !signal.aborted ? new Error(t`The server is not responding. Check the server log and your connection.`) : error;
   }
 }
 
-/** Where a directory lies that is to become a drive. doubts say why that may be a mistake. @typedef {{path: string, mount_point: string, file_system?: string, total_bytes: number, free_bytes: number, doubts?: string[]}} Place */
+/**
+ * The location of a directory that is about to be added as a drive. doubts lists reasons why adding
+ * it may be a mistake.
+ * @typedef {{path: string, mount_point: string, file_system?: string, total_bytes: number,
+ *   free_bytes: number, doubts?: string[]}} Place
+ */
 
-/** What a drain would take. @typedef {{bytes: number, free_bytes: number, warnings?: string[]}} Drain */
+/**
+ * The estimate for a drain.
+ * @typedef {{bytes: number, free_bytes: number, warnings?: string[]}} Drain
+ */
 
-/** How many more may fail; -1: reads or writes fail already. @typedef {{reads: number, writes: number}} Tolerance */
+/**
+ * The number of additional failures that can be tolerated, or -1 if reads or writes are already
+ * failing.
+ * @typedef {{reads: number, writes: number}} Tolerance
+ */
 
 /**
  * @typedef {object} Node
@@ -80,11 +102,19 @@ export async function follow(session, what, signal) {
  * @property {Node[]} nodes
  * @property {Drive[]} drives
  * @property {{number: number, leader?: string, trouble?: string[]}[]} groups
- * @property {{full: boolean, below: number, away_drives: number, away_shards: number, lost_drives: number, may_fail: {drives: Tolerance, nodes?: Tolerance, zones?: Tolerance}}} redundancy
- * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number, waiting?: {drive: string, given_up_at: string, node?: string, path?: string}[]}} repair
- * @property {{paused: boolean, limit_bytes_per_second: number, surveyed: boolean, moved_bytes: number, left_shards: number, left_bytes: number, left_replicas: number, waiting_shards: number, bytes_per_second: number, eta_seconds?: number}} rebalance
- * @property {{running: boolean, done_shards: number, total_shards: number, damaged_shards: number, wrong_shards?: number, undecided_data?: number, damaged_objects?: number, incomplete?: boolean, last_complete?: string, nodes?: {began?: string}[]}} scrub
- * @property {{total_bytes: number, free_bytes: number, away_bytes: number, usable_bytes: number, usable_free_bytes: number}} capacity
+ * @property {{full: boolean, below: number, away_drives: number, away_shards: number,
+ *   lost_drives: number, may_fail: {drives: Tolerance, nodes?: Tolerance,
+ *   zones?: Tolerance}}} redundancy
+ * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number,
+ *   waiting?: {drive: string, given_up_at: string, node?: string, path?: string}[]}} repair
+ * @property {{paused: boolean, limit_bytes_per_second: number, surveyed: boolean,
+ *   moved_bytes: number, left_shards: number, left_bytes: number, left_replicas: number,
+ *   waiting_shards: number, bytes_per_second: number, eta_seconds?: number}} rebalance
+ * @property {{running: boolean, done_shards: number, total_shards: number, damaged_shards: number,
+ *   wrong_shards?: number, undecided_data?: number, damaged_objects?: number, incomplete?: boolean,
+ *   last_complete?: string, nodes?: {began?: string}[]}} scrub
+ * @property {{total_bytes: number, free_bytes: number, away_bytes: number, usable_bytes: number,
+ *   usable_free_bytes: number}} capacity
  * @property {string[]} [placement]
  * @property {string[]} [trouble]
  */

@@ -1,41 +1,50 @@
-// Puts objects into a ZIP archive while they are read.
+// Streams objects into a ZIP archive.
 
 import { t } from '../language.js';
 import { findKey, readBody } from './object.js';
-import { patiently } from './patience.js';
-import { ApiError, readOn } from './request.js';
+import { withRetry } from './retry.js';
+import { ApiError, readChunk } from './request.js';
 import { zip } from './zip.js';
 
 /** @typedef {import('./sign.js').Session} Session */
 /** @typedef {import('./s3.js').Entry} Entry */
-/** @typedef {import('./patience.js').Patience} Patience */
-/** An object, and its name in the archive. @typedef {{name: string, entry: Entry}} Member */
+/** @typedef {import('./retry.js').RetryContext} RetryContext */
+/** An object and its name in the archive. @typedef {{name: string, entry: Entry}} Member */
 
-/** Objects up to this size are read whole, several at once, because each request takes its time. */
+/** Objects up to this size are prefetched concurrently to hide request latency. */
 const small = 1 << 20;
 const ahead = 8;
-/** An object whose data breaks off so often without a byte cannot be read. */
-const mostBroken = 5;
+/** An object is considered unreadable after this many consecutive attempts without progress. */
+const maxFailedReads = 5;
 
-/** How names are compared where capitals do not count, and where letters with accents have two forms. @param {string} name */
-const folded = (name) => name.normalize('NFC').toLowerCase();
+/**
+ * Normalizes a name for comparison on file systems that ignore case and Unicode normalization.
+ * @param {string} name
+ */
+const foldName = (name) => name.normalize('NFC').toLowerCase();
 
-/** Makes a name that stays inside of the folder where the archive is unpacked, on every system. @param {string} name */
-function safe(name) {
+/**
+ * Sanitizes a name so that it cannot escape the extraction directory on any operating system.
+ * @param {string} name
+ */
+function sanitizeName(name) {
   const parts = name.replace(/[\\\0-\x1f\x7f]/g, '_').split('/').filter(Boolean).map((part) => (/^\.\.?$/.test(part) ? part.replaceAll('.', '_') : part));
   return parts.join('/').replace(/^([a-z]):/i, '$1_') || '_';
 }
 
 /**
- * Gives each object a name in the archive, without the first characters that all share. No two names are the same, whatever the system: one of them
- * gets a number. An empty object whose name ends with a slash is a folder.
- * @param {Entry[]} entries @param {number} shared how many characters @returns {Member[]}
+ * Assigns each object a name in the archive, omitting the common prefix. Names that would collide
+ * on some file system get a numeric suffix. An empty object whose key ends with a slash becomes a
+ * folder.
+ * @param {Entry[]} entries
+ * @param {number} shared the length of the common prefix
+ * @returns {Member[]}
  */
 export function members(entries, shared) {
-  const all = entries.map((entry) => ({ entry, name: safe(entry.key.slice(shared)), folder: entry.key.endsWith('/') && entry.size === 0 }));
-  const taken = new Set(); // with all folders, because a file cannot have the name of one
+  const all = entries.map((entry) => ({ entry, name: sanitizeName(entry.key.slice(shared)), folder: entry.key.endsWith('/') && entry.size === 0 }));
+  const taken = new Set(); // includes all folders, because a file cannot share a folder's name
   for (const { name, folder } of all) {
-    const parts = folded(name).split('/');
+    const parts = foldName(name).split('/');
     for (let i = folder ? parts.length : parts.length - 1; i > 0 && !taken.has(parts.slice(0, i).join('/')); i--) {
       taken.add(parts.slice(0, i).join('/'));
     }
@@ -46,30 +55,34 @@ export function members(entries, shared) {
     }
     const [, stem, end] = /** @type {RegExpMatchArray} */ (name.match(/^(.*?[^/])(\.[^./]*)?$/s));
     let free = name;
-    for (let n = 2; taken.has(folded(free)); n++) {
+    for (let n = 2; taken.has(foldName(free)); n++) {
       free = `${stem} (${n})${end ?? ''}`;
     }
-    taken.add(folded(free));
+    taken.add(foldName(free));
     return { entry, name: free };
   });
 }
 
 /**
- * Reads objects and writes the archive. It ends with an error if an object cannot be read, or changes while it is read.
- * @param {Session} session @param {string} bucket @param {Member[]} list @param {Patience} patience
+ * Reads the objects and generates the archive. Fails if an object cannot be read or changes while
+ * it is being read.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {Member[]} list
+ * @param {RetryContext} retry
  */
-export const archive = (session, bucket, list, patience) => zip(files(session, bucket, list, patience));
+export const archive = (session, bucket, list, retry) => zip(files(session, bucket, list, retry));
 
-/** @param {Session} session @param {string} bucket @param {Member[]} list @param {Patience} patience */
-async function* files(session, bucket, list, patience) {
-  const read = reader(session, bucket, patience);
+/** @param {Session} session @param {string} bucket @param {Member[]} list @param {RetryContext} retry */
+async function* files(session, bucket, list, retry) {
+  const read = reader(session, bucket, retry);
   /** @type {Promise<Uint8Array<ArrayBuffer>>[]} */
   const early = [];
   for (let i = 0; i < list.length; i++) {
     for (let n = i; n < Math.min(i + ahead, list.length); n++) {
       if (!early[n] && list[n].entry.size <= small) {
-        early[n] = whole(read(list[n].entry), list[n].entry.size);
-        early[n].catch(() => {}); // it is reported when its turn comes
+        early[n] = readAll(read(list[n].entry), list[n].entry.size);
+        early[n].catch(() => {}); // the error is reported when the entry is awaited
       }
     }
     const { name, entry } = list[i];
@@ -81,7 +94,7 @@ async function* files(session, bucket, list, patience) {
 }
 
 /** @param {AsyncIterable<Uint8Array>} stream @param {number} size */
-async function whole(stream, size) {
+async function readAll(stream, size) {
   const all = new Uint8Array(size);
   let at = 0;
   for await (const chunk of stream) {
@@ -92,11 +105,14 @@ async function whole(stream, size) {
 }
 
 /**
- * Returns a function that reads an object as it was listed. It goes on where it was when the connection fails. Of the user's SSE-C keys, it tries the last one first.
- * @param {Session} session @param {string} bucket @param {Patience} patience
+ * Returns a function that reads an object exactly as it was listed, resuming after connection
+ * failures. It tries the most recently used SSE-C key first.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {RetryContext} retry
  */
-function reader(session, bucket, patience) {
-  const { signal } = patience;
+function reader(session, bucket, retry) {
+  const { signal } = retry;
   /** @type {import('./customerkey.js').CustomerKey | undefined} */
   let customerKey;
   /** @param {Entry} entry @param {number} from */
@@ -116,21 +132,21 @@ function reader(session, bucket, patience) {
   return async function* (/** @type {Entry} */ entry) {
     for (let done = 0, broken = 0; done < entry.size;) {
       const before = done;
-      const { body } = await patiently(patience, () => open(entry, done)).catch((error) => { throw signal.aborted ? error : new Error(`${entry.key}: ${explain(error)}`); });
+      const { body } = await withRetry(retry, () => open(entry, done)).catch((error) => { throw signal.aborted ? error : new Error(`${entry.key}: ${explain(error)}`); });
       const chunks = /** @type {ReadableStream<Uint8Array<ArrayBuffer>>} */ (body).getReader();
       try {
-        for (let next = await readOn(chunks); !next.done; next = await readOn(chunks)) {
+        for (let next = await readChunk(chunks); !next.done; next = await readChunk(chunks)) {
           done += next.value.length;
           yield next.value;
         }
       } catch (error) {
-        signal.throwIfAborted(); // else the connection failed, and the next read goes on
+        signal.throwIfAborted(); // otherwise the connection failed, and the next request resumes
       } finally {
         chunks.cancel().catch(() => {}); // the user may have canceled the download
       }
       broken = done > before ? 0 : broken + 1;
-      if (broken === mostBroken) {
-        throw new Error(`${entry.key}: The server cannot read it.`);
+      if (broken === maxFailedReads) {
+        throw new Error(`${entry.key}: The server cannot read this object.`);
       }
     }
   };
@@ -139,7 +155,7 @@ function reader(session, bucket, patience) {
 /** @param {unknown} error */
 function explain(error) {
   if (error instanceof ApiError && (error.status === 404 || error.status === 412)) {
-    return t`It changed or was deleted while the archive was made. Select it again to download it as it is now.`;
+    return t`The object was changed or deleted while the archive was being created. Select it again to download its current version.`;
   }
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,4 @@
-// The settings of a bucket. S3 has a document for each.
+// Bucket settings. S3 stores each setting as a separate document.
 
 import { ApiError, send } from './request.js';
 import { checksum, pathOf, readXML } from './s3.js';
@@ -7,7 +7,12 @@ import { child, children, element, s3Document, text } from './xml.js';
 /** @typedef {import('./sign.js').Session} Session */
 /** @typedef {import('./xml.js').Made} Made */
 
-/** Reads a setting; undefined if the bucket has none. @param {Session} session @param {string} bucket @param {string} name as in the query, such as "versioning" */
+/**
+ * Reads a setting. Returns undefined if it is not configured.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {string} name as in the query, such as "versioning"
+ */
 export async function readSetting(session, bucket, name) {
   try {
     return await readXML(session, { path: pathOf(bucket), query: { [name]: '' } });
@@ -43,7 +48,7 @@ export async function writeEncryption(session, bucket, { algorithm, key, blocked
 }
 
 /**
- * A lifecycle rule. Days are "" where nothing happens. raw is the rule as it was stored.
+ * A lifecycle rule. A day count of "" disables that action. raw is the stored XML.
  * @typedef {object} Rule
  * @property {string} id
  * @property {boolean} enabled
@@ -53,7 +58,7 @@ export async function writeEncryption(session, bucket, { algorithm, key, blocked
  * @property {string} abort days until unfinished uploads are deleted
  * @property {boolean} markers delete markers without versions are removed
  * @property {Element} [raw]
- * @property {boolean} [complex] the form cannot show all of it
+ * @property {boolean} [complex] the form cannot represent the whole rule
  */
 
 const simple = ['ID', 'Status', 'Filter', 'Prefix', 'Expiration', 'NoncurrentVersionExpiration', 'AbortIncompleteMultipartUpload'];
@@ -69,7 +74,12 @@ export async function readRules(session, bucket) {
   }));
 }
 
-/** Stores all rules. Those that were not changed stay as they were written. @param {Session} session @param {string} bucket @param {Rule[]} rules */
+/**
+ * Stores all rules. Unchanged rules keep their original XML.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {Rule[]} rules
+ */
 export async function writeRules(session, bucket, rules) {
   if (!rules.length) {
     await deleteSetting(session, bucket, 'lifecycle');

@@ -1,4 +1,4 @@
-// What a list of buckets says about each: its size, its versioning, and whether strangers can use it.
+// Details for the bucket list: size, versioning state and public access.
 
 import { readAdmin } from './admin.js';
 import { readSetting } from './bucket.js';
@@ -8,44 +8,60 @@ import { pathOf, readXML } from './s3.js';
 import { text } from './xml.js';
 
 /** @typedef {import('./sign.js').Session} Session */
-/** @typedef {{objects?: number, bytes?: number, versioning?: string, open?: boolean | null}} About undefined is what the user may not see */
+/**
+ * @typedef {{objects?: number, bytes?: number, versioning?: string, open?: boolean | null}} About a
+ *   field is undefined if the user cannot read it
+ */
 
-/** How many buckets are asked about at once. */
-const atOnce = 6;
+/** The number of buckets queried concurrently. */
+const concurrency = 6;
 
-/** Tells whether people who are not signed in have access, by policy or access list; null if the server did not say. Objects can still have access lists of their own. @param {Session} session @param {string} bucket @param {AbortSignal} [signal] */
+/**
+ * Reports whether the bucket's policy or ACL allows anonymous access, or returns null if that
+ * cannot be determined. Object ACLs are not considered.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {AbortSignal} [signal]
+ */
 export async function isPublic(session, bucket, signal) {
   try {
     return text(await readXML(session, { path: pathOf(bucket), query: { policyStatus: '' }, signal }), 'IsPublic').toLowerCase() === 'true';
   } catch (error) {
-    return error instanceof ApiError && [403, 404].includes(error.status) ? false : null; // most buckets have no policy, or the user may not see it
+    // The bucket has no policy, or the user cannot read it.
+    return error instanceof ApiError && [403, 404].includes(error.status) ? false : null;
   }
 }
 
 /** @param {Session} session @param {string[]} names sorted @param {AbortSignal} signal @returns {Promise<Map<string, About>>} */
-export async function aboutBuckets(session, names, signal) {
+export async function loadBucketDetails(session, names, signal) {
   /** @type {Map<string, About>} */
   const all = new Map(names.map((name) => [name, {}]));
   const ask = async (/** @type {string} */ name) => {
-    signal.throwIfAborted(); // the user has typed on
+    signal.throwIfAborted(); // the search has changed
     const [open, versioning] = await Promise.all([isPublic(session, name, signal), versioningOf(session, name)]);
     Object.assign(all.get(name) ?? {}, { open, versioning });
   };
-  await Promise.all([sizes(session, names, all, signal), pool(names, atOnce, ask)]);
+  await Promise.all([sizes(session, names, all, signal), pool(names, concurrency, ask)]);
   return all;
 }
 
 /** @param {Session} session @param {string} bucket */
 const versioningOf = async (session, bucket) => readSetting(session, bucket, 'versioning').then((root) => text(root, 'Status') || 'Off', () => undefined);
 
-/** Adds the sizes, which only root may see. @param {Session} session @param {string[]} names @param {Map<string, About>} all @param {AbortSignal} signal */
+/**
+ * Adds the bucket sizes, which only root can read.
+ * @param {Session} session
+ * @param {string[]} names
+ * @param {Map<string, About>} all
+ * @param {AbortSignal} signal
+ */
 async function sizes(session, names, all, signal) {
   const last = names[names.length - 1];
   let shared = 0;
   while (shared < last.length && names[0][shared] === last[shared]) {
     shared++;
   }
-  const prefix = last.slice(0, shared); // the server adds up no others
+  const prefix = last.slice(0, shared); // limits the buckets whose usage the server computes
   let after = names[0].slice(0, -1); // sorts before the first name
   while (after < last) {
     /** @type {{buckets: {name: string, objects: number, bytes: number}[], after?: string}} */

@@ -1,4 +1,4 @@
-// Copies objects within the server, with their metadata, tags and encryption.
+// Server-side copy of objects with their metadata, tags and encryption.
 
 import { keyHeaders } from './customerkey.js';
 import { getTags } from './object.js';
@@ -9,19 +9,27 @@ import { element, s3Document, text } from './xml.js';
 
 /** @typedef {import('./sign.js').Session} Session */
 /** @typedef {import('./object.js').Name} Name */
-/** What findKey returns. @typedef {{headers: Headers, customerKey?: import('./customerkey.js').CustomerKey}} Found */
+/**
+ * The result of findKey.
+ * @typedef {{headers: Headers, customerKey?: import('./customerkey.js').CustomerKey}} Found
+ */
 
-/** One request copies up to 5 GiB. Larger objects go in parts. */
-const mostAtOnce = 5 * 2 ** 30;
+/** A single request can copy up to 5 GiB. Larger objects need a multipart copy. */
+const maxSingleCopySize = 5 * 2 ** 30;
 const partSize = 2 ** 30;
 
-/** The headers that a copy in parts has to repeat. */
-const described = ['content-type', 'content-encoding', 'content-language', 'content-disposition', 'cache-control', 'expires', 'x-amz-website-redirect-location', 'x-amz-storage-class'];
+/** The headers that a multipart copy must set explicitly. */
+const copiedHeaders = ['content-type', 'content-encoding', 'content-language', 'content-disposition', 'cache-control', 'expires', 'x-amz-website-redirect-location', 'x-amz-storage-class'];
 
 /**
- * Copies an object or a version. found is what findKey said about it: the copy is refused if it has changed since. fresh refuses to replace an object.
- * canceled ends it after the part that is under way.
- * @param {Session} session @param {Name} from @param {{bucket: string, key: string, fresh?: boolean}} to @param {Found} found @param {AbortSignal} canceled
+ * Copies an object or version. found is the result of findKey, and the copy fails if the source has
+ * changed since then. If fresh is set, an existing destination is not overwritten. Aborting
+ * canceled stops the copy after the current part.
+ * @param {Session} session
+ * @param {Name} from
+ * @param {{bucket: string, key: string, fresh?: boolean}} to
+ * @param {Found} found
+ * @param {AbortSignal} canceled
  */
 export async function copy(session, from, { bucket, key, fresh = false }, found, canceled) {
   const path = pathOf(bucket, key);
@@ -30,8 +38,8 @@ export async function copy(session, from, { bucket, key, fresh = false }, found,
   const condition = fresh ? { 'if-none-match': '*' } : {};
   const encryption = encryptionHeaders(found);
   const size = Number(found.headers.get('content-length'));
-  if (size <= mostAtOnce) {
-    await finished(readXML(session, { method: 'PUT', path, headers: { ...source, ...encryption, ...condition } }));
+  if (size <= maxSingleCopySize) {
+    await throwIfErrorBody(readXML(session, { method: 'PUT', path, headers: { ...source, ...encryption, ...condition } }));
     return;
   }
   const uploadId = text(await readXML(session, { method: 'POST', path, query: { uploads: '' }, headers: { ...await description(session, from, found), ...encryption } }), 'UploadId');
@@ -41,18 +49,22 @@ export async function copy(session, from, { bucket, key, fresh = false }, found,
       canceled.throwIfAborted();
       const query = { partNumber: String(parts.length + 1), uploadId };
       const range = { 'x-amz-copy-source-range': `bytes=${at}-${Math.min(at + partSize, size) - 1}` };
-      const part = await finished(readXML(session, { method: 'PUT', path, query, headers: { ...source, ...range, ...keyHeaders(found.customerKey) } }));
+      const part = await throwIfErrorBody(readXML(session, { method: 'PUT', path, query, headers: { ...source, ...range, ...keyHeaders(found.customerKey) } }));
       parts.push(element('Part', [element('PartNumber', parts.length + 1), element('ETag', text(part, 'ETag'))]));
     }
-    await finished(readXML(session, { method: 'POST', path, query: { uploadId }, headers: { ...keyHeaders(found.customerKey), ...condition }, body: s3Document('CompleteMultipartUpload', parts) }));
+    await throwIfErrorBody(readXML(session, { method: 'POST', path, query: { uploadId }, headers: { ...keyHeaders(found.customerKey), ...condition }, body: s3Document('CompleteMultipartUpload', parts) }));
   } catch (error) {
-    await send(session, { method: 'DELETE', path, query: { uploadId } }).catch(() => {}); // a lifecycle rule removes what is left
+    // A lifecycle rule can clean up if this fails.
+    await send(session, { method: 'DELETE', path, query: { uploadId } }).catch(() => {});
     throw error;
   }
 }
 
-/** A copy can fail after its status was sent. @param {Promise<Element>} answer */
-async function finished(answer) {
+/**
+ * Throws if the response body is an error. A copy can fail after the 200 status has been sent.
+ * @param {Promise<Element>} answer
+ */
+async function throwIfErrorBody(answer) {
   const root = await answer;
   if (root.localName === 'Error') {
     throw new ApiError(500, text(root, 'Code'), text(root, 'Message'));
@@ -69,7 +81,12 @@ function sourceHeaders({ bucket, key, version }, { headers, customerKey }) {
   };
 }
 
-/** A copy is encrypted as its source is. Else it would have the default of the bucket, which may be none. @param {Found} found @returns {Record<string, string>} */
+/**
+ * Returns headers that encrypt the copy like its source. Without them it would get the bucket
+ * default, which may be no encryption.
+ * @param {Found} found
+ * @returns {Record<string, string>}
+ */
 function encryptionHeaders({ headers, customerKey }) {
   const name = 'x-amz-server-side-encryption';
   const by = headers.get(name);
@@ -81,7 +98,7 @@ function encryptionHeaders({ headers, customerKey }) {
 async function description(session, from, { headers }) {
   const tags = headers.get('x-amz-tagging-count') ? await getTags(session, from) : [];
   return {
-    ...Object.fromEntries(Array.from(headers).filter(([name]) => described.includes(name) || name.startsWith('x-amz-meta-'))),
+    ...Object.fromEntries(Array.from(headers).filter(([name]) => copiedHeaders.includes(name) || name.startsWith('x-amz-meta-'))),
     ...(tags.length > 0 && { 'x-amz-tagging': tags.map((t) => encode(t.key) + '=' + encode(t.value)).join('&') }),
   };
 }

@@ -1,4 +1,4 @@
-// Which pages of other sites may use a bucket from a browser.
+// Reads and writes the CORS rules of a bucket.
 
 import { deleteSetting, readSetting, writeSetting } from './bucket.js';
 import { children, element, s3Document, text } from './xml.js';
@@ -8,12 +8,12 @@ import { children, element, s3Document, text } from './xml.js';
 /**
  * @typedef {object} CorsRule
  * @property {string} id
- * @property {true} enabled there is no way to disable one
+ * @property {true} enabled rules cannot be disabled
  * @property {string[]} origins
  * @property {string[]} methods
- * @property {string[]} headers that requests may have
- * @property {string[]} exposed headers of answers that the page may read
- * @property {string} seconds for which browsers remember the answer; "" for their own choice
+ * @property {string[]} headers the allowed request headers
+ * @property {string[]} exposed the response headers that the page may read
+ * @property {string} seconds the preflight cache time, or "" for the browser default
  * @property {Element} [raw] the rule as it was stored
  */
 
@@ -25,7 +25,12 @@ export async function readCors(session, bucket) {
   });
 }
 
-/** Stores all rules. Those that were not changed stay as they were written. @param {Session} session @param {string} bucket @param {CorsRule[]} rules */
+/**
+ * Stores all rules. Unchanged rules keep their original XML.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {CorsRule[]} rules
+ */
 export async function writeCors(session, bucket, rules) {
   if (!rules.length) {
     await deleteSetting(session, bucket, 'cors');

@@ -1,4 +1,5 @@
-// Keys for SSE-C. They live in this module's memory and nowhere else: not in storage, not in an address, not in a message.
+// SSE-C keys. They are held only in this module's memory and are never written to storage, a URL or
+// a message.
 
 import { t } from '../language.js';
 import { store } from '../store.js';
@@ -6,12 +7,12 @@ import { md5 } from './md5.js';
 
 /**
  * @typedef {object} CustomerKey
- * @property {string} name for the user
+ * @property {string} name the display name
  * @property {string} id the MD5 in base64, which is not secret
  * @property {Uint8Array<ArrayBuffer>} bytes
  */
 
-/** The keys that this page knows. */
+/** The keys loaded in this page. */
 export const keyring = store(/** @type {CustomerKey[]} */ ([]));
 
 const keyBytes = 32;
@@ -33,10 +34,13 @@ function add(name, bytes) {
 /** Generates a key. @param {string} name */
 export const generateKey = (name) => add(name, crypto.getRandomValues(new Uint8Array(keyBytes)));
 
-/** Reads a key from a file: 32 bytes, their base64 or hex, or the output of "holdfast key new". @param {File} file */
+/**
+ * Reads a key from a file: 32 bytes, their base64 or hex, or the output of "holdfast key new".
+ * @param {File} file
+ */
 export async function loadKey(file) {
   if (file.size > 4096) {
-    throw new Error(t`${file.name} is too large for a key. A key file has 32 bytes, or their text in base64 or hex.`);
+    throw new Error(t`${file.name} is too large to be a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.`);
   }
   const raw = new Uint8Array(await file.arrayBuffer());
   return add(file.name.replace(/\.key$/, ''), raw.length === keyBytes ? raw : fromText(new TextDecoder().decode(raw), file.name));
@@ -52,10 +56,10 @@ function fromText(text, name) {
       return Uint8Array.from(atob(word), (c) => c.charCodeAt(0));
     }
   }
-  throw new Error(t`${name} has no key. A key file has 32 bytes, or their text in base64 or hex.`);
+  throw new Error(t`${name} does not contain a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.`);
 }
 
-/** Forgets a key and overwrites it. @param {CustomerKey} key */
+/** Zeroes a key and removes it from the keyring. @param {CustomerKey} key */
 export function forgetKey(key) {
   key.bytes.fill(0);
   keyring.set(keyring.get().filter((k) => k !== key));
@@ -63,7 +67,11 @@ export function forgetKey(key) {
 
 export const forgetAllKeys = () => keyring.get().forEach(forgetKey);
 
-/** Returns the headers that give a key to the server, for one request. @param {CustomerKey | undefined} key @returns {Record<string, string>} */
+/**
+ * Returns the SSE-C request headers for a key.
+ * @param {CustomerKey | undefined} key
+ * @returns {Record<string, string>}
+ */
 export function keyHeaders(key) {
   const prefix = 'x-amz-server-side-encryption-customer-';
   return key ? { [prefix + 'algorithm']: 'AES256', [prefix + 'key']: base64(key.bytes), [prefix + 'key-md5']: key.id } : {};

@@ -17,25 +17,28 @@ import { emptyHash, encode, presign, sign } from './sign.js';
  * @property {string} [version]
  * @property {import('./customerkey.js').CustomerKey} [customerKey]
  * @property {AbortSignal} signal
- * @property {(bytes: number) => void} progress is called with the bytes that have arrived
+ * @property {(bytes: number) => void} progress receives the number of bytes downloaded so far
  */
 
-/** The most bytes that are held in memory, where the browser offers no other way. */
-const mostInMemory = 1 << 30;
-/** Browsers stop a worker that gets no event for half a minute. */
-const keepAwake = 10_000;
+/** The maximum download size when the browser can only buffer it in memory. */
+const maxInMemory = 1 << 30;
+/** The keep-alive interval. Browsers stop a worker that receives no events for 30 seconds. */
+const keepAliveInterval = 10_000;
 
 /** @param {string} key */
 export const fileName = (key) => key.split('/').filter(Boolean).pop() ?? 'object';
 
-/** How long the worker may take to answer, in milliseconds. */
-const mostSilent = 10_000;
+/** How long to wait for the worker to respond, in milliseconds. */
+const workerTimeout = 10_000;
 
 /** @type {Promise<ServiceWorkerRegistration | undefined> | undefined} */
 let registered;
 
-/** Returns the worker that streams downloads, which an upgrade of the server replaces. Browsers refuse it where they do not trust the server's certificate. */
-async function streamer() {
+/**
+ * Returns the current download worker, which changes when the server is upgraded. Returns undefined
+ * if the browser rejects the worker, as it does when it does not trust the server's certificate.
+ */
+async function downloadWorker() {
   registered ??= (async () => {
     try {
       const policy = globalThis.trustedTypes?.createPolicy('holdfast-worker', { createScriptURL: () => 'worker.js' });
@@ -48,18 +51,23 @@ async function streamer() {
   return (await registered)?.active ?? undefined;
 }
 
-/** Downloads an object; resolves when it is saved, or with "handed" when the browser has taken over. @param {Session} session @param {Download} download @returns {Promise<'handed' | void>} */
+/**
+ * Downloads an object. Resolves when it is saved, or with "handed" once the browser has taken over.
+ * @param {Session} session
+ * @param {Download} download
+ * @returns {Promise<'handed' | void>}
+ */
 export async function save(session, download) {
   const { bucket, key, version, customerKey } = download;
   const path = pathOf(bucket, key);
   /** @type {Record<string, string>} */
   const query = { ...rawBytes, ...(version && { versionId: version }) };
-  const stream = await streamer();
+  const stream = await downloadWorker();
   if (stream) {
     const headers = await sign(session, { service: 's3', method: 'GET', path, query, headers: keyHeaders(customerKey), hash: emptyHash });
-    return throughWorker(stream, { url: address(path, query), headers, name: encode(fileName(key)) }, download);
+    return downloadViaWorker(stream, { url: address(path, query), headers, name: encode(fileName(key)) }, download);
   }
-  if (!customerKey && !session.token) { // else the address would hold the session token
+  if (!customerKey && !session.token) { // a presigned URL would expose the session token
     const attachment = { ...query, 'response-content-disposition': `attachment; filename*=UTF-8''${encode(fileName(key))}`, 'response-content-type': 'application/octet-stream' };
     click(await presign(session, { path, query: attachment, seconds: 300 }), fileName(key));
     return 'handed';
@@ -71,13 +79,16 @@ export async function save(session, download) {
 /** @typedef {Uint8Array<ArrayBuffer>} Bytes */
 
 /**
- * Saves a file that the page makes piece by piece. If that fails, the browser says that the download failed.
- * @param {AsyncGenerator<Bytes, void>} pieces @param {string} name @param {Pick<Download, 'size' | 'signal' | 'progress'>} download
+ * Saves a file that the page generates in chunks. If generation fails, the browser reports a failed
+ * download.
+ * @param {AsyncGenerator<Bytes, void>} pieces
+ * @param {string} name
+ * @param {Pick<Download, 'size' | 'signal' | 'progress'>} download
  */
-export async function saveMade(pieces, name, download) {
-  const stream = await streamer();
+export async function saveGenerated(pieces, name, download) {
+  const stream = await downloadWorker();
   if (stream) {
-    return throughWorker(stream, { name: encode(name) }, download, pieces);
+    return downloadViaWorker(stream, { name: encode(name) }, download, pieces);
   }
   const pull = async (/** @type {ReadableStreamDefaultController<Bytes>} */ controller) => {
     const { done, value } = await pieces.next();
@@ -88,12 +99,14 @@ export async function saveMade(pieces, name, download) {
 
 /**
  * Saves a stream without the worker.
- * @param {() => Promise<ReadableStream<Bytes>>} start @param {string} name @param {Pick<Download, 'size' | 'signal' | 'progress'>} download
+ * @param {() => Promise<ReadableStream<Bytes>>} start
+ * @param {string} name
+ * @param {Pick<Download, 'size' | 'signal' | 'progress'>} download
  */
 async function saveStream(start, name, { size, signal, progress }) {
   const file = await chooseFile(name);
-  if (!file && size > mostInMemory) {
-    throw new Error(t`This browser would have to hold all of it in memory, and it is larger than 1 GiB. Make the browser trust the server's certificate, or use a command-line client.`);
+  if (!file && size > maxInMemory) {
+    throw new Error(t`This download exceeds the 1 GiB that can be buffered in memory. Configure the browser to trust the server's certificate, or use a command-line client.`);
   }
   const body = (await start()).pipeThrough(counter(progress));
   if (file) {
@@ -102,25 +115,29 @@ async function saveStream(start, name, { size, signal, progress }) {
   }
   const url = URL.createObjectURL(await new Response(body, { headers: { 'content-type': 'application/octet-stream' } }).blob());
   click(url, name);
-  setTimeout(() => URL.revokeObjectURL(url), 60_000); // the browser has copied it by then
+  setTimeout(() => URL.revokeObjectURL(url), 60_000); // the browser has copied the blob by then
 }
 
 /**
- * The worker sends a request, or asks for the pieces of a file that the page makes.
- * @param {ServiceWorker} stream @param {{url?: string, headers?: Record<string, string>, name: string}} request
- * @param {Pick<Download, 'signal' | 'progress'>} download @param {AsyncGenerator<Bytes, void>} [pieces] @returns {Promise<void>}
+ * Downloads through the service worker, which either sends the request or pulls generated chunks
+ * from the page.
+ * @param {ServiceWorker} stream
+ * @param {{url?: string, headers?: Record<string, string>, name: string}} request
+ * @param {Pick<Download, 'signal' | 'progress'>} download
+ * @param {AsyncGenerator<Bytes, void>} [pieces]
+ * @returns {Promise<void>}
  */
-function throughWorker(stream, request, { signal, progress }, pieces) {
+function downloadViaWorker(stream, request, { signal, progress }, pieces) {
   const id = crypto.randomUUID();
   const { port1, port2 } = new MessageChannel();
   const frame = document.createElement('iframe');
   frame.hidden = true;
-  const awake = setInterval(() => stream.postMessage({}), keepAwake);
+  const awake = setInterval(() => stream.postMessage({}), keepAliveInterval);
   return /** @type {Promise<void>} */ (new Promise((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error(t`The browser did not begin the download. Reload the page, and try again.`)), mostSilent);
+    const late = setTimeout(() => reject(new Error(t`The browser did not start the download. Reload the page and try again.`)), workerTimeout);
     signal.addEventListener('abort', () => { port1.postMessage('stop'); reject(signal.reason); });
     let made = 0;
-    let told = 0;
+    let lastReport = 0;
     const next = async () => {
       try {
         const piece = await pieces?.next();
@@ -130,8 +147,8 @@ function throughWorker(stream, request, { signal, progress }, pieces) {
           return;
         }
         made += piece.value.length;
-        if (Date.now() - told > 200) {
-          told = Date.now();
+        if (Date.now() - lastReport > 200) {
+          lastReport = Date.now();
           progress(made);
         }
         port1.postMessage({ piece: piece.value }, [piece.value.buffer]);
@@ -163,11 +180,14 @@ function throughWorker(stream, request, { signal, progress }, pieces) {
     clearInterval(awake);
     pieces?.return();
     port1.close();
-    setTimeout(() => frame.remove(), 1000); // removing it at once could cancel the download
+    setTimeout(() => frame.remove(), 1000); // removing it immediately could cancel the download
   });
 }
 
-/** Asks where to save, in browsers that can write to a file piece by piece. @param {string} suggestedName */
+/**
+ * Shows the save dialog in browsers that support streaming to a file.
+ * @param {string} suggestedName
+ */
 async function chooseFile(suggestedName) {
   const pick = /** @type {any} */ (globalThis).showSaveFilePicker;
   return pick ? pick({ suggestedName }) : undefined;

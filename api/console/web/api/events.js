@@ -1,4 +1,4 @@
-// Which events of a bucket go to which target.
+// Reads and writes the event notification rules of a bucket.
 
 import { readSetting, writeSetting } from './bucket.js';
 import { children, element, s3Document, text } from './xml.js';
@@ -8,7 +8,7 @@ import { children, element, s3Document, text } from './xml.js';
 /**
  * @typedef {object} EventRule
  * @property {string} id
- * @property {true} enabled there is no way to disable one
+ * @property {true} enabled rules cannot be disabled
  * @property {string} target the name of the target
  * @property {string[]} events
  * @property {string} prefix
@@ -33,7 +33,12 @@ export async function readEvents(session, bucket) {
   });
 }
 
-/** Stores all rules. Those that were not changed stay as they were written. @param {Session} session @param {string} bucket @param {EventRule[]} rules */
+/**
+ * Stores all rules. Unchanged rules keep their original XML.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {EventRule[]} rules
+ */
 export async function writeEvents(session, bucket, rules) {
   const filter = (/** @type {string} */ name, /** @type {string} */ value) => value && element('FilterRule', [element('Name', name), element('Value', value)]);
   await writeSetting(session, bucket, 'notification', s3Document('NotificationConfiguration', rules.map((r) => (r.raw ? { xml: new XMLSerializer().serializeToString(r.raw) } : element('QueueConfiguration', [

@@ -1,23 +1,29 @@
-// Access to a bucket or a folder, as policies that a user or a group alone has. Whoever gives it needs no JSON.
+// Grants: generated inline policies that give a user or group access to a bucket or folder.
 
 import { t } from '../language.js';
 import { callIAM, listInline, readInline } from './iam.js';
 
 /** @typedef {import('./sign.js').Session} Session */
-/** folder is "" for the whole bucket, or ends with a slash. @typedef {{bucket: string, folder: string, write: boolean}} Grant */
+/**
+ * folder is "" for the whole bucket, or ends with a slash.
+ * @typedef {{bucket: string, folder: string, write: boolean}} Grant
+ */
 
 const begin = 'access-';
 const arn = 'arn:aws:s3:::';
 const reading = ['s3:GetObject', 's3:GetObjectVersion', 's3:GetObjectTagging'];
 const writing = ['s3:PutObject', 's3:PutObjectTagging', 's3:DeleteObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts'];
 
-/** Wildcards and variables in a name are only characters. @param {string} name */
+/** Escapes wildcards and policy variables in a name. @param {string} name */
 export const literal = (name) => name.replace(/[*?$]/g, (c) => '${' + c + '}');
 
 /** @param {string} pattern */
 const plain = (pattern) => pattern.replace(/\$\{([*?$])\}/g, '$1');
 
-/** The document of a grant. Two documents are equal if the grants are. @param {Grant} grant */
+/**
+ * Returns the policy document for a grant. Equal grants produce identical documents.
+ * @param {Grant} grant
+ */
 export function grantDocument({ bucket, folder, write }) {
   const begins = literal(folder) + '*';
   return JSON.stringify({
@@ -30,8 +36,12 @@ export function grantDocument({ bucket, folder, write }) {
   });
 }
 
-/** Reads a document; undefined if it is not one of these, but written by hand. @param {string} document @returns {Grant | undefined} */
-export function grantOf(document) {
+/**
+ * Parses a policy document as a grant. Returns undefined for a handwritten policy.
+ * @param {string} document
+ * @returns {Grant | undefined}
+ */
+export function parseGrant(document) {
   try {
     const { Statement } = JSON.parse(document);
     const [, bucket, begins] = String(Statement[2].Resource).slice(arn.length).match(/^([^/]+)\/(.*)\*$/s) ?? [];
@@ -46,24 +56,30 @@ export function grantOf(document) {
 export async function listGrants(session, kind, name) {
   const names = (await listInline(session, kind, name)).filter((policy) => policy.startsWith(begin));
   const all = await Promise.all(names.map(async (policy) => {
-    const grant = grantOf(await readInline(session, kind, name, policy));
+    const grant = parseGrant(await readInline(session, kind, name, policy));
     return grant ? [{ ...grant, policy }] : [];
   }));
   return all.flat();
 }
 
-/** Gives access, or changes what was given for the same place. @param {Session} session @param {'User' | 'Group'} kind @param {string} name @param {Grant} grant */
-export async function give(session, kind, name, grant) {
+/**
+ * Grants access, replacing any existing grant for the same bucket and folder.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ * @param {Grant} grant
+ */
+export async function putGrant(session, kind, name, grant) {
   const sum = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(grant.folder)));
   const place = grant.folder ? '-' + Array.from(sum.slice(0, 6), (b) => b.toString(16).padStart(2, '0')).join('') : '';
   const policy = begin + grant.bucket + place;
-  if ((await listWritten(session, kind, name)).includes(policy)) {
-    throw new Error(t`Nothing was changed, because somebody wrote the policy ${policy}. Change it there, or delete it first.`);
+  if ((await listCustomInline(session, kind, name)).includes(policy)) {
+    throw new Error(t`Nothing was changed because a custom policy named ${policy} already exists. Edit that policy, or delete it first.`);
   }
   await callIAM(session, `Put${kind}Policy`, { [kind + 'Name']: name, PolicyName: policy, PolicyDocument: grantDocument(grant) });
 }
 
-/** The policy that lets users make and delete their own access keys. */
+/** The policy that lets users create and delete their own access keys. */
 const ownKeys = {
   name: 'own-access-keys',
   document: JSON.stringify({
@@ -72,15 +88,25 @@ const ownKeys = {
   }),
 };
 
-/** Whether a user, or the members of a group, were given their own access keys here. @param {Session} session @param {'User' | 'Group'} kind @param {string} name */
+/**
+ * Reports whether a user or group has the inline policy for managing their own access keys.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ */
 export const hasOwnKeys = async (session, kind, name) => (await listInline(session, kind, name)).includes(ownKeys.name);
 
 /** @param {Session} session @param {'User' | 'Group'} kind @param {string} name @param {boolean} on */
-export const giveOwnKeys = (session, kind, name, on) => (on ? callIAM(session, `Put${kind}Policy`, { [kind + 'Name']: name, PolicyName: ownKeys.name, PolicyDocument: ownKeys.document })
+export const setOwnKeys = (session, kind, name, on) => (on ? callIAM(session, `Put${kind}Policy`, { [kind + 'Name']: name, PolicyName: ownKeys.name, PolicyDocument: ownKeys.document })
   : callIAM(session, `Delete${kind}Policy`, { [kind + 'Name']: name, PolicyName: ownKeys.name }));
 
-/** Lists the policies that a user or a group alone has and that somebody wrote: not those of this file. @param {Session} session @param {'User' | 'Group'} kind @param {string} name */
-export async function listWritten(session, kind, name) {
+/**
+ * Lists the inline policies of a user or group, except those generated by this module.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ */
+export async function listCustomInline(session, kind, name) {
   const given = [ownKeys.name, ...(await listGrants(session, kind, name)).map((g) => g.policy)];
   return (await listInline(session, kind, name)).filter((policy) => !given.includes(policy));
 }

@@ -6,8 +6,11 @@ import { child, children, parse, text } from './xml.js';
 /** @typedef {import('./sign.js').Session} Session */
 
 /**
- * Calls an operation of IAM and returns its result.
- * @param {Session} session @param {string} action @param {Record<string, string>} [parameters] @param {AbortSignal} [signal]
+ * Calls an IAM operation and returns its result.
+ * @param {Session} session
+ * @param {string} action
+ * @param {Record<string, string>} [parameters]
+ * @param {AbortSignal} [signal]
  */
 export async function callIAM(session, action, parameters = {}, signal) {
   const body = new URLSearchParams({ Action: action, Version: '2010-05-08', ...parameters }).toString();
@@ -16,8 +19,12 @@ export async function callIAM(session, action, parameters = {}, signal) {
 }
 
 /**
- * Calls a listing operation until it has returned all. An account has at most 5000 users, and fewer of the rest.
- * @param {Session} session @param {string} action @param {string} element the list in the result @param {Record<string, string>} [parameters]
+ * Calls a list operation and collects all pages. An account has at most 5000 users and fewer of the
+ * other entities.
+ * @param {Session} session
+ * @param {string} action
+ * @param {string} element the list in the result
+ * @param {Record<string, string>} [parameters]
  */
 export async function listIAM(session, action, element, parameters = {}) {
   /** @type {Element[]} */
@@ -43,7 +50,11 @@ export const listUsers = async (session) => (await listIAM(session, 'ListUsers',
 /** @param {Session} session */
 export const listGroups = async (session) => (await listIAM(session, 'ListGroups', 'Groups')).map(entity('Group'));
 
-/** Lists policies with how many users, groups and roles have them. Those of all clusters begin with arn:aws:iam::aws:. @param {Session} session */
+/**
+ * Lists policies with their attachment counts. The ARNs of built-in policies start with
+ * arn:aws:iam::aws:.
+ * @param {Session} session
+ */
 export const listPolicies = async (session) => (await listIAM(session, 'ListPolicies', 'Policies')).map((e) => ({ ...entity('Policy')(e), attached: Number(text(e, 'AttachmentCount')) }));
 
 /** @param {Session} session @param {string} group */
@@ -52,30 +63,62 @@ export const listMembers = async (session, group) => (await listIAM(session, 'Ge
 /** @param {Session} session @param {string} user */
 export const listGroupsOf = async (session, user) => (await listIAM(session, 'ListGroupsForUser', 'Groups', { UserName: user })).map(entity('Group'));
 
-/** Lists the policies attached to a user or a group. @param {Session} session @param {'User' | 'Group'} kind @param {string} name */
+/**
+ * Lists the policies attached to a user or a group.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ */
 export async function listAttached(session, kind, name) {
   return (await listIAM(session, `ListAttached${kind}Policies`, 'AttachedPolicies', { [kind + 'Name']: name })).map((e) => ({ name: text(e, 'PolicyName'), arn: text(e, 'PolicyArn') }));
 }
 
-/** Lists the names of the policies that a user or a group alone has. @param {Session} session @param {'User' | 'Group'} kind @param {string} name */
+/**
+ * Lists the names of the inline policies of a user or group.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ */
 export const listInline = async (session, kind, name) => (await listIAM(session, `List${kind}Policies`, 'PolicyNames', { [kind + 'Name']: name })).map((e) => e.textContent ?? '');
 
-/** Returns the document of a policy that a user or a group alone has. @param {Session} session @param {string} kind User or Group @param {string} name @param {string} policy */
+/**
+ * Returns the document of an inline policy.
+ * @param {Session} session
+ * @param {string} kind User or Group
+ * @param {string} name
+ * @param {string} policy
+ */
 export const readInline = async (session, kind, name, policy) => decodeURIComponent(text(await callIAM(session, `Get${kind}Policy`, { [kind + 'Name']: name, PolicyName: policy }), 'PolicyDocument'));
 
-/** ends is "" for a key that lasts until it is deleted. @typedef {{id: string, active: boolean, created: string, ends: string}} AccessKey */
+/**
+ * ends is "" for a key that does not expire.
+ * @typedef {{id: string, active: boolean, created: string, ends: string}} AccessKey
+ */
 
-/** Names a user for IAM; "" is whoever asks. @param {string} user @returns {Record<string, string>} */
-export const whose = (user) => (user ? { UserName: user } : {});
+/**
+ * Returns the IAM parameters that identify a user. An empty name means the caller.
+ * @param {string} user
+ * @returns {Record<string, string>}
+ */
+export const userParameters = (user) => (user ? { UserName: user } : {});
 
 /** @param {Session} session @param {string} user @returns {Promise<AccessKey[]>} */
-export const listKeys = async (session, user) => (await listIAM(session, 'ListAccessKeys', 'AccessKeyMetadata', whose(user))).map((e) => (
+export const listKeys = async (session, user) => (await listIAM(session, 'ListAccessKeys', 'AccessKeyMetadata', userParameters(user))).map((e) => (
   { id: text(e, 'AccessKeyId'), active: text(e, 'Status') === 'Active', created: text(e, 'CreateDate'), ends: text(e, 'Expiration') }));
 
-/** Returns when a key was used last: "" for never, undefined if the user may not see it. @param {Session} session @param {string} id */
+/**
+ * Returns when a key was last used: "" if never, or undefined if the user cannot read it.
+ * @param {Session} session
+ * @param {string} id
+ */
 export const lastUse = (session, id) => callIAM(session, 'GetAccessKeyLastUsed', { AccessKeyId: id }).then((result) => text(result, 'AccessKeyLastUsed/LastUsedDate'), () => undefined);
 
-/** Deletes a user with its keys, and takes its policies and groups from it, or a group with its members. @param {Session} session @param {'User' | 'Group'} kind @param {string} name */
+/**
+ * Deletes a user or group after removing its policies, group memberships and access keys.
+ * @param {Session} session
+ * @param {'User' | 'Group'} kind
+ * @param {string} name
+ */
 export async function deleteEntity(session, kind, name) {
   const who = { [kind + 'Name']: name };
   for (const { arn } of await listAttached(session, kind, name)) {

@@ -1,9 +1,13 @@
-// MD5, which the headers of SSE-C demand and WebCrypto does not have. Here it only detects a mistyped key.
+// MD5, which the SSE-C headers require and WebCrypto does not provide. It serves only as a checksum
+// of the key.
 
 const shifts = [7, 12, 17, 22, 5, 9, 14, 20, 4, 11, 16, 23, 6, 10, 15, 21];
 const sines = Array.from({ length: 64 }, (_, i) => Math.floor(Math.abs(Math.sin(i + 1)) * 2 ** 32) | 0);
 
-/** Returns the words of a message with its padding and length (RFC 1321, 3.1 and 3.2). @param {Uint8Array} message */
+/**
+ * Returns the words of a message with its padding and length (RFC 1321, 3.1 and 3.2).
+ * @param {Uint8Array} message
+ */
 function pad(message) {
   const length = ((message.length + 8) >> 6) * 64 + 64;
   const padded = new Uint8Array(length);

@@ -1,4 +1,5 @@
-// Moves and copies objects and folders within a bucket. The server copies the data; a move deletes the original afterwards.
+// Moves and copies objects and folders within a bucket. A move is a server-side copy followed by a
+// delete.
 
 import { t } from '../language.js';
 import { copy } from './copy.js';
@@ -8,12 +9,19 @@ import { ApiError, send } from './request.js';
 import { pathOf, walk } from './s3.js';
 
 /** @typedef {import('./sign.js').Session} Session */
-/** @typedef {import('./s3.js').Refused} Refused */
-/** An object or a folder, and its new name. @typedef {{key: string, folder: boolean, to: string}} Move */
+/** @typedef {import('./s3.js').ObjectError} ObjectError */
+/**
+ * An object or folder and its new name.
+ * @typedef {{key: string, folder: boolean, to: string}} Move
+ */
 
-const atOnce = 4;
+const concurrency = 4;
 
-/** Whether two objects have the same content, as far as the server tells. @param {Headers} a @param {Headers} b */
+/**
+ * Reports whether two objects appear to have the same content, based on their headers.
+ * @param {Headers} a
+ * @param {Headers} b
+ */
 const same = (a, b) => ['etag', 'content-length', 'content-type'].every((name) => a.get(name) === b.get(name));
 
 /** @param {Session} session @param {string} bucket @param {string} key @param {string} to @param {boolean} keep @param {AbortSignal} canceled */
@@ -27,28 +35,33 @@ async function moveObject(session, bucket, key, to, keep, canceled) {
       throw error;
     }
     const there = await findKey(session, { bucket, key: to }).catch((e) => {
-      throw e instanceof ApiError && e.status === 404 ? error : new Error(t`There is already an object with the name ${to}.`);
+      throw e instanceof ApiError && e.status === 404 ? error : new Error(t`An object named ${to} already exists.`);
     });
     if (!same(there.headers, found.headers)) {
-      throw new Error(t`There is already an object with the name ${to}.`);
+      throw new Error(t`An object named ${to} already exists.`);
     }
-    // A move that was interrupted has copied it.
+    // An earlier, interrupted move has already copied the object.
   }
   if (!keep) {
     const headers = { 'if-match': found.headers.get('etag') ?? '*' };
     await send(session, { method: 'DELETE', path: pathOf(bucket, key), headers }).catch((error) => {
-      throw new Error(t`It is copied, but the original is still there. ${error instanceof Error ? error.message : ''}`);
+      throw new Error(t`The object was copied, but the original could not be deleted. ${error instanceof Error ? error.message : ''}`);
     });
   }
 }
 
 /**
- * Moves objects and whole folders, or copies them. Returns those that failed. It never replaces an object.
- * @param {Session} session @param {string} bucket @param {Move[]} list @param {boolean} keep copy them @param {() => void} progress is called for each object
- * @param {AbortSignal} canceled ends it after the objects that are under way
+ * Moves or copies objects and folders without overwriting existing objects. Returns the objects
+ * that failed.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {Move[]} list
+ * @param {boolean} keep copy instead of moving
+ * @param {() => void} progress is called for each object
+ * @param {AbortSignal} canceled stops after the objects in progress
  */
 export async function moveAll(session, bucket, list, keep, progress, canceled) {
-  /** @type {Refused[]} */
+  /** @type {ObjectError[]} */
   const failed = [];
   /** @param {{key: string, to: string}} object */
   const work = async ({ key, to }) => {
@@ -64,13 +77,13 @@ export async function moveAll(session, bucket, list, keep, progress, canceled) {
       }
     }
   };
-  await pool(list.filter((m) => !m.folder), atOnce, work);
+  await pool(list.filter((m) => !m.folder), concurrency, work);
   for (const { key: prefix, to } of list.filter((m) => m.folder)) {
     for await (const entries of walk(session, bucket, { prefix })) {
       if (canceled.aborted) {
         return failed;
       }
-      await pool(entries.map(({ key }) => ({ key, to: to + key.slice(prefix.length) })), atOnce, work);
+      await pool(entries.map(({ key }) => ({ key, to: to + key.slice(prefix.length) })), concurrency, work);
     }
   }
   return failed;

@@ -1,4 +1,4 @@
-// One object: its headers, its tags, its locks.
+// Operations on one object: headers, data, tags and locks.
 
 import { t } from '../language.js';
 import { keyHeaders, keyring } from './customerkey.js';
@@ -9,10 +9,10 @@ import { child, children, element, s3Document, text } from './xml.js';
 /** @typedef {import('./sign.js').Session} Session */
 /** @typedef {{bucket: string, key: string, version?: string}} Name */
 
-/** The object is under SSE-C, and no key that the page knows opens it. */
+/** Thrown when an object uses SSE-C and none of the loaded keys matches. */
 export class NeedsKey extends Error {
   constructor() {
-    super(t`This object is encrypted with a key of its owner (SSE-C). Load the key on the page “SSE-C keys”, and try again.`);
+    super(t`This object is encrypted with a customer-provided key (SSE-C). Load the key on the “SSE-C keys” page and try again.`);
   }
 }
 
@@ -20,8 +20,10 @@ export class NeedsKey extends Error {
 const request = ({ bucket, key, version }, more = {}) => ({ path: pathOf(bucket, key), query: { ...more, ...(version && { versionId: version }) } });
 
 /**
- * Reads the headers of an object, with that one of the user's SSE-C keys that opens it. Throws NeedsKey if there is none.
- * @param {Session} session @param {Name} name
+ * Reads an object's headers and, if it uses SSE-C, finds the matching key. Throws NeedsKey if no
+ * loaded key matches.
+ * @param {Session} session
+ * @param {Name} name
  * @returns {Promise<{headers: Headers, customerKey?: import('./customerkey.js').CustomerKey}>}
  */
 export async function findKey(session, name) {
@@ -29,12 +31,13 @@ export async function findKey(session, name) {
     return { headers: (await send(session, { method: 'HEAD', ...request(name) })).headers };
   } catch (error) {
     if (error instanceof ApiError && error.status === 405) {
-      throw new Error(t`The object was deleted. This version only says so, and has no data.`);
+      throw new Error(t`This version is a delete marker and has no data.`);
     }
-    if (!(error instanceof ApiError && error.status === 400)) { // what SSE-C answers without a key
+    // An SSE-C object returns 400 without a key.
+    if (!(error instanceof ApiError && error.status === 400)) {
       throw error;
     }
-    if (session.token) { // which may have ended: the status is the same, and only GET says why
+    if (session.token) { // an expired token also returns 400, and only GET returns the error code
       await readBody(session, name, { first: 1 }).catch((why) => { if (why.code !== 'InvalidRequest') { throw why; } });
     }
   }
@@ -42,7 +45,7 @@ export async function findKey(session, name) {
     try {
       return { headers: (await send(session, { method: 'HEAD', ...request(name), headers: keyHeaders(customerKey) })).headers, customerKey };
     } catch (error) {
-      if (!(error instanceof ApiError && error.status === 403)) { // a wrong key
+      if (!(error instanceof ApiError && error.status === 403)) { // 403 means that the key is wrong
         throw error;
       }
     }
@@ -51,22 +54,28 @@ export async function findKey(session, name) {
 }
 
 /**
- * Reads an object, or a part of it.
+ * Reads an object or a range of it.
  * @typedef {object} How
  * @property {import('./customerkey.js').CustomerKey} [customerKey]
  * @property {number} [from] the first byte
- * @property {number} [first] read only so many bytes
- * @property {string} [etag] fail if the object has another one
- * @property {boolean} [raw] the bytes as they are stored: the browser must not unpack them
+ * @property {number} [first] the maximum number of bytes to read
+ * @property {string} [etag] fail if the object's ETag differs
+ * @property {boolean} [raw] return the stored bytes without decompressing them
  * @property {AbortSignal} [signal]
- * @param {Session} session @param {Name} name @param {How} how
+ * @param {Session} session
+ * @param {Name} name
+ * @param {How} how
  */
 export function readBody(session, name, { customerKey, from = 0, first = 0, etag, raw = false, signal }) {
   const range = (from > 0 || first > 0) && { range: `bytes=${from}-${first > 0 ? from + first - 1 : ''}` };
   return send(session, { ...request(name, raw ? rawBytes : {}), headers: { ...keyHeaders(customerKey), ...range, ...(etag && { 'if-match': etag }) }, signal });
 }
 
-/** Arguments of a read whose answer the browser does not unpack, even if the object says that it is packed. @type {Record<string, string>} */
+/**
+ * Query parameters that prevent the browser from decompressing an object that has a
+ * Content-Encoding.
+ * @type {Record<string, string>}
+ */
 export const rawBytes = { 'response-content-encoding': 'identity' };
 
 /** @typedef {{key: string, value: string}} Tag */
@@ -85,7 +94,7 @@ export async function putTags(session, name, tags) {
 
 /** @typedef {{hold: boolean, mode: string, until: string}} Lock */
 
-/** Returns how a version is protected. @param {Headers} headers @returns {Lock} */
+/** Returns the legal hold and retention of a version. @param {Headers} headers @returns {Lock} */
 export const lockOf = (headers) => ({
   hold: headers.get('x-amz-object-lock-legal-hold') === 'ON',
   mode: headers.get('x-amz-object-lock-mode') ?? '',
@@ -98,7 +107,12 @@ export async function putHold(session, name, on) {
   await send(session, { method: 'PUT', ...request(name, { 'legal-hold': '' }), headers: await checksum(body), body });
 }
 
-/** until is a time; one without a zone is that of the user. @param {Session} session @param {Name} name @param {{mode: string, until: string, bypass: boolean}} retention */
+/**
+ * Sets the retention. If until has no time zone, it is interpreted as local time.
+ * @param {Session} session
+ * @param {Name} name
+ * @param {{mode: string, until: string, bypass: boolean}} retention
+ */
 export async function putRetention(session, name, { mode, until, bypass }) {
   const body = s3Document('Retention', mode ? [element('Mode', mode), element('RetainUntilDate', new Date(until).toISOString())] : []);
   const headers = { ...(bypass && { 'x-amz-bypass-governance-retention': 'true' }), ...await checksum(body) };

@@ -1,14 +1,21 @@
-// Signing in with OpenID Connect: authorization code with PKCE in the browser, then AssumeRoleWithWebIdentity.
+// OpenID Connect sign-in: the authorization code flow with PKCE, followed by
+// AssumeRoleWithWebIdentity.
 
 import { t } from '../language.js';
 import { failure } from './request.js';
 import { hex } from './sign.js';
 import { child, parse, text } from './xml.js';
 
-/** The provider, as the operator set it; {} for none. @typedef {{issuer?: string, client_id?: string, scopes?: string[], role_arn?: string}} Provider */
+/**
+ * The configured identity provider, or {} if there is none.
+ * @typedef {{issuer?: string, client_id?: string, scopes?: string[], role_arn?: string}} Provider
+ */
 
-/** What has to outlast the visit to the provider's page. It proves who began the sign-in, and is deleted when it ends. */
-const kept = 'oidc';
+/**
+ * The sessionStorage key for the state that must survive the redirect to the provider. The state
+ * proves that this tab started the sign-in, and is deleted afterwards.
+ */
+const stateKey = 'oidc';
 
 /** @returns {Promise<Provider>} */
 export async function provider() {
@@ -22,7 +29,7 @@ async function endpoints(p) {
   try {
     return await (await fetch(address, { credentials: 'omit' })).json();
   } catch {
-    throw new Error(t`The identity provider does not respond at ${address}. It has to allow requests from this page: add ${location.origin} to the web origins (CORS) of the client.`);
+    throw new Error(t`Cannot reach the identity provider at ${address}. To allow requests from this page, add ${location.origin} to the client's web origins (CORS).`);
   }
 }
 
@@ -33,24 +40,27 @@ const base64url = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)))
 
 const redirect = () => location.origin + location.pathname;
 
-/** Leaves for the page of the provider. @param {Provider} p */
-export async function begin(p) {
+/** Redirects to the provider's sign-in page. @param {Provider} p */
+export async function startSignIn(p) {
   const { authorization_endpoint: address, response_modes_supported: modes } = await endpoints(p);
   const secrets = { state: random(), nonce: random(), verifier: random(), place: location.hash };
-  sessionStorage.setItem(kept, JSON.stringify(secrets));
+  sessionStorage.setItem(stateKey, JSON.stringify(secrets));
   const challenge = base64url(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(secrets.verifier)));
   const url = new URL(address);
   const query = {
     response_type: 'code', client_id: p.client_id ?? '', scope: (p.scopes ?? ['openid']).join(' '), redirect_uri: redirect(), state: secrets.state, nonce: secrets.nonce,
     code_challenge: challenge, code_challenge_method: 'S256',
-    ...(modes?.includes('fragment') && { response_mode: 'fragment' }), // then the code does not reach the server that has this page
+    // Keeps the code from being sent to the server that hosts this page.
+    ...(modes?.includes('fragment') && { response_mode: 'fragment' }),
   };
   Object.entries(query).forEach(([name, value]) => url.searchParams.set(name, value));
   location.assign(url);
 }
 
-/** Takes the provider's answer out of the address. Returns null if this is no return from a provider. */
-export function returned() {
+/**
+ * Extracts the provider's response and removes it from the URL. Returns null if the URL has none.
+ */
+export function takeAuthResponse() {
   const answer = new URLSearchParams(location.search || location.hash.slice(1));
   if (!answer.has('state') || !(answer.has('code') || answer.has('error'))) {
     return null;
@@ -60,17 +70,18 @@ export function returned() {
 }
 
 /**
- * Exchanges the provider's answer for temporary credentials.
- * @param {Provider} p @param {URLSearchParams} answer
+ * Exchanges the provider's response for temporary credentials.
+ * @param {Provider} p
+ * @param {URLSearchParams} answer
  */
-export async function finish(p, answer) {
-  const secrets = JSON.parse(sessionStorage.getItem(kept) ?? '{}');
-  sessionStorage.removeItem(kept);
+export async function finishSignIn(p, answer) {
+  const secrets = JSON.parse(sessionStorage.getItem(stateKey) ?? '{}');
+  sessionStorage.removeItem(stateKey);
   if (answer.get('error')) {
-    throw new Error(t`The identity provider refused to sign you in: ${answer.get('error_description') ?? answer.get('error')}`);
+    throw new Error(t`The identity provider rejected the sign-in: ${answer.get('error_description') ?? answer.get('error')}`);
   }
   if (!secrets.state || answer.get('state') !== secrets.state) {
-    throw new Error(t`This sign-in was not begun in this tab. Try again.`);
+    throw new Error(t`This sign-in was not started in this tab. Try again.`);
   }
   const { token_endpoint: address } = await endpoints(p);
   const body = new URLSearchParams({ grant_type: 'authorization_code', code: answer.get('code') ?? '', redirect_uri: redirect(), client_id: p.client_id ?? '', code_verifier: secrets.verifier });
@@ -79,13 +90,14 @@ export async function finish(p, answer) {
   });
   const { id_token: token, error, error_description: why } = await response.json();
   if (!token) {
-    throw new Error(t`The identity provider gave no ID token: ${why ?? error ?? response.status}`);
+    throw new Error(t`The identity provider did not return an ID token: ${why ?? error ?? response.status}`);
   }
   const claims = JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/')), (c) => c.charCodeAt(0))));
   if (claims.nonce !== secrets.nonce) {
-    throw new Error(t`The ID token belongs to another sign-in. Try again.`);
+    throw new Error(t`The ID token belongs to a different sign-in attempt. Try again.`);
   }
-  history.replaceState(null, '', location.pathname + secrets.place); // back to the page that was open
+  // Return to the page that was open.
+  history.replaceState(null, '', location.pathname + secrets.place);
   dispatchEvent(new Event('hashchange'));
   return assumeRole(p, token, String(claims.email ?? claims.preferred_username ?? claims.sub));
 }

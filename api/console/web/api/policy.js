@@ -1,4 +1,4 @@
-// Policy documents: reading, storing, and checking them while they are written.
+// Reads, stores and validates policy documents.
 
 import { t } from '../language.js';
 import { callIAM, listIAM } from './iam.js';
@@ -23,7 +23,13 @@ export async function readPolicy(session, arn) {
   return { name: text(policy, 'PolicyName'), attached: Number(text(policy, 'AttachmentCount')), document: pretty(decodeURIComponent(text(version, 'PolicyVersion/Document'))) };
 }
 
-/** Stores a new version of a policy, and drops the oldest one if nothing else is in the way. @param {Session} session @param {string} arn @param {string} document */
+/**
+ * Stores a new version of a policy. If the version limit is reached, deletes the oldest non-default
+ * version and retries.
+ * @param {Session} session
+ * @param {string} arn
+ * @param {string} document
+ */
 export async function updatePolicy(session, arn, document) {
   const store = () => callIAM(session, 'CreatePolicyVersion', { PolicyArn: arn, PolicyDocument: document, SetAsDefault: 'true' });
   try {
@@ -33,22 +39,27 @@ export async function updatePolicy(session, arn, document) {
       throw error;
     }
     const versions = await listIAM(session, 'ListPolicyVersions', 'Versions', { PolicyArn: arn });
-    const old = versions.findLast((v) => text(v, 'IsDefaultVersion') !== 'true'); // the newest comes first
+    // Versions are listed newest first.
+    const old = versions.findLast((v) => text(v, 'IsDefaultVersion') !== 'true');
     await callIAM(session, 'DeletePolicyVersion', { PolicyArn: arn, VersionId: text(old, 'VersionId') });
     await store();
   }
 }
 
 /**
- * Says what is wrong with a document, or "". Those of a bucket are checked with the bucket's name. The browser finds mistakes in JSON; the server finds
- * the others, if the user may use iam:SimulateCustomPolicy.
- * @param {Session} session @param {string} document @param {string | undefined} bucket @param {AbortSignal} signal
+ * Validates a policy document and returns an error message, or "". Pass bucket for a bucket policy.
+ * JSON syntax is checked locally. The server checks the rest if the user has
+ * iam:SimulateCustomPolicy.
+ * @param {Session} session
+ * @param {string} document
+ * @param {string | undefined} bucket
+ * @param {AbortSignal} signal
  */
 export async function checkPolicy(session, document, bucket, signal) {
   try {
     JSON.parse(document);
   } catch (error) {
-    return jsonFault(document, error instanceof Error ? error.message : '');
+    return formatJSONError(document, error instanceof Error ? error.message : '');
   }
   /** @type {Record<string, string>} */
   const policy = bucket ? { ResourcePolicy: document, 'ResourceArns.member.1': 'arn:aws:s3:::' + bucket } : { 'PolicyInputList.member.1': document };
@@ -56,14 +67,19 @@ export async function checkPolicy(session, document, bucket, signal) {
     await callIAM(session, 'SimulateCustomPolicy', { ...policy, 'ActionNames.member.1': 's3:GetObject' }, signal);
   } catch (error) {
     if (error instanceof ApiError && error.code === 'InvalidInput') {
-      return error.message.match(/\((.*)\)$/s)?.[1] ?? error.message; // AWS's sentence says less than the cause behind it
+      // The cause in parentheses is more useful than AWS's generic message.
+      return error.message.match(/\((.*)\)$/s)?.[1] ?? error.message;
     }
   }
   return '';
 }
 
-/** Adds the line to an error of JSON.parse, where the browser tells the position. @param {string} document @param {string} message */
-function jsonFault(document, message) {
+/**
+ * Formats a JSON.parse error, adding the line number if the browser reports a position.
+ * @param {string} document
+ * @param {string} message
+ */
+function formatJSONError(document, message) {
   const position = Number(message.match(/position (\d+)/)?.[1] ?? NaN);
   const line = message.includes('line') || isNaN(position) ? '' : t` (line ${document.slice(0, position).split('\n').length})`;
   return t`This is not valid JSON: ` + message.replace(/^JSON\.parse: /, '').replace(/ in JSON at position \d+.*/, '') + line;

@@ -1,4 +1,4 @@
-// Which objects of a bucket are copied to another store.
+// Reads and writes the replication rules of a bucket.
 
 import { deleteSetting, readSetting, writeSetting } from './bucket.js';
 import { children, element, s3Document, text } from './xml.js';
@@ -9,11 +9,11 @@ import { children, element, s3Document, text } from './xml.js';
  * @typedef {object} ReplicationRule
  * @property {string} id
  * @property {boolean} enabled
- * @property {string} target the name of the other store, "" if there is only one
- * @property {string} bucket there
+ * @property {string} target the name of the remote store, "" if there is only one
+ * @property {string} bucket the destination bucket
  * @property {string} prefix
  * @property {boolean} deletions delete markers are copied
- * @property {boolean} existing so are objects from before the rule
+ * @property {boolean} existing objects that predate the rule are copied
  * @property {number} priority
  * @property {Element} [raw] the rule as it was stored
  * @property {boolean} [complex]
@@ -34,7 +34,12 @@ export async function readReplication(session, bucket) {
   });
 }
 
-/** Stores all rules. Those that were not changed stay as they were written. @param {Session} session @param {string} bucket @param {ReplicationRule[]} rules */
+/**
+ * Stores all rules. Unchanged rules keep their original XML.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {ReplicationRule[]} rules
+ */
 export async function writeReplication(session, bucket, rules) {
   if (!rules.length) {
     await deleteSetting(session, bucket, 'replication');

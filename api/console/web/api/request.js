@@ -1,4 +1,4 @@
-// Sends signed requests, and turns refusals into errors that people can read.
+// Sends signed requests and converts error responses to readable errors.
 
 import { t } from '../language.js';
 import { emptyHash, encode, encodePath, sha256, sign } from './sign.js';
@@ -7,12 +7,13 @@ import { parse, text } from './xml.js';
 /** @typedef {import('./sign.js').Session} Session */
 
 /**
- * A connection on which nothing moves for so long is given up, in milliseconds: one that was cut does not always say so. While the server copies or
- * puts parts together, it sends a space now and then.
+ * A connection is aborted after being idle for this long, in milliseconds, because a dead
+ * connection does not always produce an error. During a long copy or multipart completion, the
+ * server periodically sends whitespace.
  */
-export const still = 120_000;
+export const idleTimeout = 120_000;
 
-/** An answer of the server that is an error. */
+/** An error response from the server. */
 export class ApiError extends Error {
   /** @param {number} status @param {string} code @param {string} message */
   constructor(status, code, message) {
@@ -38,10 +39,10 @@ export class ApiError extends Error {
  * @property {AbortSignal} [signal]
  */
 
-/** Browsers change such a name before they send it. */
+/** Thrown for object names that browsers would rewrite in a URL. */
 export class BadName extends Error {}
 
-/** Returns the address of a request. @param {string} path @param {Record<string, string>} query */
+/** Returns the URL of a request. @param {string} path @param {Record<string, string>} query */
 export function address(path, query = {}) {
   const encoded = encodePath(path);
   if (new URL(encoded, location.origin).pathname !== encoded) {
@@ -62,7 +63,7 @@ export async function send(session, { service = 's3', method = 'GET', path, quer
   const signed = await sign(session, { service, method, path, query, headers, hash });
   const url = address(path, query);
   const silent = new AbortController();
-  const timer = setTimeout(() => silent.abort(), still);
+  const timer = setTimeout(() => silent.abort(), idleTimeout);
   let response;
   try {
     response = await fetch(url, { method, headers: signed, body, signal: AbortSignal.any([silent.signal, ...(signal ? [signal] : [])]), cache: 'no-store', credentials: 'omit', redirect: 'error' });
@@ -80,10 +81,14 @@ export async function send(session, { service = 's3', method = 'GET', path, quer
   return response;
 }
 
-/** Reads on in a body, and fails if nothing comes. @template T @param {ReadableStreamDefaultReader<T>} body */
-export async function readOn(body) {
+/**
+ * Reads the next chunk of a body. Throws if the idle timeout expires.
+ * @template T
+ * @param {ReadableStreamDefaultReader<T>} body
+ */
+export async function readChunk(body) {
   let silent = false;
-  const timer = setTimeout(() => { silent = true; body.cancel().catch(() => {}); }, still);
+  const timer = setTimeout(() => { silent = true; body.cancel().catch(() => {}); }, idleTimeout);
   const next = await body.read().finally(() => clearTimeout(timer));
   if (silent) {
     throw toError(0, '');
@@ -96,14 +101,18 @@ export async function failure(response) {
   return toError(response.status, await response.text().catch(() => ''));
 }
 
-/** What the server answers if an access key was deleted or has expired. */
-export const keyGone = ['InvalidAccessKeyId', 'InvalidClientTokenId', 'ExpiredToken'];
+/** Error codes for an access key that has been deleted or has expired. */
+export const invalidKeyCodes = ['InvalidAccessKeyId', 'InvalidClientTokenId', 'ExpiredToken'];
 
-/** Makes an error from the status and the body of an answer. @param {number} status @param {string} body */
+/**
+ * Creates an error from the status and body of a response.
+ * @param {number} status
+ * @param {string} body
+ */
 export function toError(status, body) {
   const error = readError(status, body);
-  if (keyGone.includes(error.code)) {
-    dispatchEvent(new Event('keygone')); // the sign-in has ended
+  if (invalidKeyCodes.includes(error.code)) {
+    dispatchEvent(new Event('keygone')); // the session is no longer valid
   }
   return error;
 }
@@ -115,32 +124,35 @@ function readError(status, body) {
       const { code, message } = JSON.parse(body);
       return new ApiError(status, code, message);
     }
-    if (!body.startsWith('<')) { // HEAD, or something else answers in place of the server
-      return new ApiError(status, String(status), byStatus[status] ?? t`The server answered with status ${status}.`);
+    if (!body.startsWith('<')) { // a HEAD response, or a response from a proxy
+      return new ApiError(status, String(status), byStatus[status] ?? t`The server returned status ${status}.`);
     }
     const root = parse(body);
     const at = root.localName === 'ErrorResponse' ? 'Error/' : '';
     const code = text(root, at + 'Code');
     return new ApiError(status, code, byCode[code] ?? text(root, at + 'Message'));
   } catch {
-    return new ApiError(status, String(status), t`The server answered with status ${status}, and a text that is not valid.`);
+    return new ApiError(status, String(status), t`The server returned status ${status} with an invalid response body.`);
   }
 }
 
-/** Frequent answers whose sentences, which are those of AWS, say less to people. @type {Record<string, string>} */
+/** Friendlier replacements for the AWS messages of common errors. @type {Record<string, string>} */
 const byCode = {
   BucketAlreadyOwnedByYou: t`You already have a bucket with this name.`,
-  BucketAlreadyExists: t`Somebody else has a bucket with this name. Choose another one.`,
+  BucketAlreadyExists: t`Another account owns a bucket with this name. Choose a different name.`,
   EntityAlreadyExists: t`This name is taken. Choose another one.`,
-  NoSuchBucket: t`There is no such bucket.`,
-  NoSuchKey: t`There is no such object.`,
+  NoSuchBucket: t`The bucket does not exist.`,
+  NoSuchKey: t`The object does not exist.`,
 };
 
-/** Answers to HEAD have no text, and 0 stands for no answer. @type {Record<number, string>} */
+/**
+ * Messages for responses without an error body, such as HEAD responses. Status 0 means no response.
+ * @type {Record<number, string>}
+ */
 const byStatus = {
-  0: t`The server does not respond. Check the connection, and try again.`,
+  0: t`The server is not responding. Check your connection and try again.`,
   400: t`The server rejected the request.`,
-  403: t`You do not have permission for this.`,
-  404: t`It does not exist.`,
+  403: t`You do not have permission to do this.`,
+  404: t`The requested item does not exist.`,
   503: t`The server is busy or starting. Try again in a moment.`,
 };

@@ -1,6 +1,6 @@
 // Buckets and objects.
 
-import { ApiError, readOn, send } from './request.js';
+import { ApiError, readChunk, send } from './request.js';
 import { child, children, element, parse, s3Document, text } from './xml.js';
 
 /** @typedef {import('./sign.js').Session} Session */
@@ -17,7 +17,10 @@ import { child, children, element, parse, s3Document, text } from './xml.js';
  * @property {boolean} [marker] it is a delete marker
  */
 
-/** Names come URL-encoded, because XML cannot hold all characters. @param {string} name */
+/**
+ * Decodes a name from a listing. Names are URL-encoded because XML cannot represent all characters.
+ * @param {string} name
+ */
 const decode = (name) => decodeURIComponent(name.replaceAll('+', ' '));
 
 /** @param {string} bucket @param {string} [key] */
@@ -27,19 +30,21 @@ export const pathOf = (bucket, key) => '/' + bucket + (key === undefined ? '' : 
 export async function readXML(session, request) {
   const body = /** @type {ReadableStream<Uint8Array<ArrayBuffer>>} */ ((await send(session, request)).body).pipeThrough(new TextDecoderStream()).getReader();
   let all = '';
-  for (let next = await readOn(body); !next.done; next = await readOn(body)) {
+  for (let next = await readChunk(body); !next.done; next = await readChunk(body)) {
     all += next.value;
   }
   return parse(all);
 }
 
 /**
- * Lists a page of buckets. folders are those that the user may open, if it is not the whole bucket.
- * @param {Session} session @param {{prefix?: string, after?: string}} page
+ * Lists one page of buckets. If the user can access only parts of a bucket, folders lists them.
+ * @param {Session} session
+ * @param {{prefix?: string, after?: string}} page
  */
 export async function listBuckets(session, { prefix = '', after = '' }) {
   const query = { 'max-buckets': '200', ...(prefix && { prefix }), ...(after && { 'continuation-token': after }) };
-  const root = await readXML(session, { path: '/', query, headers: { 'x-holdfast-may': 's3:CreateBucket' } }); // which has the server tell folders, too
+  // This header also makes the server list the accessible folders.
+  const root = await readXML(session, { path: '/', query, headers: { 'x-holdfast-may': 's3:CreateBucket' } });
   return {
     buckets: children(child(root, 'Buckets'), 'Bucket').map((b) => ({ name: text(b, 'Name'), created: text(b, 'CreationDate'), folders: children(b, 'Folder').map((f) => decode(f.textContent ?? '')) })),
     after: text(root, 'ContinuationToken'),
@@ -56,16 +61,18 @@ export async function createBucket(session, bucket, { lock = false }) {
 /** @param {Session} session @param {string} bucket */
 export const deleteBucket = (session, bucket) => send(session, { method: 'DELETE', path: pathOf(bucket) });
 
-/** As many as people look through on a page. */
+/** The number of entries shown per page. */
 const pageSize = 200;
-/** The most that the server lists at once. */
-const mostListed = 1000;
+/** The maximum number of entries that the server returns per request. */
+const maxListKeys = 1000;
 
 /** @typedef {{prefix: string, delimiter?: string, after?: string, most?: number, signal?: AbortSignal}} Page */
 
 /**
- * Lists a page of objects and folders below a prefix.
- * @param {Session} session @param {string} bucket @param {Page} page
+ * Lists one page of objects and folders under a prefix.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {Page} page
  * @returns {Promise<{folders: string[], entries: Entry[], after: string}>}
  */
 export async function listObjects(session, bucket, { prefix, delimiter = '/', after = '', most = pageSize, signal }) {
@@ -79,8 +86,10 @@ export async function listObjects(session, bucket, { prefix, delimiter = '/', af
 }
 
 /**
- * Lists a page of versions. after is what the page before returned.
- * @param {Session} session @param {string} bucket @param {Page} page
+ * Lists one page of versions. after is the token returned with the previous page.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {Page} page
  * @returns {Promise<{folders: string[], entries: Entry[], after: string}>}
  */
 export async function listVersions(session, bucket, { prefix, delimiter = '', after = '', most = pageSize, signal }) {
@@ -103,13 +112,15 @@ export async function listVersions(session, bucket, { prefix, delimiter = '', af
 
 /**
  * Lists all objects below a prefix, or all versions and delete markers, in pages.
- * @param {Session} session @param {string} bucket @param {{prefix: string, versions?: boolean, signal?: AbortSignal}} what
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {{prefix: string, versions?: boolean, signal?: AbortSignal}} what
  * @returns {AsyncGenerator<Entry[], void>}
  */
 export async function* walk(session, bucket, { prefix, versions = false, signal }) {
   const list = versions ? listVersions : listObjects;
   for (let after = '';;) {
-    const page = await list(session, bucket, { prefix, delimiter: '', after, most: mostListed, signal });
+    const page = await list(session, bucket, { prefix, delimiter: '', after, most: maxListKeys, signal });
     yield page.entries;
     after = page.after;
     if (!after) {
@@ -118,21 +129,24 @@ export async function* walk(session, bucket, { prefix, versions = false, signal 
   }
 }
 
-/** Returns the header with the checksum of a document. Some operations of S3 demand one. @param {string} body */
+/**
+ * Returns the checksum header for a request body, which some S3 operations require.
+ * @param {string} body
+ */
 export async function checksum(body) {
   const sum = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(body));
   return { 'x-amz-checksum-sha256': btoa(String.fromCharCode(...new Uint8Array(sum))) };
 }
 
-/** XML cannot hold these characters, so the list of DeleteObjects cannot either. */
+/** Characters that XML cannot represent. Keys that contain them cannot be sent in DeleteObjects. */
 const unwritable = /[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/;
 
-/** @typedef {{key: string, code: string, message: string}} Refused */
+/** @typedef {{key: string, code: string, message: string}} ObjectError */
 
 /**
  * Deletes up to 1000 objects or versions, and returns those that could not be deleted.
  * @param {Session} session @param {string} bucket @param {{key: string, version?: string}[]} list
- * @returns {Promise<Refused[]>}
+ * @returns {Promise<ObjectError[]>}
  */
 export async function deleteObjects(session, bucket, list) {
   const alone = await Promise.all(list.filter(({ key }) => unwritable.test(key)).map((o) => deleteObject(session, bucket, o)));
@@ -145,7 +159,7 @@ export async function deleteObjects(session, bucket, list) {
   return [...alone.flat(), ...children(root, 'Error').map((e) => ({ key: text(e, 'Key'), code: text(e, 'Code'), message: text(e, 'Message') }))];
 }
 
-/** @param {Session} session @param {string} bucket @param {{key: string, version?: string}} object @returns {Promise<Refused[]>} */
+/** @param {Session} session @param {string} bucket @param {{key: string, version?: string}} object @returns {Promise<ObjectError[]>} */
 async function deleteObject(session, bucket, { key, version }) {
   try {
     await send(session, { method: 'DELETE', path: pathOf(bucket, key), query: version ? { versionId: version } : {} });

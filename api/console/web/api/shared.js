@@ -1,34 +1,45 @@
-// Links to folders and to several objects, for people without an access key.
+// Share links for folders and multiple objects, usable without an access key.
 //
-// A link has no secret key. It has a request to STS that was signed ahead of time: whoever has the link gets a session of the one who shares, which may
-// read what was chosen, and list the chosen folders, until the link ends. The session can do nothing that its maker cannot do, and ends with the access key
-// that signed the link. All of it is in the fragment of the address, which browsers do not send.
+// A link contains no secret key, only a presigned STS request. It gives the visitor a session of
+// the sharing user that can read the selected objects and list the selected folders until the link
+// expires. The session never has more permissions than that user, and becomes invalid with the
+// access key that signed the link. All of this is stored in the URL fragment, which browsers do not
+// send to the server.
 
 import { t } from '../language.js';
 import { serverSettings } from '../session.js';
 import { literal } from './grants.js';
-import { ApiError, failure, still, toError } from './request.js';
+import { ApiError, failure, idleTimeout, toError } from './request.js';
 import { newSession, presign, sha256 } from './sign.js';
 import { parse, text } from './xml.js';
 
 /** @typedef {import('./sign.js').Session} Session */
 
-/** What a link opens. The names of folders and objects go on from folder. @typedef {{bucket: string, folder: string, folders: string[], objects: string[]}} Shared */
+/**
+ * The contents of a link. Folder and object names are relative to folder.
+ * @typedef {{bucket: string, folder: string, folders: string[], objects: string[]}} Shared
+ */
 
 /**
- * until is a time in seconds; the signature is good for so many seconds. secret is random: logs of proxies have the signature, and the rest can be guessed.
+ * until is a Unix time in seconds, and seconds is the lifetime of the signature. secret is random,
+ * because the signature appears in proxy logs and the other fields can be guessed.
  * @typedef {Shared & {until: number, seconds: number, secret: string}} Terms
  */
 /** @typedef {Terms & {accessKey: string, time: string, signature: string}} Link */
 
-/** STS takes no longer policy, in bytes. */
-const longestPolicy = 2048;
-/** How long a visitor can look at the page before it has to be loaded again, in seconds. */
-const longestVisit = 12 * 3600;
+/** The maximum size of an STS session policy, in bytes. */
+const maxPolicySize = 2048;
+/**
+ * The maximum lifetime of a visitor's session, in seconds. After that the page must be reloaded.
+ */
+const maxVisitSeconds = 12 * 3600;
 const arn = 'arn:aws:s3:::';
 const start = '#/shared/';
 
-/** The form for STS. Links that people have rest on every character of it. @param {Terms} link */
+/**
+ * Builds the STS request body. It is covered by the signature, so any change breaks existing links.
+ * @param {Terms} link
+ */
 function form({ bucket, folder, folders, objects, until, seconds, secret }) {
   const before = { DateLessThan: { 'aws:CurrentTime': new Date(until * 1000).toISOString() } };
   const inFolders = folders.map((name) => literal(folder + name));
@@ -40,24 +51,29 @@ function form({ bucket, folder, folders, objects, until, seconds, secret }) {
       { Effect: 'Allow', Action: 'kms:Decrypt', Resource: '*', Condition: before },
     ],
   });
-  if (new TextEncoder().encode(policy).length > longestPolicy) {
-    throw new Error(t`These are too many for one link. Put them into a folder, and share the folder.`);
+  if (new TextEncoder().encode(policy).length > maxPolicySize) {
+    throw new Error(t`Too many items for one link. Move them into a folder and share the folder.`);
   }
-  return new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', DurationSeconds: String(Math.max(900, Math.min(seconds, longestVisit))), Policy: policy }).toString();
+  return new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', DurationSeconds: String(Math.max(900, Math.min(seconds, maxVisitSeconds))), Policy: policy }).toString();
 }
 
 /** @param {string} hex */
 const bytesOf = (hex) => String.fromCharCode(...hex.match(/../g)?.map((byte) => parseInt(byte, 16)) ?? []);
 
-/** Letters, digits, - and _ alone: programs for mail and chats change the others. @param {string} binary */
+/**
+ * Encodes as base64url, because mail and chat clients mangle other characters.
+ * @param {string} binary
+ */
 const pack = (binary) => btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
 
 /** @param {string} packed */
 const unpack = (packed) => atob(packed.replaceAll('-', '+').replaceAll('_', '/'));
 
 /**
- * Makes a link, after trying whether it works.
- * @param {Session} session @param {Shared} what @param {number} seconds
+ * Creates a link and verifies that it works.
+ * @param {Session} session
+ * @param {Shared} what
+ * @param {number} seconds
  */
 export async function makeLink(session, what, seconds) {
   const until = Math.floor((Date.now() + session.offset) / 1000) + seconds;
@@ -70,18 +86,18 @@ export async function makeLink(session, what, seconds) {
   return { until: until * 1000, url: location.href.split('#')[0] + start + pack(String.fromCharCode(...new TextEncoder().encode(JSON.stringify(all)))) };
 }
 
-/** Reads a link. Throws if a part is missing. @param {string} packed @returns {Link} */
+/** Parses a link. Throws if it is truncated. @param {string} packed @returns {Link} */
 function read(packed) {
   try {
     const [bucket, folder, folders, objects, until, seconds, accessKey, time, signature, secret] = JSON.parse(new TextDecoder().decode(Uint8Array.from(unpack(packed), (c) => c.charCodeAt(0))));
     const hex = Array.from(unpack(signature), (c) => c.charCodeAt(0).toString(16).padStart(2, '0')).join('');
     return { bucket, folder, folders, objects, until, seconds, accessKey, time, signature: hex, secret };
   } catch {
-    throw new Error(t`This link is not complete. Open it again from the message that you got, or copy all of it.`);
+    throw new Error(t`This link is incomplete. Open it again from the original message, or copy the entire link.`);
   }
 }
 
-/** Asks STS for the session of a link. @param {Link} link @param {string} region */
+/** Requests the session for a link from STS. @param {Link} link @param {string} region */
 async function request(link, region) {
   const { accessKey, time, seconds, signature } = link;
   const query = new URLSearchParams({
@@ -89,24 +105,28 @@ async function request(link, region) {
     'X-Amz-SignedHeaders': 'host', 'X-Amz-Signature': signature,
   });
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
-  const response = await fetch('/?' + query, { method: 'POST', headers, body: form(link), cache: 'no-store', credentials: 'omit', redirect: 'error', signal: AbortSignal.timeout(still) }).catch(() => { throw toError(0, ''); });
+  const response = await fetch('/?' + query, { method: 'POST', headers, body: form(link), cache: 'no-store', credentials: 'omit', redirect: 'error', signal: AbortSignal.timeout(idleTimeout) }).catch(() => { throw toError(0, ''); });
   if (!response.ok) {
     throw await failure(response);
   }
   return parse(await response.text());
 }
 
-const ended = () => new Error(t`This link does not work any more: whoever shared it has ended it. Ask for a new one.`);
+const ended = () => new Error(t`This link has been revoked. Ask for a new one.`);
 
-/** Returns what to tell a visitor about an error: the session of a link ends with the access key that made it. @param {unknown} error */
+/**
+ * Converts an error for display to a visitor. An invalid token means that the access key that
+ * created the link was revoked.
+ * @param {unknown} error
+ */
 export const forVisitor = (error) => (error instanceof ApiError && error.code === 'InvalidToken' ? ended() : error);
 
-/** Opens a link. The session can read what is shared. @param {string} packed */
+/** Opens a link and returns a session that can read the shared files. @param {string} packed */
 export async function openLink(packed) {
   const link = read(packed);
   const { region, offset } = await serverSettings();
   if (Date.now() + offset > link.until * 1000) {
-    throw new Error(t`This link has ended. Ask for a new one.`);
+    throw new Error(t`This link has expired. Ask for a new one.`);
   }
   const answer = await request(link, region).catch((error) => {
     throw error instanceof ApiError && error.denied ? ended() : error;
@@ -116,20 +136,22 @@ export async function openLink(packed) {
   return { link, session };
 }
 
-/** Whether the address has a link. */
+/** Reports whether the URL contains a share link. */
 const hasLink = () => location.hash.startsWith(start) && location.hash.length > start.length;
 
 /**
- * Returns the link in the address, undefined if the address is of another page. The link leaves the address, so that nobody reads it there; a reload and
- * the button Back still find it. The browser's list of visited pages can have it.
+ * Returns the share link in the URL, or undefined for any other page. The link is moved from the
+ * address bar to the history state, which hides it from onlookers but keeps reload and Back
+ * working. It may still appear in the browser history.
  */
 export function takeLink() {
-  addEventListener('hashchange', () => hasLink() && location.reload()); // somebody opens a link where the console is open
+  // A link was opened in a tab that already shows the console.
+  addEventListener('hashchange', () => hasLink() && location.reload());
   if (hasLink()) {
     history.replaceState({ shared: location.hash.slice(start.length) }, '', start);
   }
   return location.hash === start ? String(history.state?.shared ?? '') : undefined;
 }
 
-/** Returns the address of a link that was taken from the address. @param {string} packed */
+/** Rebuilds the URL of a link returned by takeLink. @param {string} packed */
 export const addressOf = (packed) => location.href.split('#')[0] + start + packed;

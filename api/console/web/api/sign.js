@@ -1,7 +1,8 @@
 // Signature Version 4 with WebCrypto.
 //
-// The secret key is used once, at sign-in, to derive signing keys. Each is good for one day and one service, and WebCrypto never gives
-// it out again, not even to this page. So no secret is kept, and the user can still use IAM and make links that last a week.
+// The secret key is used once, at sign-in, to derive signing keys. Each signing key is valid for
+// one day and one service, and is not extractable, even by this page. No secret is retained, yet
+// the user can still call IAM and create links that last a week.
 
 import { t } from '../language.js';
 
@@ -13,16 +14,17 @@ import { t } from '../language.js';
  * @property {Map<string, CryptoKey>} keys signing keys by day and service
  * @property {number} offset milliseconds by which the server's clock is ahead of this one
  * @property {number} expires time in milliseconds, by the server's clock
- * @property {string} arn who signed in
+ * @property {string} arn the signed-in principal
  * @property {string} account
- * @property {Promise<void>} [again] resolves when the same user has signed in again, after this sign-in has ended
+ * @property {Promise<void>} [again] resolves when the same user has signed in again, after this
+ *   session has expired
  */
 
 const encoder = new TextEncoder();
 const services = ['s3', 'iam', 'sts'];
 const day = 24 * 60 * 60 * 1000;
-/** How long a sign-in lasts, like a session of AWS's console. */
-const longest = 12 * 60 * 60 * 1000;
+/** The maximum session lifetime, the same as in the AWS console. */
+const maxSessionLifetime = 12 * 60 * 60 * 1000;
 
 /** SHA-256 of an empty body. */
 export const emptyHash = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
@@ -47,8 +49,9 @@ const hmac = (key, text) => crypto.subtle.sign('HMAC', key, encoder.encode(text)
 const stamp = (time) => new Date(time).toISOString().replace(/[-:]|\.\d+/g, '');
 
 /**
- * Derives the signing keys of a sign-in and forgets the secret.
- * @param {{accessKey: string, secretKey: string, token?: string, region: string, offset: number, expires?: number}} given
+ * Creates a session by deriving its signing keys. The secret key is not retained.
+ * @param {{accessKey: string, secretKey: string, token?: string, region: string, offset: number,
+ *   expires?: number}} given
  * @returns {Promise<Session>}
  */
 export async function newSession({ accessKey, secretKey, token = '', region, offset, expires = Infinity }) {
@@ -63,10 +66,13 @@ export async function newSession({ accessKey, secretKey, token = '', region, off
       keys.set(date + service, await hmacKey(await hmac(await hmacKey(ofService), 'aws4_request')));
     }
   }
-  return { accessKey, token, region, keys, offset, expires: Math.min(expires, now + longest), arn: '', account: '' };
+  return { accessKey, token, region, keys, offset, expires: Math.min(expires, now + maxSessionLifetime), arn: '', account: '' };
 }
 
-/** Encodes as Signature Version 4 wants it: all but the unreserved characters. @param {string} text */
+/**
+ * Percent-encodes everything except unreserved characters, as Signature Version 4 requires.
+ * @param {string} text
+ */
 export const encode = (text) => encodeURIComponent(text).replace(/[!'()*]/g, (c) => '%' + c.charCodeAt(0).toString(16).toUpperCase());
 
 /** @param {string} path */
@@ -87,7 +93,10 @@ async function signature(session, service, time, request) {
   return hex(await hmac(key, ['AWS4-HMAC-SHA256', time, scope, await sha256(request)].join('\n')));
 }
 
-/** Waits until somebody is signed in, and returns the time for a signature. @param {Session} session */
+/**
+ * Waits until the session is valid and returns the timestamp for a signature.
+ * @param {Session} session
+ */
 async function now(session) {
   while (Date.now() + session.offset > session.expires) {
     if (!session.again) {
@@ -98,17 +107,18 @@ async function now(session) {
   return stamp(Date.now() + session.offset);
 }
 
-/** The sign-in has ended. */
+/** Thrown when the session has ended. */
 export class SignedOut extends Error {
   constructor() {
-    super(t`Your sign-in has ended. Sign in again.`);
+    super(t`Your session has expired. Sign in again.`);
   }
 }
 
 /**
  * Returns the headers of a signed request.
  * @param {Session} session
- * @param {{service: string, method: string, path: string, query: Record<string, string>, headers: Record<string, string>, hash: string}} request
+ * @param {{service: string, method: string, path: string, query: Record<string, string>,
+ *   headers: Record<string, string>, hash: string}} request
  */
 export async function sign(session, { service, method, path, query, headers, hash }) {
   const time = await now(session);
@@ -131,9 +141,10 @@ export async function sign(session, { service, method, path, query, headers, has
 }
 
 /**
- * Returns a URL that works without credentials until it expires. hash is that of the body, if the service goes by it.
+ * Returns a presigned URL. hash is the body's hash, for services that verify it.
  * @param {Session} session
- * @param {{path: string, query?: Record<string, string>, seconds: number, service?: string, method?: string, hash?: string}} request
+ * @param {{path: string, query?: Record<string, string>, seconds: number, service?: string,
+ *   method?: string, hash?: string}} request
  */
 export async function presign(session, { path, query = {}, seconds, service = 's3', method = 'GET', hash = 'UNSIGNED-PAYLOAD' }) {
   const time = await now(session);

@@ -2,7 +2,8 @@
 
 import { t } from '../language.js';
 
-// The browser demands a named policy for text that a parser gets. This parser makes data, never markup of the page.
+// Trusted Types requires a named policy for parser input. The parsed XML is used only as data and
+// is never inserted into the page.
 const policy = globalThis.trustedTypes?.createPolicy('holdfast-xml', { createHTML: (/** @type {string} */ text) => text });
 
 /** Parses a document and returns its root element. @param {string} text @returns {Element} */
@@ -10,17 +11,26 @@ export function parse(text) {
   const document = new DOMParser().parseFromString(policy ? policy.createHTML(text) : text, 'application/xml');
   const root = document.documentElement;
   if (!root || root.localName === 'parsererror' || root.querySelector('parsererror')) {
-    throw new Error(t`The response of the server is not valid XML.`);
+    throw new Error(t`The server's response is not valid XML.`);
   }
   return root;
 }
 
-/** Returns the child elements with a name. @param {Element | null | undefined} parent @param {string} name */
+/**
+ * Returns the child elements with the given name.
+ * @param {Element | null | undefined} parent
+ * @param {string} name
+ */
 export function children(parent, name) {
   return parent ? Array.from(parent.children).filter((e) => e.localName === name) : [];
 }
 
-/** Returns the first element at a path such as "Owner/ID". @param {Element | null | undefined} parent @param {string} path @returns {Element | undefined} */
+/**
+ * Returns the first element at a path such as "Owner/ID".
+ * @param {Element | null | undefined} parent
+ * @param {string} path
+ * @returns {Element | undefined}
+ */
 export function child(parent, path) {
   let at = parent ?? undefined;
   for (const name of path.split('/')) {
@@ -29,14 +39,19 @@ export function child(parent, path) {
   return at;
 }
 
-/** Returns the text at a path, "" if there is none. @param {Element | null | undefined} parent @param {string} path */
+/**
+ * Returns the text at a path, "" if there is none.
+ * @param {Element | null | undefined} parent
+ * @param {string} path
+ */
 export const text = (parent, path) => child(parent, path)?.textContent ?? '';
 
 /** @param {unknown} value */
 const escape = (value) => String(value).replace(/[&<>"\r]/g, (c) => `&#${c.charCodeAt(0)};`);
 
 /**
- * Writes an element. Content is text, other elements made by this function, or a list of both; false and "" leave the element out.
+ * Builds an element. content is text, an element built by this function, or a list of elements.
+ * Entries that are false or "" are omitted.
  * @typedef {{xml: string}} Made
  * @param {string} name
  * @param {string | number | boolean | Made | (Made | false | '' | undefined)[]} content
@@ -49,5 +64,9 @@ export function element(name, content, attributes = '') {
   return { xml: `<${name}${attributes && ' ' + attributes}>${inner}</${name}>` };
 }
 
-/** Writes a document of S3. @param {string} name @param {(Made | false | '' | undefined)[]} content */
+/**
+ * Builds an XML document in the S3 namespace.
+ * @param {string} name
+ * @param {(Made | false | '' | undefined)[]} content
+ */
 export const s3Document = (name, content) => element(name, content, 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"').xml;

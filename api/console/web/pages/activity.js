@@ -1,13 +1,13 @@
-// What clients did in the last hour, as charts, and the audit log.
+// The activity page: request charts for the last hour, and the audit log.
 
 import { html, locale, t } from '../language.js';
-import { follow } from '../api/admin.js';
+import { pollAdmin } from '../api/admin.js';
 import { link } from '../route.js';
 import { Chart } from '../ui/chart.js';
 import { bytes, count, decimal } from '../ui/format.js';
-import { Latest } from '../ui/latest.js';
+import { Latest } from '../ui/stale.js';
 import { useLoad } from '../ui/load.js';
-import { Empty, Failure, Head, Loading, Note } from '../ui/parts.js';
+import { Empty, Failure, Head, Loading, Note } from '../ui/components.js';
 import { AuditLog } from './audit.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
@@ -23,21 +23,21 @@ const rate = (n) => `${n < 10 ? decimal(n) : count(n)}/s`;
 const seconds = (s) => (s >= 1 ? `${decimal(s)} s` : `${(s * 1000).toLocaleString(locale, { maximumSignificantDigits: 2 })} ms`);
 
 /** @param {{current: string}} props */
-const Tabs = ({ current }) => html`<nav class="tabs" aria-label="Activity">${[['', t`Last hour`], ['log', t`Who did what`]].map(([part, text]) =>
+const Tabs = ({ current }) => html`<nav class="tabs" aria-label="Activity">${[['', t`Last hour`], ['log', t`Audit log`]].map(([part, text]) =>
   html`<a href=${part ? link('activity', part) : link('activity')} aria-current=${part === current ? 'page' : undefined}>${text}</a>`)}</nav>`;
 
 /** @param {{session: Session, parts: string[]}} props */
-export const Activity = ({ session, parts }) => (parts[0] === 'log' ? html`<${AuditLog} session=${session} filter=${Object.fromEntries(new URLSearchParams(parts[1] ?? ''))} tabs=${html`<${Tabs} current="log" />`} />` : html`<${Figures} session=${session} />`);
+export const Activity = ({ session, parts }) => (parts[0] === 'log' ? html`<${AuditLog} session=${session} filter=${Object.fromEntries(new URLSearchParams(parts[1] ?? ''))} tabs=${html`<${Tabs} current="log" />`} />` : html`<${Stats} session=${session} />`);
 
 /** @param {{session: Session}} props */
-function Figures({ session }) {
-  const { data, error } = useLoad((signal) => /** @type {Promise<Activity>} */ (follow(session, 'activity', signal)), [session], refresh);
+function Stats({ session }) {
+  const { data, error } = useLoad((signal) => /** @type {Promise<Activity>} */ (pollAdmin(session, 'activity', signal)), [session], refresh);
   const last = data?.points[data.points.length - 1];
-  return html`<${Head} title="Activity" lead="Requests of S3 clients in the last hour, on all nodes together." /><${Tabs} current="" />
+  return html`<${Head} title="Activity" lead="S3 requests in the last hour, across all nodes." /><${Tabs} current="" />
     ${!data && (error ? html`<${Failure} error=${error} what="see the activity" />` : html`<${Loading} />`)}
     ${data && html`<${Latest} error=${error} at=${last ? Date.parse(last.at) - session.offset : Date.now()}>
-      ${data.missing && html`<div class="gap"><${Note} kind="warn">These nodes did not respond, and are left out: ${data.missing.join(', ')}</${Note}></div>`}
-      ${data.points.length > 1 ? html`<${Charts} ...${data} />` : html`<div class="card"><${Empty} icon="chart" title="No figures yet"><p>The first ones appear within half a minute after the server has started.</p></${Empty}></div>`}</${Latest}>`}`;
+      ${data.missing && html`<div class="gap"><${Note} kind="warn">These nodes did not respond and are not included: ${data.missing.join(', ')}</${Note}></div>`}
+      ${data.points.length > 1 ? html`<${Charts} ...${data} />` : html`<div class="card"><${Empty} icon="chart" title="No data yet"><p>Data appears within 30 seconds after the server starts.</p></${Empty}></div>`}</${Latest}>`}`;
 }
 
 /** @param {Activity} props */

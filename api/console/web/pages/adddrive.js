@@ -1,21 +1,26 @@
-// Adds a drive. A mistyped path would become a directory on the system disk, so the page shows where it lies first.
+// The dialog for adding a drive. A mistyped path would create a directory on the system disk, so
+// the dialog first shows which file system the path is on.
 
 import { html, t, useEffect, useState } from '../language.js';
 import { changeAdmin, readAdmin } from '../api/admin.js';
 import { ApiError } from '../api/request.js';
 import { Dialog } from '../ui/dialog.js';
 import { bytes } from '../ui/format.js';
-import { Check, Field, Note, prose } from '../ui/parts.js';
+import { Check, Field, Note, formatServerMessage } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 
 /** @typedef {import('../api/admin.js').Place} Place */
-/** What is known of a place: nothing yet, where it is, what is wrong with it, or that an older node cannot tell. @typedef {{place?: Place, wrong?: string, unknown?: boolean}} Known */
+/**
+ * The result of checking a path: its location, an error, or unknown if the node is too old to
+ * report it. Empty while the check is pending.
+ * @typedef {{place?: Place, wrong?: string, unknown?: boolean}} Known
+ */
 
-/** How long the user has to pause before the server is asked, in milliseconds. */
-const pause = 300;
+/** The delay between the last keystroke and the server request, in milliseconds. */
+const debounceDelay = 300;
 
 /** @param {import('../api/sign.js').Session} session @param {string} path @param {string} node "" for the only one @returns {Known} */
-function usePlace(session, path, node) {
+function useDriveLocation(session, path, node) {
   const [known, setKnown] = useState(/** @type {Known & {of: string}} */ ({ of: '' }));
   const of = node + '\n' + path;
   useEffect(() => {
@@ -32,7 +37,7 @@ function usePlace(session, path, node) {
           setKnown({ of, ...(older ? { unknown: true } : { wrong: error instanceof Error ? error.message : String(error) }) });
         }
       }
-    }, pause);
+    }, debounceDelay);
     return () => { clearTimeout(timer); abort.abort(); };
   }, [of]);
   return known.of === of ? known : {};
@@ -46,7 +51,7 @@ export function AddDrive({ session, status, reload, close }) {
   const [sure, setSure] = useState('');
   const path = typed.trim();
   const at = nodes.length > 1 ? node : '';
-  const { place, wrong, unknown } = usePlace(session, path, at);
+  const { place, wrong, unknown } = useDriveLocation(session, path, at);
   const doubts = place?.doubts ?? [];
   const submit = async () => {
     const answer = await changeAdmin(session, 'drives/add', { path, ...(at && { node: at }) });
@@ -56,11 +61,11 @@ export function AddDrive({ session, status, reload, close }) {
   return html`<${Dialog} title="Add a drive" action="Add drive" close=${close} submit=${submit} disabled=${!unknown && (!place || doubts.length > 0 && sure !== path)}>
     ${nodes.length > 1 && html`<${Field} as="select" label="Node" value=${node} onChange=${(/** @type {any} */ e) => setNode(e.target.value)}>${nodes.map((n) => html`<option value=${n.id}>${n.name || n.id}</option>`)}</${Field}>`}
     <${Field} label="Directory on the node" value=${typed} placeholder="/mnt/disk5/holdfast" wrong=${path && wrong} onInput=${(/** @type {any} */ e) => setPath(e.target.value)}
-      hint="An empty directory on a file system of its own. Also add it to the settings of the node (data), or the next start does not use it." />
+      hint="An empty directory on a dedicated file system. Also add it to the node's data setting, or it will not be used after a restart." />
     <div role="status">${place && html`<dl class="facts"><dt>File system</dt><dd>${place.file_system || t`of unknown type`}, mounted at <code>${place.mount_point}</code></dd>
       <dt>Size</dt><dd>${bytes(place.total_bytes)}, ${bytes(place.free_bytes)} free</dd></dl>`}
-      ${unknown && html`<p class="muted">This node runs an earlier version, which cannot say where the directory lies.</p>`}</div>
-    ${doubts.length > 0 && html`<${Note} kind="warn"><ul>${doubts.map((text) => html`<li>${prose(text)}</li>`)}</ul></${Note}>
-      <${Check} label="Add the drive there all the same" checked=${sure === path} onChange=${(/** @type {any} */ e) => setSure(e.target.checked ? path : '')} />`}
+      ${unknown && html`<p class="muted">This node runs an older version that cannot report the directory's file system.</p>`}</div>
+    ${doubts.length > 0 && html`<${Note} kind="warn"><ul>${doubts.map((text) => html`<li>${formatServerMessage(text)}</li>`)}</ul></${Note}>
+      <${Check} label="Add the drive anyway" checked=${sure === path} onChange=${(/** @type {any} */ e) => setSure(e.target.checked ? path : '')} />`}
   </${Dialog}>`;
 }

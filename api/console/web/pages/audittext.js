@@ -1,4 +1,4 @@
-// Words for lines of the audit log.
+// Display text for audit log entries.
 
 import { t } from '../language.js';
 
@@ -6,7 +6,7 @@ import { t } from '../language.js';
 /** @typedef {{name: string, bucket?: string, object?: string, versionId?: string, deleteMarker?: boolean, removed?: boolean, objects?: Named[], source?: {bucket: string, object: string}, status?: string, statusCode?: number, rx: number, tx: number, timeToResponseInNS: string | number}} Api */
 
 /**
- * A line as the server has it. The times in it are those of the nodes.
+ * An audit log entry as returned by the server. Times come from the nodes' clocks.
  * @typedef {object} Line
  * @property {string} time
  * @property {string} node
@@ -31,18 +31,18 @@ import { t } from '../language.js';
  * @property {unknown} [after]
  */
 
-/** What people call the most frequent operations. @type {Record<string, string>} */
+/** Display names of the most common operations. @type {Record<string, string>} */
 const words = {
-  GetObject: t`Read the data`, HeadObject: t`Looked at`, PutObject: t`Uploaded`, CompleteMultipartUpload: t`Uploaded`, CreateMultipartUpload: t`Began an upload`, UploadPart: t`Uploaded a part`, AbortMultipartUpload: t`Gave up an upload`,
+  GetObject: t`Read the data`, HeadObject: t`Read metadata`, PutObject: t`Uploaded`, CompleteMultipartUpload: t`Uploaded`, CreateMultipartUpload: t`Started an upload`, UploadPart: t`Uploaded a part`, AbortMultipartUpload: t`Aborted an upload`,
   CopyObject: t`Copied to here`, DeleteObject: t`Deleted`, DeleteObjects: t`Deleted`, ListObjectsV2: t`Listed`, ListObjects: t`Listed`, ListObjectVersions: t`Listed versions`, ListBuckets: t`Listed buckets`,
-  CreateBucket: t`Created the bucket`, DeleteBucket: t`Deleted the bucket`, GetObjectTagging: t`Read tags`, PutObjectTagging: t`Changed tags`, PutBucketPolicy: t`Changed the policy of the bucket`,
+  CreateBucket: t`Created the bucket`, DeleteBucket: t`Deleted the bucket`, GetObjectTagging: t`Read tags`, PutObjectTagging: t`Changed tags`, PutBucketPolicy: t`Changed the bucket policy`,
 };
 
-/** @param {Line} l @param {string} [object] whose history it is */
-export function what(l, object) {
+/** @param {Line} l @param {string} [object] the object whose history is shown */
+export function actionName(l, object) {
   const done = object ? l.api?.objects?.find((o) => o.objectName === object) ?? l.api : l.api?.objects?.[0] ?? l.api;
-  if (done?.removed) { // a deletion of versions, which for a delete marker is the opposite
-    return done.deleteMarker ? t`Restored` : t`Deleted a version for good`;
+  if (done?.removed) { // deleting a delete marker restores the object
+    return done.deleteMarker ? t`Restored` : t`Permanently deleted a version`;
   }
   if (object && l.api?.source?.object === object && l.api.object !== object) {
     return t`Copied from here`;
@@ -50,8 +50,12 @@ export function what(l, object) {
   return words[l.api?.name ?? ''] ?? l.api?.name ?? l.event ?? '';
 }
 
-/** Names the caller by the rules of Entry.Caller in internal/audit. @param {Line} l @returns {string} */
-export function who(l) {
+/**
+ * Returns the caller's display name, following Entry.Caller in internal/audit.
+ * @param {Line} l
+ * @returns {string}
+ */
+export function callerName(l) {
   const resource = (l.user ?? '').replace(/^arn:(?:[^:]*:){4}/, '');
   if (resource.startsWith('user/')) {
     const name = resource.slice(resource.lastIndexOf('/') + 1);
@@ -67,14 +71,24 @@ export function who(l) {
   return l.trigger === 'incoming' ? t`Anonymous` : 'Holdfast';
 }
 
-/** Names what a line is about. @param {Line} l @param {string} object whose history it is, or "" */
-export function about({ api, request }, object) {
+/**
+ * Returns the name of the resource that an entry refers to.
+ * @param {Line} l
+ * @param {string} object the object whose history is shown, or ""
+ */
+export function resourceName({ api, request }, object) {
   const many = api?.objects ?? [];
   const names = many.length && !object ? `${many[0].objectName}${many.length > 1 ? t` and ${many.length - 1} more` : ''}` : api?.object ?? '';
   return names || api?.bucket ? [api?.bucket, names].filter(Boolean).join('/') : Object.entries(request ?? {}).map(([k, v]) => `${k} ${v}`).join(', ');
 }
 
-/** Says how it ended, if not well. In a list of objects each has its own end. @param {Line} l @param {string} object @returns {[kind: string, text: string]} */
+/**
+ * Returns the badge for an unsuccessful request. In a multi-object request, each object has its own
+ * result.
+ * @param {Line} l
+ * @param {string} object
+ * @returns {[kind: string, text: string]}
+ */
 export function outcome({ api, error }, object) {
   const status = api?.statusCode ?? 0;
   const own = (api?.objects ?? []).filter((o) => !object || o.objectName === object);
@@ -86,10 +100,10 @@ export function outcome({ api, error }, object) {
     return ['bad', t`Failed for ${wrong.length} of ${own.length}`];
   }
   if (status === 401 || status === 403 || wrong.length && wrong.every((o) => o.error === 'AccessDenied')) {
-    return ['warn', t`Refused`];
+    return ['warn', t`Denied`];
   }
   if (wrong.length) {
     return ['bad', t`Failed`];
   }
-  return status === 404 ? ['', t`Not there`] : status >= 400 || !status && error ? ['warn', t`Rejected`] : ['', ''];
+  return status === 404 ? ['', t`Not found`] : status >= 400 || !status && error ? ['warn', t`Rejected`] : ['', ''];
 }

@@ -1,11 +1,11 @@
-// The editor for the policy of a bucket.
+// The bucket policy editor.
 
 import { html, t, useState } from '../language.js';
 import { writeSetting } from '../api/bucket.js';
 import { pretty } from '../api/policy.js';
 import { Dialog } from '../ui/dialog.js';
 import { PolicyEditor } from '../ui/editor.js';
-import { Button } from '../ui/parts.js';
+import { Button } from '../ui/components.js';
 
 /** @param {string} bucket */
 const publicRead = (bucket) => pretty(JSON.stringify({

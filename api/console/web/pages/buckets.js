@@ -1,23 +1,23 @@
 // The list of buckets.
 
 import { html, t, useEffect, useState } from '../language.js';
-import { useMay } from '../api/may.js';
-import { aboutBuckets } from '../api/buckets.js';
+import { usePermissions } from '../api/allowedactions.js';
+import { loadBucketDetails } from '../api/buckets.js';
 import { createBucket, listBuckets } from '../api/s3.js';
 import { link, open } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
-import { bytes, count, moment } from '../ui/format.js';
+import { bytes, count, formatTime } from '../ui/format.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
 import { Pager, usePager } from '../ui/pager.js';
-import { Badge, Button, Check, Empty, Failure, Field, Head, Loading, Name } from '../ui/parts.js';
-import { useScroll } from '../ui/place.js';
+import { Badge, Button, Check, Empty, Failure, Field, Head, Loading, Name } from '../ui/components.js';
+import { useScroll } from '../ui/position.js';
 import { openPath } from './objects.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 
-/** How long the user has to pause before a path opens, in milliseconds. */
-const pause = 400;
+/** The delay between the last keystroke and opening a typed path, in milliseconds. */
+const debounceDelay = 400;
 
 /** @type {Record<string, string>} */
 const versioningStates = { Enabled: t`On`, Suspended: t`Suspended`, Off: t`Off` };
@@ -28,29 +28,29 @@ export function Buckets({ session }) {
   const path = typed.trim().replace(/^s3:\/\//, '');
   const [prefix] = path.split('/');
   const [creating, setCreating] = useState(false);
-  const may = useMay(session);
+  const may = usePermissions(session);
   const pager = usePager(prefix);
   const { data, error, loading } = useLoad(() => listBuckets(session, { prefix, after: pager.after }), [session, prefix, pager.after]);
   useScroll(!!data);
   useEffect(() => {
-    const timer = path.includes('/') ? setTimeout(() => openPath(path), pause) : 0;
+    const timer = path.includes('/') ? setTimeout(() => openPath(path), debounceDelay) : 0;
     return () => clearTimeout(timer);
   }, [path]);
   return html`<${Head} title="Buckets">${may('s3:CreateBucket') && html`<${Button} kind="primary" icon="plus" onClick=${() => setCreating(true)}>Create bucket</${Button}>`}</${Head}>
     <div class="bar"><div class="search"><${Icon} name="search" />
-      <input type="search" aria-label="Find buckets whose names begin with" placeholder="Start of the name, or bucket/folder/" value=${typed} onInput=${(/** @type {any} */ e) => setTyped(e.target.value)} /></div></div>
+      <input type="search" aria-label="Find buckets by prefix" placeholder="Name prefix or bucket/folder/" value=${typed} onInput=${(/** @type {any} */ e) => setTyped(e.target.value)} /></div></div>
     ${error ? html`<${Failure} error=${error} what="list buckets" /><${OpenByName} />` : html`<${Table} session=${session} data=${data} loading=${loading} prefix=${prefix} pager=${pager} />`}
     ${creating && html`<${Create} session=${session} close=${() => setCreating(false)} />`}`;
 }
 
 /** @param {{session: Session, data: Awaited<ReturnType<typeof listBuckets>> | undefined, loading: boolean, prefix: string, pager: import('../ui/pager.js').Paging}} props */
 function Table({ session, data, loading, prefix, pager }) {
-  const { data: about } = useLoad(async (signal) => (data?.buckets.length ? aboutBuckets(session, data.buckets.map((b) => b.name), signal) : undefined), [session, data]);
+  const { data: about } = useLoad(async (signal) => (data?.buckets.length ? loadBucketDetails(session, data.buckets.map((b) => b.name), signal) : undefined), [session, data]);
   if (!data) {
     return loading && html`<${Loading} />`;
   }
   if (!data.buckets.length) {
-    return html`<div class="card">${prefix ? html`<${Empty} icon="search" title="No bucket found"><p>No bucket has a name that begins with “${prefix}”.</p></${Empty}>`
+    return html`<div class="card">${prefix ? html`<${Empty} icon="search" title="No bucket found"><p>No bucket name starts with “${prefix}”.</p></${Empty}>`
       : html`<${Empty} icon="bucket" title="No buckets yet"><p>A bucket holds objects. Create one to upload your first file.</p></${Empty}>`}</div>`;
   }
   const all = [...about?.values() ?? []];
@@ -61,25 +61,28 @@ function Table({ session, data, loading, prefix, pager }) {
     <tbody>${data.buckets.map(({ name, created, folders }) => {
       const { bytes: size, objects, versioning, open: strangers } = about?.get(name) ?? {};
       return html`<tr key=${name}>
-        <td class="name">${folders.length ? folders.map((f) => html`<a href=${link('objects', name, f)}><${Icon} name="folder" class="folder" /><${Name} text=${`${name}/${f}`} /></a>`) : html`<a href=${link('objects', name)}><${Icon} name="bucket" /><span>${name}</span></a>`}${strangers && html` <${Badge} kind="bad">Public</${Badge}>`}${strangers === null && html` <${Badge} kind="warn">Perhaps public</${Badge}>`}</td>
+        <td class="name">${folders.length ? folders.map((f) => html`<a href=${link('objects', name, f)}><${Icon} name="folder" class="folder" /><${Name} text=${`${name}/${f}`} /></a>`) : html`<a href=${link('objects', name)}><${Icon} name="bucket" /><span>${name}</span></a>`}${strangers && html` <${Badge} kind="bad">Public</${Badge}>`}${strangers === null && html` <${Badge} kind="warn">Possibly public</${Badge}>`}</td>
         ${sized && html`<td class="number wide">${size !== undefined && bytes(size)}</td><td class="number wide">${objects !== undefined && count(objects)}</td>`}
         ${versioned && html`<td class="wide muted">${versioningStates[versioning ?? '']}</td>`}
-        <td class="wide muted date">${moment(created)}</td>
+        <td class="wide muted date">${formatTime(created)}</td>
         <td class="tools">${!folders.length && html`<${Button} kind="plain" icon="settings" label=${t`Settings of ${name}`} href=${link('settings', name)} />`}</td></tr>`;
     })}</tbody>
   </table><${Pager} pager=${pager} next=${data.after} /></div>`;
 }
 
-/** Somebody who may not list buckets can still know the name of one. */
+/** Lets users who cannot list buckets open one by name. */
 function OpenByName() {
   const [name, setName] = useState('');
   return html`<form class="card form" onSubmit=${(/** @type {Event} */ e) => { e.preventDefault(); openPath(name); }}>
-    <${Field} label="Open a bucket by its name" hint="A folder can follow, such as bucket/folder/." value=${name} required onInput=${(/** @type {any} */ e) => setName(e.target.value)} />
+    <${Field} label="Open a bucket by name" hint="You can include a folder, as in bucket/folder/." value=${name} required onInput=${(/** @type {any} */ e) => setName(e.target.value)} />
     <div class="actions"><${Button} type="submit">Open</${Button}></div></form>`;
 }
 
-/** Says what is wrong with a name for a bucket, or "". @param {string} name */
-export function wrongName(name) {
+/**
+ * Validates a bucket name. Returns an error message, or "" if the name is valid.
+ * @param {string} name
+ */
+export function validateBucketName(name) {
   if (name.length < 3 || name.length > 63) {
     return t`Use 3 to 63 characters.`;
   }
@@ -89,7 +92,7 @@ export function wrongName(name) {
   if (!/^[a-z0-9.-]+$/.test(name)) {
     return t`Use only letters, digits, dots and hyphens.`;
   }
-  return /^[a-z0-9].*[a-z0-9]$/.test(name) && !name.includes('..') ? '' : t`Begin and end with a letter or a digit, and do not put two dots in a row.`;
+  return /^[a-z0-9].*[a-z0-9]$/.test(name) && !name.includes('..') ? '' : t`Start and end with a letter or digit, and do not use consecutive dots.`;
 }
 
 /** @param {{session: Session, close: () => void}} props */
@@ -101,8 +104,8 @@ function Create({ session, close }) {
     await createBucket(session, clean, { lock });
     open('objects', clean);
   };
-  return html`<${Dialog} title="Create bucket" action="Create bucket" close=${close} submit=${submit} disabled=${wrongName(clean) !== ''}>
-    <${Field} label="Name" name="bucket" value=${name} autocomplete="off" autofocus wrong=${clean && wrongName(clean)} hint="You cannot change the name later." onInput=${(/** @type {any} */ e) => setName(e.target.value)} />
-    <${Check} label="Object lock" checked=${lock} onChange=${(/** @type {any} */ e) => setLock(e.target.checked)} hint="Protects objects from deletion for a time that you set. Turns on versioning, for good." />
+  return html`<${Dialog} title="Create bucket" action="Create bucket" close=${close} submit=${submit} disabled=${validateBucketName(clean) !== ''}>
+    <${Field} label="Name" name="bucket" value=${name} autocomplete="off" autofocus wrong=${clean && validateBucketName(clean)} hint="You cannot change the name later." onInput=${(/** @type {any} */ e) => setName(e.target.value)} />
+    <${Check} label="Object lock" checked=${lock} onChange=${(/** @type {any} */ e) => setLock(e.target.checked)} hint="Protects objects from deletion for a retention period. Permanently enables versioning." />
   </${Dialog}>`;
 }

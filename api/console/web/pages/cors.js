@@ -3,13 +3,13 @@
 import { html, t, useState } from '../language.js';
 import { readCors, writeCors } from '../api/cors.js';
 import { Dialog } from '../ui/dialog.js';
-import { Check, Field } from '../ui/parts.js';
+import { Check, Field } from '../ui/components.js';
 import { Rules } from '../ui/rules.js';
 
 /** @typedef {import('../api/cors.js').CorsRule} CorsRule */
 
 /** @type {Record<string, string>} */
-const methods = { GET: t`read`, HEAD: t`ask for size and type`, PUT: t`upload`, POST: t`upload with forms`, DELETE: t`delete` };
+const methods = { GET: t`read`, HEAD: t`read metadata`, PUT: t`upload`, POST: t`upload with forms`, DELETE: t`delete` };
 /** @type {CorsRule} */
 const fresh = { id: '', enabled: true, origins: [], methods: ['GET', 'HEAD'], headers: ['*'], exposed: ['ETag'], seconds: '3000' };
 
@@ -17,14 +17,18 @@ const fresh = { id: '', enabled: true, origins: [], methods: ['GET', 'HEAD'], he
 const summary = (r) => t`may ${r.methods.map((m) => methods[m] ?? m).join(', ')}`;
 
 /** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
-export const Cors = ({ session, bucket }) => html`<${Rules} title="Other websites (CORS)" none="None: browsers keep the pages of other sites away" fresh=${fresh} form=${RuleForm} summary=${summary}
+export const Cors = ({ session, bucket }) => html`<${Rules} title="Other websites (CORS)" none="None: browsers block requests from other websites" fresh=${fresh} form=${RuleForm} summary=${summary}
   about=${(/** @type {CorsRule} */ r) => r.origins.join(', ')} load=${() => readCors(session, bucket)} save=${(/** @type {CorsRule[]} */ rules) => writeCors(session, bucket, rules)} />`;
 
-/** Browsers compare the whole address of a site, which has no path and no slash at the end. @param {string} text */
+/**
+ * Validates and normalizes an origin. Browsers match origins exactly, without a path or trailing
+ * slash.
+ * @param {string} text
+ */
 function site(text) {
   const address = text.replace(/\/+$/, '');
   if (address !== '*' && !/^(https?|\*):\/\/[^/]+$/.test(address) && !/^\*[^/]+$/.test(address)) {
-    throw new Error(t`${text} is not the address of a website. Write it as https://www.example.com, without a path.`);
+    throw new Error(t`${text} is not a valid origin. Use the form https://www.example.com, without a path.`);
   }
   return address;
 }
@@ -41,9 +45,9 @@ function RuleForm({ rule, save, close }) {
   const toggle = (method, on) => setRule({ ...r, methods: on ? [...r.methods, method] : r.methods.filter((m) => m !== method) });
   const submit = async () => save({ ...r, origins: words(text.origins).map(site), headers: words(text.headers), exposed: words(text.exposed) });
   return html`<${Dialog} title="Access for other websites" action="Save" close=${close} submit=${submit} disabled=${!words(text.origins).length || !r.methods.length}>
-    <${Field} as="textarea" rows="3" label="Addresses of the websites" value=${text.origins} placeholder="https://www.example.com" onInput=${type('origins')}
-      hint="One per line, without a path. * stands for any text. This lets their pages ask; they still need credentials, a link or a public bucket." />
-    <fieldset class="field"><legend>Their pages may</legend>${Object.entries(methods).map(([method, label]) => html`<${Check} label=${`${label} (${method})`} checked=${r.methods.includes(method)} onChange=${(/** @type {any} */ e) => toggle(method, e.target.checked)} />`)}</fieldset>
-    <div class="pair"><${Field} label="Headers that they may send" value=${text.headers} placeholder="None" onInput=${type('headers')} /><${Field} label="Headers that they may read" value=${text.exposed} placeholder="None" onInput=${type('exposed')} /></div>
-    <${Field} label="Seconds for which browsers remember this" type="number" min="0" value=${r.seconds} onInput=${(/** @type {any} */ e) => setRule({ ...r, seconds: e.target.value })} /></${Dialog}>`;
+    <${Field} as="textarea" rows="3" label="Allowed origins" value=${text.origins} placeholder="https://www.example.com" onInput=${type('origins')}
+      hint="One per line, without a path. Use * as a wildcard. Requests still need credentials, a presigned link or a public bucket." />
+    <fieldset class="field"><legend>Allowed methods</legend>${Object.entries(methods).map(([method, label]) => html`<${Check} label=${`${label} (${method})`} checked=${r.methods.includes(method)} onChange=${(/** @type {any} */ e) => toggle(method, e.target.checked)} />`)}</fieldset>
+    <div class="pair"><${Field} label="Allowed headers" value=${text.headers} placeholder="None" onInput=${type('headers')} /><${Field} label="Exposed headers" value=${text.exposed} placeholder="None" onInput=${type('exposed')} /></div>
+    <${Field} label="Preflight cache time in seconds" type="number" min="0" value=${r.seconds} onInput=${(/** @type {any} */ e) => setRule({ ...r, seconds: e.target.value })} /></${Dialog}>`;
 }

@@ -1,13 +1,13 @@
-// One user or group: its policies, its groups or members, and the access keys of a user.
+// The page for one user or group: policies, groups or members, and a user's access keys.
 
 import { html, t, useState } from '../language.js';
-import { listWritten } from '../api/grants.js';
+import { listCustomInline } from '../api/grants.js';
 import { callIAM, deleteEntity, listAttached, listGroups, listGroupsOf, listMembers, listPolicies, listUsers } from '../api/iam.js';
 import { link, open } from '../route.js';
 import { Confirm, Dialog } from '../ui/dialog.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Crumbs, Failure, Field, Head } from '../ui/parts.js';
+import { Badge, Button, Crumbs, Failure, Field, Head } from '../ui/components.js';
 import { AccessKeys } from './accesskeys.js';
 import { Grants } from './grants.js';
 
@@ -30,13 +30,13 @@ function Entity({ session, kind, name }) {
   const policies = {
     title: t`Policies`, one: t`Policy`, more: t`Add policy`, none: t`No policies`,
     load: async () => [...(await listAttached(session, kind, name)).map((p) => ({ text: p.name, value: p.arn, href: link('policy', p.arn) })),
-      ...(await listWritten(session, kind, name)).map((p) => ({ text: p, value: p, href: link('policy', `${kind}/${name}/${p}`), fixed: true }))],
+      ...(await listCustomInline(session, kind, name)).map((p) => ({ text: p, value: p, href: link('policy', `${kind}/${name}/${p}`), fixed: true }))],
     all: async () => (await listPolicies(session)).map((p) => ({ text: p.name, value: p.arn })),
     add: (/** @type {string} */ arn) => callIAM(session, `Attach${kind}Policy`, { ...who, PolicyArn: arn }),
     remove: (/** @type {string} */ arn) => callIAM(session, `Detach${kind}Policy`, { ...who, PolicyArn: arn }),
   };
   const fellows = {
-    title: user ? t`Groups` : t`Members`, one: user ? t`Group` : t`User`, more: user ? t`Add group` : t`Add user`, none: user ? t`In no group` : t`No members`,
+    title: user ? t`Groups` : t`Members`, one: user ? t`Group` : t`User`, more: user ? t`Add group` : t`Add user`, none: user ? t`Not in any group` : t`No members`,
     load: async () => (user ? await listGroupsOf(session, name) : await listMembers(session, name)).map((e) => ({ text: e.name, value: e.name, href: link(user ? 'group' : 'user', e.name) })),
     all: async () => (user ? await listGroups(session) : await listUsers(session)).map((e) => ({ text: e.name, value: e.name })),
     add: (/** @type {string} */ other) => callIAM(session, 'AddUserToGroup', { ...who, [user ? 'GroupName' : 'UserName']: other }),
@@ -52,12 +52,14 @@ function Entity({ session, kind, name }) {
       <${Grants} session=${session} kind=${kind} name=${name} changed=${() => setChanges(changes + 1)} />
       <${Members} key=${name + 'policies' + changes} ...${policies} /><${Members} key=${name + 'others'} ...${fellows} /></div>
     ${deleting && html`<${Confirm} title=${t`Delete ${name}?`} action="Delete" close=${() => setDeleting(false)} submit=${remove}>
-      <p>${user ? t`Applications that use the access keys of this user stop working. Objects that the user uploaded stay.` : t`Its members lose the permissions that they have through this group.`}</p></${Confirm}>`}`;
+      <p>${user ? t`Applications that use this user's access keys will stop working. Objects that the user uploaded are kept.` : t`Its members lose the permissions that they have through this group.`}</p></${Confirm}>`}`;
 }
 
 /**
- * A list to which existing things can be added.
- * @param {{title: string, one: string, more: string, none: string, load: () => Promise<Item[]>, all: () => Promise<{text: string, value: string}[]>, add: (value: string) => Promise<unknown>, remove: (value: string) => Promise<unknown>}} props
+ * An editable list of attached policies, groups or members.
+ * @param {{title: string, one: string, more: string, none: string, load: () => Promise<Item[]>,
+ *   all: () => Promise<{text: string, value: string}[]>, add: (value: string) => Promise<unknown>,
+ *   remove: (value: string) => Promise<unknown>}} props
  */
 function Members({ title, one, more, none, load, all, add, remove }) {
   const { data, error, reload } = useLoad(load, []);
@@ -67,7 +69,7 @@ function Members({ title, one, more, none, load, all, add, remove }) {
   const take = (value) => remove(value).then(() => { setFailed(null); reload(); }, setFailed);
   return html`<section class="card"><div class="bar"><h2>${title}</h2><${Button} kind="plain" icon="plus" label=${more} onClick=${() => setAdding(true)}>Add</${Button}></div>
     <${Failure} error=${error ?? failed} what="see this list" />
-    <ul class="items">${data?.map((i) => html`<li key=${i.value}><a href=${i.href}>${i.text}</a>${i.fixed ? html`<${Badge}>Only here</${Badge}>` : html`<${Button} kind="plain" icon="close" label=${t`Remove ${i.text}`} onClick=${() => take(i.value)} />`}</li>`)}</ul>
+    <ul class="items">${data?.map((i) => html`<li key=${i.value}><a href=${i.href}>${i.text}</a>${i.fixed ? html`<${Badge}>Inline</${Badge}>` : html`<${Button} kind="plain" icon="close" label=${t`Remove ${i.text}`} onClick=${() => take(i.value)} />`}</li>`)}</ul>
     ${!data?.length && html`<p class="muted" aria-busy=${!data}>${data ? none : '…'}</p>`}
     ${adding && html`<${Add} one=${one} title=${more} all=${all} known=${(data ?? []).map((i) => i.value)} add=${async (/** @type {string} */ v) => { await add(v); reload(); }} close=${() => setAdding(false)} />`}</section>`;
 }

@@ -1,13 +1,13 @@
-// The buckets and folders that a user or a group may use, without policies in JSON.
+// Grants a user or group access to buckets and folders without editing policy JSON.
 
 import { html, t, useState } from '../language.js';
-import { give, giveOwnKeys, hasOwnKeys, listGrants } from '../api/grants.js';
+import { putGrant, setOwnKeys, hasOwnKeys, listGrants } from '../api/grants.js';
 import { callIAM } from '../api/iam.js';
 import { listBuckets, listObjects } from '../api/s3.js';
 import { link } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Check, Failure, Field } from '../ui/parts.js';
+import { Badge, Button, Check, Failure, Field } from '../ui/components.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 /** @typedef {{session: Session, kind: 'User' | 'Group', name: string}} Owner */
@@ -23,9 +23,9 @@ export function Grants({ session, kind, name, changed }) {
   return html`<section class="card"><div class="bar"><h2>Buckets and folders</h2>${!error && html`<${Button} kind="plain" icon="plus" onClick=${() => setGiving(true)}>Give access</${Button}>`}</div>
     <${Failure} error=${error ?? failed} what="see or change this access" />
     <ul class="items">${data?.list.map((g) => html`<li key=${g.policy}><a href=${link('objects', g.bucket, ...(g.folder ? [g.folder] : []))}><bdi>${g.bucket}${g.folder && `/${g.folder}`}</bdi></a><${Badge} kind=${g.write ? 'warn' : ''}>${g.write ? t`Read and write` : t`Read`}</${Badge}>
-      <${Button} kind="plain" icon="close" label=${t`Take away the access to ${g.bucket}/${g.folder}`} onClick=${() => take(g.policy)} /></li>`)}</ul>
-    ${!data?.list.length && !error && html`<p class="muted" aria-busy=${!data}>${data ? t`None is given here. Policies can allow more.` : '…'}</p>`}
-    ${data && html`<div class="below"><${Check} label=${kind === 'User' ? t`May make and delete own access keys` : t`Members may make and delete their own access keys`} checked=${data.keys} onChange=${(/** @type {any} */ e) => act(giveOwnKeys(session, kind, name, e.target.checked))} /></div>`}
+      <${Button} kind="plain" icon="close" label=${t`Revoke access to ${g.bucket}/${g.folder}`} onClick=${() => take(g.policy)} /></li>`)}</ul>
+    ${!data?.list.length && !error && html`<p class="muted" aria-busy=${!data}>${data ? t`No access is granted here. Policies may still allow access.` : '…'}</p>`}
+    ${data && html`<div class="below"><${Check} label=${kind === 'User' ? t`Can create and delete their own access keys` : t`Members can create and delete their own access keys`} checked=${data.keys} onChange=${(/** @type {any} */ e) => act(setOwnKeys(session, kind, name, e.target.checked))} /></div>`}
     ${giving && html`<${Give} session=${session} kind=${kind} name=${name} close=${() => setGiving(false)} done=${refresh} />`}</section>`;
 }
 
@@ -39,14 +39,15 @@ function Give({ session, kind, name, close, done }) {
   const submit = async () => {
     const inner = folder.replace(/^\/|\/$/g, '');
     const place = `${bucket.trim()}/${inner}`;
-    if (place !== asked) { // a mistyped name would look like a right that somebody has
+    // Warn once about a missing folder, because a typo would look like a working grant.
+    if (place !== asked) {
       const { entries } = await listObjects(session, bucket.trim(), { prefix: inner && inner + '/', delimiter: '', most: 1 });
       if (inner && !entries.length) {
         setAsked(place);
-        throw new Error(t`There is no folder ${inner} in ${bucket.trim()} yet. If that is right, choose “Give access” again.`);
+        throw new Error(t`The folder ${inner} does not exist in ${bucket.trim()} yet. To continue anyway, choose “Give access” again.`);
       }
     }
-    await give(session, kind, name, { bucket: bucket.trim(), folder: inner && inner + '/', write: write !== '' });
+    await putGrant(session, kind, name, { bucket: bucket.trim(), folder: inner && inner + '/', write: write !== '' });
     await done();
   };
   return html`<${Dialog} title=${t`Give ${name} access`} action="Give access" close=${close} submit=${submit} disabled=${!/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(bucket.trim())}>

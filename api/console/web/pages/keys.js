@@ -1,4 +1,4 @@
-// The user's keys for SSE-C.
+// The page that manages the user's SSE-C keys.
 
 import { html, t, useRef, useState } from '../language.js';
 import { forgetKey, generateKey, keyring, loadKey } from '../api/customerkey.js';
@@ -6,11 +6,14 @@ import { click } from '../api/download.js';
 import { store, useStore } from '../store.js';
 import { Confirm } from '../ui/dialog.js';
 import { Icon } from '../ui/icons.js';
-import { Button, Empty, Failure, Field, Head, Note } from '../ui/parts.js';
+import { Button, Empty, Failure, Field, Head, Note } from '../ui/components.js';
 
 /** @typedef {import('../api/customerkey.js').CustomerKey} CustomerKey */
 
-/** Writes the 32 bytes to a file, which the AWS CLI takes as fileb://NAME. @param {CustomerKey} key */
+/**
+ * Saves the raw 32-byte key to a file, which the AWS CLI accepts as fileb://NAME.
+ * @param {CustomerKey} key
+ */
 function saveKey(key) {
   const url = URL.createObjectURL(new Blob([key.bytes], { type: 'application/octet-stream' }));
   click(url, key.name + '.key');
@@ -20,12 +23,15 @@ function saveKey(key) {
 /** The IDs of keys that the user has saved or loaded. */
 const savedKeys = store(/** @type {Set<string>} */ (new Set()));
 
-/** Whether objects could be lost with this page, because it alone has their key. */
+/**
+ * Reports whether any key exists only in this page, so that closing it could make objects
+ * unreadable.
+ */
 export const hasUnsavedKeys = () => keyring.get().some(({ id }) => !savedKeys.get().has(id));
 
 addEventListener('beforeunload', (event) => {
   if (hasUnsavedKeys()) {
-    event.preventDefault(); // the browser asks whether to leave
+    event.preventDefault(); // makes the browser ask for confirmation
   }
 });
 
@@ -36,7 +42,7 @@ export function Keys() {
   const save = (/** @type {CustomerKey} */ key) => { saveKey(key); savedKeys.set(new Set([...saved, key.id])); };
   return html`<${Head} title="SSE-C keys" lead="Encrypt objects with a key that only you have. The server uses it for one request and never stores it." />
     <div class="stack">
-      <${Note} kind="warn"><b>Save each key to a file, and keep a copy in a safe place.</b> The keys on this page are gone when you sign out or reload. Without its key, nobody can read an object again.</${Note}>
+      <${Note} kind="warn"><b>Save each key to a file, and keep a copy in a safe place.</b> The keys on this page are discarded when you sign out or reload. Objects cannot be read without their key.</${Note}>
       <section class="card"><h2>Add a key</h2><${AddKey} /></section>
       ${keys.length ? html`<section class="card flush"><table>
         <thead><tr><th>Name</th><th class="wide">MD5 of the key</th><th class="tools"><span class="hidden">Save or forget</span></th></tr></thead>
@@ -47,10 +53,13 @@ export function Keys() {
     : html`<div class="card"><${Empty} icon="key" title="No keys loaded"><p>Generate a key, or load one from a file. Then choose it when you upload.</p></${Empty}></div>`}
     </div>
     ${forgetting && html`<${Confirm} title=${t`Forget ${forgetting.name}?`} action="Forget" close=${() => setForgetting(null)} submit=${() => forgetKey(forgetting)}>
-      <p>This page forgets the key. ${saved.has(forgetting.id) ? t`Load it from its file to use it again.` : html`<b>You have not saved it here.</b> Without a copy, objects that are encrypted with it are lost.`}</p></${Confirm}>`}`;
+      <p>The key will be removed from this page. ${saved.has(forgetting.id) ? t`Load it from its file to use it again.` : html`<b>You have not saved it here.</b> Without a copy, objects that are encrypted with it are lost.`}</p></${Confirm}>`}`;
 }
 
-/** A form that loads a key, or generates one unless only an existing key helps. @param {{existing?: boolean}} props */
+/**
+ * A form that loads a key from a file or, unless existing is set, generates one.
+ * @param {{existing?: boolean}} props
+ */
 export function AddKey({ existing = false }) {
   const [name, setName] = useState('');
   const [error, setError] = useState(/** @type {unknown} */ (null));
@@ -71,7 +80,7 @@ export function AddKey({ existing = false }) {
     setName('');
   };
   return html`<form class="form" onSubmit=${generate}>
-    ${!existing && html`<${Field} label="Name of a new key" value=${name} placeholder=${t`my-key`} autocomplete="off" onInput=${(/** @type {any} */ e) => setName(e.target.value)} />`}
+    ${!existing && html`<${Field} label="New key name" value=${name} placeholder=${t`my-key`} autocomplete="off" onInput=${(/** @type {any} */ e) => setName(e.target.value)} />`}
     <div class="actions">${!existing && html`<${Button} type="submit" kind="primary" icon="key">Generate key</${Button}>`}
       <input type="file" multiple hidden ref=${input} onChange=${load} /><${Button} icon="upload" onClick=${() => input.current?.click()}>Load from file</${Button}></div>
     <${Failure} error=${error} /></form>`;

@@ -3,10 +3,10 @@
 import { html, t, useState } from '../language.js';
 import { putHold, putRetention } from '../api/object.js';
 import { Dialog } from '../ui/dialog.js';
-import { moment } from '../ui/format.js';
+import { formatTime } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
 import { readXML, pathOf } from '../api/s3.js';
-import { Badge, Button, Check, Field } from '../ui/parts.js';
+import { Badge, Button, Check, Field } from '../ui/components.js';
 
 /** @typedef {import('../api/object.js').Lock} Lock */
 /** @typedef {{session: import('../api/sign.js').Session, name: import('../api/object.js').Name, lock: Lock, done: () => void}} Props */
@@ -21,13 +21,14 @@ export function Locks({ session, name, lock, done }) {
   return html`<section class="card"><div class="bar"><h2>Locks</h2><${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> locks</span></${Button}></div>
     <div class="actions">
       ${lock.hold && html`<${Badge} kind="warn">Legal hold</${Badge}>`}
-      ${lock.mode && html`<${Badge} kind="warn">${lock.mode === 'COMPLIANCE' ? t`Compliance` : t`Governance`} until ${moment(lock.until)}</${Badge}>`}
+      ${lock.mode && html`<${Badge} kind="warn">${lock.mode === 'COMPLIANCE' ? t`Compliance` : t`Governance`} until ${formatTime(lock.until)}</${Badge}>`}
       ${!lock.hold && !lock.mode && html`<span class="muted">Not locked: this version can be deleted</span>`}</div>
     ${editing && html`<${Edit} session=${session} name=${name} lock=${lock} done=${done} close=${() => setEditing(false)} />`}</section>`;
 }
 
-/** Returns the day of a time where the user is, as date fields have it. @param {string} time */
-const dayOf = (time) => (time && new Date(time).toLocaleDateString('sv')); // Swedish dates look like 2026-05-10
+/** Returns the local date of a time, in the format of date inputs. @param {string} time */
+// The Swedish locale formats dates as 2026-05-10.
+const dayOf = (time) => (time && new Date(time).toLocaleDateString('sv'));
 
 /** @param {Props & {close: () => void}} props */
 function Edit({ session, name, lock, done, close }) {
@@ -45,9 +46,9 @@ function Edit({ session, name, lock, done, close }) {
     done();
   };
   return html`<${Dialog} title="Edit locks" action="Save" close=${close} submit=${submit} disabled=${mode !== '' && !until}>
-    <${Check} label="Legal hold" checked=${hold} onChange=${(/** @type {any} */ e) => setHold(e.target.checked)} hint="Nobody can delete this version until the hold is removed." />
+    <${Check} label="Legal hold" checked=${hold} onChange=${(/** @type {any} */ e) => setHold(e.target.checked)} hint="This version cannot be deleted until the hold is removed." />
     <${Field} as="select" label="Retention" value=${mode} onChange=${(/** @type {any} */ e) => setMode(e.target.value)}
-      hint=${mode === 'COMPLIANCE' ? t`Nobody can shorten or remove this, not even root. The data stays until the date.` : mode === 'GOVERNANCE' && t`Only users with the permission s3:BypassGovernanceRetention can shorten or remove it.`}>
+      hint=${mode === 'COMPLIANCE' ? t`No user, including root, can shorten or remove the retention period.` : mode === 'GOVERNANCE' && t`Only users with the permission s3:BypassGovernanceRetention can shorten or remove it.`}>
       <option value="">None</option><option value="GOVERNANCE">Governance</option><option value="COMPLIANCE">Compliance</option></${Field}>
     ${mode && html`<${Field} label="Until" type="date" value=${until} required onInput=${(/** @type {any} */ e) => setUntil(e.target.value)} />`}
   </${Dialog}>`;

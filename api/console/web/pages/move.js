@@ -1,25 +1,27 @@
-// Renames, moves and copies what was chosen.
+// The dialog for renaming, moving and copying the selection.
 
 import { html, t, useState } from '../language.js';
-import { failures } from '../api/many.js';
+import { summarizeFailures } from '../api/bulk.js';
 import { moveAll } from '../api/move.js';
 import { Dialog } from '../ui/dialog.js';
 import { count, plural } from '../ui/format.js';
-import { Check, Field } from '../ui/parts.js';
+import { Check, Field } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 import { Chosen } from './delete.js';
 
-/** @typedef {import('../api/many.js').Choice} Choice */
+/** @typedef {import('../api/bulk.js').Choice} Choice */
 
-/** Returns a name without the slash of folders. @param {string} name */
+/** Removes the trailing slash from a folder name. @param {string} name */
 const bare = (name) => name.replace(/\/$/, '');
 
 /**
  * @param {{session: import('../api/sign.js').Session, bucket: string, folder: string, chosen: Choice[], close: () => void, done: (moved?: string) => void}} props
- *   folder is where the chosen ones are; done gets the new name of the first, unless something failed or was canceled
+ *   folder contains the selection. done receives the first item's new name, unless the move failed
+ *   or was canceled.
  */
 export function MoveObjects({ session, bucket, close, done, ...given }) {
-  const [{ folder, chosen }] = useState(given); // the page behind the dialog can change to another folder
+  // Capture the initial values, because the page behind the dialog may navigate.
+  const [{ folder, chosen }] = useState(given);
   const single = chosen.length === 1;
   const [name, setName] = useState(single ? bare((chosen[0].folder ?? chosen[0].key).slice(folder.length)) : '');
   const [into, setInto] = useState(folder);
@@ -31,11 +33,11 @@ export function MoveObjects({ session, bucket, close, done, ...given }) {
     return { key, folder: c.folder !== undefined, to: target + (single ? name + (c.folder !== undefined ? '/' : '') : key.slice(folder.length)) };
   });
   const inside = list.some((m) => m.folder && m.to.startsWith(m.key) && m.to !== m.key);
-  const wrong = inside ? t`A folder cannot go into itself.` : (target + name).split('/').some((part) => part === '.' || part === '..') ? t`Use other names: browsers cannot open “.” and “..”.` : '';
+  const wrong = inside ? t`A folder cannot be moved or copied into itself.` : (target + name).split('/').some((part) => part === '.' || part === '..') ? t`Use other names: browsers cannot open “.” and “..”.` : '';
   const verb = keep ? t`Copy` : target === folder && single ? t`Rename` : t`Move`;
   const submit = async (/** @type {AbortSignal} */ canceled) => {
     let n = 0;
-    const failed = failures(await moveAll(session, bucket, list, keep, () => setMoved(++n), canceled), keep ? t`copied` : t`moved`);
+    const failed = summarizeFailures(await moveAll(session, bucket, list, keep, () => setMoved(++n), canceled), keep ? t`copied` : t`moved`);
     done(failed || canceled.aborted ? undefined : list[0].to);
     if (failed) {
       throw new Error(failed);
@@ -46,8 +48,8 @@ export function MoveObjects({ session, bucket, close, done, ...given }) {
       disabled=${!!wrong || single && !name || list.every((m) => m.to === m.key)}>
     <${Chosen} chosen=${chosen} />
     ${single && html`<${Field} label="Name" value=${name} autocomplete="off" autofocus onInput=${(/** @type {any} */ e) => setName(e.target.value)} />`}
-    <${Field} label="Folder" value=${into} placeholder="Top of the bucket" autocomplete="off" wrong=${wrong || undefined} onInput=${(/** @type {any} */ e) => setInto(e.target.value)} hint="A folder that does not exist is made." />
+    <${Field} label="Folder" value=${into} placeholder="Bucket root" autocomplete="off" wrong=${wrong || undefined} onInput=${(/** @type {any} */ e) => setInto(e.target.value)} hint="The folder is created if it does not exist." />
     <${Check} label="Keep the original" checked=${keep} onChange=${(/** @type {any} */ e) => setKeep(e.target.checked)} />
-    <p class="muted small">Metadata, tags and encryption go along; locks and earlier versions do not. ${!keep && t`In a bucket with versioning, those stay under the old name, among the deleted objects.`}</p>
+    <p class="muted small">Metadata, tags and encryption are carried over. Locks and earlier versions are not. ${!keep && t`In a versioned bucket, they remain under the old name, which is listed as deleted.`}</p>
     ${moved > 0 && html`<p role="status">${count(moved)} done so far</p>`}</${Dialog}>`;
 }

@@ -1,11 +1,12 @@
-// Makes a folder: S3 keeps one as an object without data whose name ends with a slash.
+// The dialog for creating a folder, which S3 stores as an empty object whose name ends with a
+// slash.
 
 import { html, t, useState } from '../language.js';
 import { send } from '../api/request.js';
 import { pathOf } from '../api/s3.js';
 import { open } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
-import { Field } from '../ui/parts.js';
+import { Field } from '../ui/components.js';
 
 /** @param {{session: import('../api/sign.js').Session, bucket: string, folder: string, close: () => void}} props */
 export function NewFolder({ session, bucket, folder, close }) {

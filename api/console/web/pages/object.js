@@ -1,4 +1,4 @@
-// One object or version: what it is, its tags and locks, and what can be done with it.
+// The page for one object or version: details, tags, locks and actions.
 
 import { html, t, useState } from '../language.js';
 import { keyring } from '../api/customerkey.js';
@@ -8,9 +8,9 @@ import { ApiError } from '../api/request.js';
 import { open } from '../route.js';
 import { useStore } from '../store.js';
 import { addDownload } from '../transfers.js';
-import { bytes, moment, plural } from '../ui/format.js';
+import { bytes, formatTime, plural } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
-import { Button, Crumbs, Failure, Head, Loading, Name, Note } from '../ui/parts.js';
+import { Button, Crumbs, Failure, Head, Loading, Name, Note } from '../ui/components.js';
 import { History } from './audit.js';
 import { DeleteObjects } from './delete.js';
 import { AddKey } from './keys.js';
@@ -59,8 +59,8 @@ export function ObjectPage({ session, parts }) {
 }
 
 /** @param {{tried: number}} props */
-const Locked = ({ tried }) => html`<div class="card stack"><${Note} icon="lock"><b>This object is encrypted with a key of its owner (SSE-C).</b>
-    <p>${tried ? t`None of the keys that you have loaded opens it. Load the right one.` : t`Load the key to open it.`} The key stays in this browser's memory.</p></${Note}><${AddKey} existing=${true} /></div>`;
+const Locked = ({ tried }) => html`<div class="card stack"><${Note} icon="lock"><b>This object is encrypted with a customer-provided key (SSE-C).</b>
+    <p>${tried ? t`None of the loaded keys matches. Load the correct key.` : t`Load the key to open it.`} The key stays in this browser's memory.</p></${Note}><${AddKey} existing=${true} /></div>`;
 
 /** @param {{headers: Headers, size: number, customerKey?: import('../api/customerkey.js').CustomerKey}} props */
 function Facts({ headers, size, customerKey }) {
@@ -69,9 +69,9 @@ function Facts({ headers, size, customerKey }) {
   const encryption = customerKey ? t`SSE-C, key “${customerKey.name}”` : sse === 'AES256' ? 'SSE-S3' : sse ? `SSE-KMS ${get('x-amz-server-side-encryption-aws-kms-key-id')}` : t`None`;
   /** @type {[string, unknown][]} */
   const facts = [
-    [t`Size`, `${bytes(size)}${size >= 1024 ? ` (${plural(size, 'byte')})` : ''}`], [t`Modified`, moment(get('last-modified'))], [t`Type`, get('content-type')],
+    [t`Size`, `${bytes(size)}${size >= 1024 ? ` (${plural(size, 'byte')})` : ''}`], [t`Modified`, formatTime(get('last-modified'))], [t`Type`, get('content-type')],
     [t`Encryption`, encryption], ['ETag', html`<code>${get('etag').replaceAll('"', '')}</code>`], [t`Version`, get('x-amz-version-id') && html`<code>${get('x-amz-version-id')}</code>`],
-    [t`Expires`, moment(get('x-amz-expiration').match(/expiry-date="([^"]+)"/)?.[1] ?? '')], [t`Replication`, get('x-amz-replication-status')],
+    [t`Expires`, formatTime(get('x-amz-expiration').match(/expiry-date="([^"]+)"/)?.[1] ?? '')], [t`Replication`, get('x-amz-replication-status')],
     ...Array.from(headers).filter(([n]) => n.startsWith('x-amz-meta-')).map(([n, v]) => /** @type {[string, unknown]} */ ([n.slice(11), v])),
   ];
   return html`<section class="card"><h2>Details</h2><dl class="facts">${facts.filter(([, value]) => value).map(([term, value]) => html`<dt>${term}</dt><dd>${value}</dd>`)}</dl></section>`;

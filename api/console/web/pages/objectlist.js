@@ -5,32 +5,33 @@ import { findKey } from '../api/object.js';
 import { link, open } from '../route.js';
 import { store, useStore } from '../store.js';
 import { addDownload } from '../transfers.js';
-import { bytes, moment, plural } from '../ui/format.js';
+import { bytes, formatTime, plural } from '../ui/format.js';
 import { Icon } from '../ui/icons.js';
 import { Pager } from '../ui/pager.js';
-import { Badge, Button, Empty, Name } from '../ui/parts.js';
+import { Badge, Button, Empty, Name } from '../ui/components.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 /** @typedef {import('../api/s3.js').Entry} Entry */
 /** @typedef {'name' | 'size' | 'modified'} Column */
 
-/** How the objects of a page are sorted. It stays while the user goes from folder to folder. */
+/** The sort order within a page. It is kept when the user changes folders. */
 const order = store(/** @type {{by: Column, down: boolean}} */ ({ by: 'name', down: false }));
 
 /** @param {Entry[]} entries @param {{by: Column, down: boolean}} order */
 function sorted(entries, { by, down }) {
   if (by === 'name') {
-    return down ? entries.toReversed() : entries; // as the server sorts
+    return down ? entries.toReversed() : entries; // the server already sorts by name
   }
   const all = entries.toSorted((a, b) => (by === 'size' ? a.size - b.size : Date.parse(a.modified) - Date.parse(b.modified)));
   return down ? all.reverse() : all;
 }
 
-/** The head of a column, which sorts by it. @param {{by: Column, class?: string, children?: unknown}} props */
+/** A sortable column heading. @param {{by: Column, class?: string, children?: unknown}} props */
 function Sort({ by, class: extra, children }) {
   const now = useStore(order);
   const mine = now.by === by;
-  const click = () => order.set({ by, down: mine ? !now.down : by !== 'name' }); // the largest and the newest are what people look for
+  // Sizes and dates sort in descending order first.
+  const click = () => order.set({ by, down: mine ? !now.down : by !== 'name' });
   return html`<th class=${extra} aria-sort=${mine ? (now.down ? 'descending' : 'ascending') : undefined}><button type="button" class="sort" onClick=${click}>${children}</button></th>`;
 }
 
@@ -41,10 +42,11 @@ function Sort({ by, class: extra, children }) {
 export function List({ session, bucket, folder, data, picked, setPicked, pager, searched, versions, showVersions }) {
   const how = useStore(order);
   const { after } = data;
-  const all = versions ? data.entries : data.entries.filter((e) => e.key !== folder || e.size > 0); // an empty object is what makes this folder
+  // Hide the folder's own placeholder object.
+  const all = versions ? data.entries : data.entries.filter((e) => e.key !== folder || e.size > 0);
   if (!data.folders.length && !all.length && pager.page === 1) {
-    const deleted = !versions && html`<${Button} onClick=${showVersions}>Look for deleted objects</${Button}>`;
-    return html`<div class="card">${searched ? html`<${Empty} icon="search" title="Nothing found"><p>Nothing in this folder has a name that begins like this. Capital letters count.</p>${deleted}</${Empty}>`
+    const deleted = !versions && html`<${Button} onClick=${showVersions}>Show deleted objects</${Button}>`;
+    return html`<div class="card">${searched ? html`<${Empty} icon="search" title="Nothing found"><p>No names in this folder start with this prefix. The search is case-sensitive.</p>${deleted}</${Empty}>`
       : html`<${Empty} icon="upload" title="No objects here"><p>Drop files here, or choose Upload.</p>${deleted}</${Empty}>`}</div>`;
   }
   const folders = how.by === 'name' && how.down ? data.folders.toReversed() : data.folders;
@@ -73,14 +75,16 @@ function Row({ session, bucket, folder, entry, tick }) {
   const state = version && html` ${marker ? html`<${Badge} kind="warn">Deleted</${Badge}>` : latest && html`<${Badge} kind="good">Current</${Badge}>`}`;
   return html`<tr>${tick}
     <td class="name"><a href=${link('object', bucket, key, ...(version ? [version] : []))}><${Icon} name=${marker ? 'trash' : 'file'} /><span><${Name} text=${name} />${state}
-      <span class="sub">${marker ? '' : bytes(size) + ' · '}${moment(modified)}</span></span></a></td>
-    <td class="number wide">${!marker && bytes(size)}</td><td class="wide muted date">${moment(modified)}</td>
+      <span class="sub">${marker ? '' : bytes(size) + ' · '}${formatTime(modified)}</span></span></a></td>
+    <td class="number wide">${!marker && bytes(size)}</td><td class="wide muted date">${formatTime(modified)}</td>
     <td class="tools">${!marker && html`<${Button} kind="plain" icon="download" label=${t`Download ${name}`} onClick=${() => download(session, { bucket, key, size, version })} />`}</td></tr>`;
 }
 
 /**
- * Downloads an object. One under SSE-C needs its key, which the object's page asks for.
- * @param {Session} session @param {{bucket: string, key: string, size: number, version?: string}} object
+ * Downloads an object. If it needs an SSE-C key that is not loaded, opens the object page, which
+ * prompts for the key.
+ * @param {Session} session
+ * @param {{bucket: string, key: string, size: number, version?: string}} object
  */
 export async function download(session, object) {
   const { bucket, key, version } = object;

@@ -1,8 +1,8 @@
-// The objects of a bucket, folder by folder.
+// The object browser.
 
 import { html, t, useCallback, useEffect, useLayoutEffect, useRef, useState } from '../language.js';
 import { isPublic } from '../api/buckets.js';
-import { useMay, useMaySettings } from '../api/may.js';
+import { usePermissions, useCanViewSettings } from '../api/allowedactions.js';
 import { listObjects, listVersions } from '../api/s3.js';
 import { link, open } from '../route.js';
 import { store, useStore } from '../store.js';
@@ -10,16 +10,19 @@ import { useDrop } from '../ui/drop.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
 import { usePager } from '../ui/pager.js';
-import { Badge, Button, Check, Crumbs, Failure, Head, Loading, Name } from '../ui/parts.js';
-import { useScroll } from '../ui/place.js';
+import { Badge, Button, Check, Crumbs, Failure, Head, Loading, Name } from '../ui/components.js';
+import { useScroll } from '../ui/position.js';
 import { NewFolder } from './newfolder.js';
 import { List } from './objectlist.js';
-import { Picked, TaskDialog } from './picked.js';
+import { Picked, TaskDialog } from './selection.js';
 import { filesOf, UploadDialog } from './upload.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 
-/** The bucket whose deleted objects and earlier versions are shown; it stays chosen from folder to folder. */
+/**
+ * The bucket for which deleted objects and earlier versions are shown. It is kept when the user
+ * changes folders.
+ */
 const withVersions = store('');
 
 /** @param {string} bucket @param {string} prefix */
@@ -37,15 +40,16 @@ export function Objects({ session, parts }) {
   const [picked, setPicked] = useState(/** @type {Set<string>} */ (new Set()));
   const [files, setFiles] = useState(/** @type {import('./upload.js').Chosen[] | null} */ (null));
   const [making, setMaking] = useState(false);
-  const [task, setTask] = useState(/** @type {import('./picked.js').Task | null} */ (null));
+  const [task, setTask] = useState(/** @type {import('./selection.js').Task | null} */ (null));
   const pager = usePager([bucket, prefix, versions].join('\n'));
   const { data, error, loading, reload } = useLoad(
     (signal) => (versions ? listVersions : listObjects)(session, bucket, { prefix, delimiter: '/', after: pager.after, signal }), [session, bucket, prefix, versions, pager.after]);
-  useLayoutEffect(() => setPicked(new Set()), [data]); // before the user sees the list, and selects something
+  // Clear the selection before the new list is painted.
+  useLayoutEffect(() => setPicked(new Set()), [data]);
   useScroll(!!data);
   const over = useDrop(useCallback(async (/** @type {DataTransfer} */ dropped) => setFiles(await filesOf(dropped)), []));
-  const may = useMay(session, bucket, folder);
-  const maySettings = useMaySettings(session, bucket);
+  const may = usePermissions(session, bucket, folder);
+  const maySettings = useCanViewSettings(session, bucket);
   const path = crumbs(bucket, folder);
   const show = (/** @type {boolean} */ on) => withVersions.set(on ? bucket : '');
   return html`<${Head} title=${html`<${Name} text=${path[path.length - 1].text} />`} lead=${html`<${Public} session=${session} bucket=${bucket} />`} crumbs=${html`<${Crumbs} list=${path.slice(0, -1)} />`}>
@@ -56,7 +60,7 @@ export function Objects({ session, parts }) {
       <${Search} bucket=${bucket} folder=${folder} prefix=${prefix} />
       <${Check} label="Show deleted and earlier versions" checked=${versions} onChange=${(/** @type {any} */ e) => show(e.target.checked)} /></div>`}
     <div class=${over ? 'dropping' : ''}>
-      <${Failure} error=${error} what="list the objects of this bucket" />
+      <${Failure} error=${error} what="list the objects in this bucket" />
       ${!error && !data && loading && html`<${Loading} />`}
       ${data && html`<${List} ...${{ session, bucket, folder, data, picked, setPicked, pager, searched: prefix !== folder, versions, showVersions: () => show(true) }} />`}
     </div>
@@ -65,32 +69,38 @@ export function Objects({ session, parts }) {
     ${making && html`<${NewFolder} key="folder" session=${session} bucket=${bucket} folder=${folder} close=${() => setMaking(false)} />`}`;
 }
 
-/** What a page says when the server did not tell whether a bucket is public. */
-export const notKnown = t`The server did not say whether people who are not signed in have access.`;
+/** The message shown when the server did not report whether a bucket is public. */
+export const notKnown = t`Could not determine whether this bucket allows anonymous access.`;
 
-/** Warns that strangers can use the bucket. @param {{session: Session, bucket: string}} props */
+/**
+ * Shows a warning if the bucket allows anonymous access.
+ * @param {{session: Session, bucket: string}} props
+ */
 function Public({ session, bucket }) {
   const { data } = useLoad((signal) => isPublic(session, bucket, signal), [session, bucket]);
   if (data === null) {
     return notKnown;
   }
-  return data && html`<${Badge} kind="bad">Public</${Badge}> <span class="small">People who are not signed in have access, as the <a href=${link('settings', bucket)}>settings</a> say.</span>`;
+  return data && html`<${Badge} kind="bad">Public</${Badge}> <span class="small">The bucket <a href=${link('settings', bucket)}>settings</a> allow anonymous access.</span>`;
 }
 
-/** A path that names its bucket, as in the AWS CLI. */
+/** Matches an s3://bucket/ path, as used by the AWS CLI. */
 const address = /^s3:\/\/[^/]+\//;
 
-/** The user typed the path of the page, and goes on typing in it. */
+/** Set when the user navigated by typing a path, so that the search field takes the focus. */
 let typing = false;
 
-/** Opens a path such as "bucket/folder/", with "s3://" or without. @param {string} path */
+/** Opens a path such as "bucket/folder/", with an optional "s3://" prefix. @param {string} path */
 export function openPath(path) {
   typing = true;
   const [bucket, ...rest] = path.trim().replace(/^s3:\/\//, '').replace(/^\/+/, '').split('/');
   open('objects', bucket, ...(rest.join('/') ? [rest.join('/')] : []));
 }
 
-/** Finds by the start of the name, which is how S3 searches. A slash goes on into the folder. @param {{bucket: string, folder: string, prefix: string}} props */
+/**
+ * Searches by prefix, the only search that S3 supports. Typing a slash enters the folder.
+ * @param {{bucket: string, folder: string, prefix: string}} props
+ */
 function Search({ bucket, folder, prefix }) {
   /** @type {{current: HTMLInputElement | null}} */
   const input = useRef(null);
@@ -110,5 +120,5 @@ function Search({ bucket, folder, prefix }) {
     dispatchEvent(new Event('hashchange'));
   };
   return html`<div class="search"><${Icon} name="search" /><input type="search" ref=${input} value=${prefix.slice(folder.length)} onInput=${search}
-    aria-label="Find objects in this folder whose names begin with" placeholder="Find by the start of the name" /></div>`;
+    aria-label="Find objects in this folder by prefix" placeholder="Find by prefix" /></div>`;
 }

@@ -1,7 +1,7 @@
-// One policy: its document in an editor.
+// The page for viewing and editing one policy.
 
 import { html, t, useState } from '../language.js';
-import { writeUnchanged } from '../api/changed.js';
+import { writeIfUnchanged } from '../api/conflict.js';
 import { callIAM, readInline } from '../api/iam.js';
 import { pretty, readPolicy, updatePolicy } from '../api/policy.js';
 import { text } from '../api/xml.js';
@@ -10,7 +10,7 @@ import { Confirm } from '../ui/dialog.js';
 import { PolicyEditor } from '../ui/editor.js';
 import { count } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
-import { Button, Crumbs, Failure, Field, Head, Loading } from '../ui/parts.js';
+import { Button, Crumbs, Failure, Field, Head, Loading } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
@@ -23,7 +23,7 @@ const example = pretty(JSON.stringify({
   ],
 }));
 
-/** A policy that one user or group alone has is named KIND/OWNER/NAME. @param {string} id */
+/** Parses the ID of an inline policy, which has the form KIND/OWNER/NAME. @param {string} id */
 function inlineName(id) {
   const [, kind, owner, name] = id.match(/^(User|Group)\/([^/]+)\/(.+)$/) ?? [];
   return kind && { kind, owner, name, who: { [kind + 'Name']: owner, PolicyName: name } };
@@ -61,7 +61,7 @@ function Editor({ session, id, policy, reload }) {
     setError(null);
     try {
       if (id) {
-        await writeUnchanged(
+        await writeIfUnchanged(
           { seen: policy.document, read: async () => (await read(session, id)).document, reload, what: t`this policy`, again: t`Open it again to see the change, or save again to replace it.` },
           () => (inline ? callIAM(session, `Put${inline.kind}Policy`, { ...inline.who, PolicyDocument: document }) : updatePolicy(session, id, document)));
       } else {
@@ -88,5 +88,5 @@ function Editor({ session, id, policy, reload }) {
       ${!builtIn && html`<div class="actions"><${Button} kind="primary" type="submit" disabled=${fault !== '' || !document.trim()}>Save policy</${Button}></div>`}
     </form>
     ${deleting && html`<${Confirm} title=${t`Delete ${policy.name}?`} action="Delete" close=${() => setDeleting(false)} submit=${remove}>
-      <p>${inline ? t`The user or group loses the permissions in it.` : t`This works only when no user, group or role has it.`}</p></${Confirm}>`}`;
+      <p>${inline ? t`The user or group loses the permissions that this policy grants.` : t`A policy can only be deleted if it is not attached to any user, group or role.`}</p></${Confirm}>`}`;
 }

@@ -1,19 +1,23 @@
-// Shows pictures, text and PDF files. What an object says about itself decides nothing: a picture is drawn by <img>, a PDF by the browser's viewer,
-// and everything else that is shown is text. SVG and HTML can have scripts, so they are text, too.
+// Previews of images, text and PDF files. An object's content type is never trusted: images are
+// rendered by <img>, PDFs by the browser's viewer, and everything else as plain text. SVG and HTML
+// can contain scripts, so they are also shown as text.
 
 import { html, useEffect, useState } from '../language.js';
 import { fileName } from '../api/download.js';
 import { readBody } from '../api/object.js';
 import { bytes } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
-import { Failure, Loading } from '../ui/parts.js';
+import { Failure, Loading } from '../ui/components.js';
 
-/** Pictures and PDF files are held in memory whole. */
-const mostWhole = 32 << 20;
-/** Of a text, this much is read. */
-const mostText = 256 << 10;
+/** The size limit for images and PDF files, which are loaded entirely into memory. */
+const maxBlobSize = 32 << 20;
+/** The maximum number of bytes to read from a text file. */
+const maxTextSize = 256 << 10;
 
-/** The types that blobs are made with, by the end of the name. None of them can run a script. @type {Record<string, string>} */
+/**
+ * Blob content types by file extension. None of these types can run scripts.
+ * @type {Record<string, string>}
+ */
 const whole = {
   jpg: 'image/jpeg', jpeg: 'image/jpeg', png: 'image/png', gif: 'image/gif', webp: 'image/webp', avif: 'image/avif', bmp: 'image/bmp', ico: 'image/x-icon',
   pdf: 'application/pdf',
@@ -21,8 +25,13 @@ const whole = {
 const textNames = /\.(txt|text|md|csv|tsv|log|json|jsonl|ndjson|xml|svg|html?|css|ya?ml|toml|ini|conf|cfg|properties|env|sh|bat|ps1|py|rb|pl|php|js|mjs|ts|tsx|jsx|go|rs|c|h|cc|cpp|hpp|java|kt|cs|swift|sql|tex|srt|vtt|diff|patch|ics|vcf|eml|pem|crt)$/i;
 const textTypes = /^text\/|[/+](json|xml|x?html|javascript|(x-)?yaml|toml|x-ndjson|x-sh|sql)\b/;
 
-/** Returns the type to show an object as: one of the list above, "text", or "". @param {string} key @param {string} stored the type it was uploaded with */
-function shownAs(key, stored) {
+/**
+ * Returns the type to preview an object as: one of the blob types above, "text", or "" for no
+ * preview.
+ * @param {string} key
+ * @param {string} stored the object's content type
+ */
+function previewType(key, stored) {
   const type = stored.split(';')[0].trim().toLowerCase();
   const byName = whole[key.slice(key.lastIndexOf('.') + 1).toLowerCase()];
   if (Object.values(whole).includes(type)) {
@@ -36,23 +45,24 @@ function shownAs(key, stored) {
  *   customerKey?: import('../api/customerkey.js').CustomerKey}} props
  */
 export function Preview({ session, name, headers, size, customerKey }) {
-  const kind = shownAs(name.key, headers.get('content-type') ?? '');
-  const packed = !!headers.get('content-encoding'); // the browser unpacks it, which needs all of it
+  const kind = previewType(name.key, headers.get('content-type') ?? '');
+  // The browser must download all of it to decompress it.
+  const packed = !!headers.get('content-encoding');
   if (!kind || !size || kind === 'application/pdf' && !navigator.pdfViewerEnabled) {
     return null;
   }
-  const most = kind !== 'text' ? mostWhole : packed ? mostText : Infinity;
+  const most = kind !== 'text' ? maxBlobSize : packed ? maxTextSize : Infinity;
   if (size > most) {
-    return html`<p class="small muted">Files of this kind have a preview up to ${bytes(most)}. Download this one to open it.</p>`;
+    return html`<p class="small muted">Previews of this file type are limited to ${bytes(most)}. Download the file to open it.</p>`;
   }
   const what = { session, name, customerKey, etag: headers.get('etag') ?? '' };
-  return html`<section class="card preview" aria-label="Preview">${kind === 'text' ? html`<${Text} ...${what} first=${!packed && size > mostText ? mostText : 0} />` : html`<${Whole} ...${what} type=${kind} />`}</section>`;
+  return html`<section class="card preview" aria-label="Preview">${kind === 'text' ? html`<${Text} ...${what} first=${!packed && size > maxTextSize ? maxTextSize : 0} />` : html`<${BlobPreview} ...${what} type=${kind} />`}</section>`;
 }
 
 /** @typedef {{session: import('../api/sign.js').Session, name: import('../api/object.js').Name, customerKey?: import('../api/customerkey.js').CustomerKey, etag: string}} What */
 
 /** @param {What & {type: string}} props */
-function Whole({ session, name, customerKey, etag, type }) {
+function BlobPreview({ session, name, customerKey, etag, type }) {
   const [url, setUrl] = useState('');
   const [broken, setBroken] = useState(false);
   const { data, error } = useLoad(async (signal) => (await readBody(session, name, { customerKey, signal })).arrayBuffer(), [session, name.bucket, name.key, name.version, etag]);
@@ -66,23 +76,29 @@ function Whole({ session, name, customerKey, etag, type }) {
     return error ? html`<${Failure} error=${error} what="read this object" />` : html`<${Loading} />`;
   }
   if (broken) {
-    return html`<p class="muted">The browser cannot show this picture. Download it to open it.</p>`;
+    return html`<p class="muted">The browser cannot display this image. Download it to open it.</p>`;
   }
   return type === 'application/pdf' ? html`<iframe src=${url} title=${fileName(name.key)}></iframe>` : html`<img src=${url} alt=${fileName(name.key)} onError=${() => setBroken(true)} />`;
 }
 
-/** @param {What & {first: number}} props first: read only so many bytes; 0 for all */
+/**
+ * @param {What & {first: number}} props first limits the number of bytes read, or is 0 to read all
+ */
 function Text({ session, name, customerKey, etag, first }) {
   const { data, error } = useLoad(async (signal) => new Uint8Array(await (await readBody(session, name, { customerKey, first, signal })).arrayBuffer()), [session, name.bucket, name.key, name.version, etag]);
   if (error || !data) {
     return error ? html`<${Failure} error=${error} what="read this object" />` : html`<${Loading} />`;
   }
   const text = decode(data);
-  return text.includes('\0') ? html`<p class="muted">This is not text. Download the object to open it.</p>`
-    : html`<pre class="code" tabindex="0" aria-label="Text">${text}</pre>${first > 0 && html`<p class="small muted">These are the first ${bytes(first)}.</p>`}`;
+  return text.includes('\0') ? html`<p class="muted">This is not a text file. Download it to open it.</p>`
+    : html`<pre class="code" tabindex="0" aria-label="Text">${text}</pre>${first > 0 && html`<p class="small muted">Showing the first ${bytes(first)}.</p>`}`;
 }
 
-/** Reads text as its first bytes say, else as UTF-8. A character that is cut off at the end is left out. @param {Uint8Array} data */
+/**
+ * Decodes text according to its byte order mark, defaulting to UTF-8. A truncated final character
+ * is dropped.
+ * @param {Uint8Array} data
+ */
 function decode(data) {
   const mark = data[0] << 8 | data[1];
   return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(data, { stream: true });

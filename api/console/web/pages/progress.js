@@ -1,4 +1,5 @@
-// How far a job is, and how long it still takes. The server tells what is left, so the page remembers how much that was at first.
+// Progress estimates for background jobs. The server reports only the remaining work, so the page
+// records the initial amount.
 
 import { t } from '../language.js';
 import { duration } from '../ui/format.js';
@@ -7,13 +8,15 @@ import { duration } from '../ui/format.js';
 const began = new Map();
 
 /**
- * Returns which part of a job is done, and a text with the time left, "" if that is not known yet.
- * @param {string} job @param {number} left in whatever unit
+ * Returns the completed fraction of a job and a string with the remaining time, which is "" if not
+ * yet known.
+ * @param {string} job
+ * @param {number} left the remaining work, in any unit
  */
 export function progress(job, left) {
   const now = Date.now();
   const first = began.get(job);
-  if (!first || left > first.left || left === 0) { // it begins, there is more to do, or it is over
+  if (!first || left > first.left || left === 0) { // the job is new, has grown or has finished
     began.set(job, { left, at: now });
     return { part: left ? 0 : 1, text: '' };
   }

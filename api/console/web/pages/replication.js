@@ -3,32 +3,33 @@
 import { html, t, useState } from '../language.js';
 import { readReplication, writeReplication } from '../api/replication.js';
 import { Dialog } from '../ui/dialog.js';
-import { Check, Field } from '../ui/parts.js';
+import { Check, Field } from '../ui/components.js';
 import { Rules } from '../ui/rules.js';
 
 /** @typedef {import('../api/replication.js').ReplicationRule} ReplicationRule */
 
 /** @param {ReplicationRule} r */
-const summary = (r) => `${r.prefix ? t`objects that begin with ${r.prefix}` : t`all objects`}${r.deletions ? t`, with deletions` : ''}${r.existing ? t`, also those from before the rule` : ''}`;
+const summary = (r) => `${r.prefix ? t`objects with the prefix ${r.prefix}` : t`all objects`}${r.deletions ? t`, with deletions` : ''}${r.existing ? t`, including existing objects` : ''}`;
 
 /** @param {{session: import('../api/sign.js').Session, bucket: string}} props */
 export function Replication({ session, bucket }) {
   /** @type {ReplicationRule} */
   const fresh = { id: '', enabled: true, target: '', bucket, prefix: '', deletions: true, existing: true, priority: 0 };
-  return html`<${Rules} title="Replication" none="No rules: the objects are in this cluster alone" fresh=${fresh} form=${RuleForm} summary=${summary}
+  return html`<${Rules} title="Replication" none="No rules: objects are not replicated" fresh=${fresh} form=${RuleForm} summary=${summary}
     about=${(/** @type {ReplicationRule} */ r) => t`To ${r.target && r.target + ': '}${r.bucket}`} load=${() => readReplication(session, bucket)} save=${(/** @type {ReplicationRule[]} */ rules) => writeReplication(session, bucket, rules)} />`;
 }
 
 /** @param {{rule: ReplicationRule, save: (rule: ReplicationRule) => Promise<void>, close: () => void}} props */
 function RuleForm({ rule, save, close }) {
   const [r, setRule] = useState({ ...rule, raw: undefined });
-  const text = (/** @type {'target' | 'bucket' | 'prefix'} */ name) => (/** @type {any} */ e) => setRule({ ...r, [name]: name === 'target' || name === 'bucket' ? e.target.value.trim() : e.target.value }); // names of objects may have spaces anywhere
+  // Do not trim the prefix, because spaces in object names are significant.
+  const text = (/** @type {'target' | 'bucket' | 'prefix'} */ name) => (/** @type {any} */ e) => setRule({ ...r, [name]: name === 'target' || name === 'bucket' ? e.target.value.trim() : e.target.value });
   const tick = (/** @type {'deletions' | 'existing' | 'enabled'} */ name) => (/** @type {any} */ e) => setRule({ ...r, [name]: e.target.checked });
   return html`<${Dialog} title="Replication rule" action="Save" close=${close} submit=${() => save(r)} disabled=${!r.target || !r.bucket}>
-    <${Field} label="Target" value=${r.target} onInput=${text('target')} hint="The other store. Operators define it with “holdfast admin replication target add”. Both buckets need versioning." />
-    <${Field} label="Bucket there" value=${r.bucket} onInput=${text('bucket')} />
-    <${Field} label="Objects whose names begin with" value=${r.prefix} placeholder="All objects" onInput=${text('prefix')} />
-    <${Check} label="Replicate deletions" checked=${r.deletions} onChange=${tick('deletions')} hint="As delete markers: earlier versions stay there." />
-    <${Check} label="Replicate objects that are there already" checked=${r.existing} onChange=${tick('existing')} />
+    <${Field} label="Target" value=${r.target} onInput=${text('target')} hint="The remote object store. Operators define it with “holdfast admin replication target add”. Both buckets need versioning." />
+    <${Field} label="Destination bucket" value=${r.bucket} onInput=${text('bucket')} />
+    <${Field} label="Object name prefix" value=${r.prefix} placeholder="All objects" onInput=${text('prefix')} />
+    <${Check} label="Replicate deletions" checked=${r.deletions} onChange=${tick('deletions')} hint="Deletions are replicated as delete markers. The destination keeps earlier versions." />
+    <${Check} label="Replicate existing objects" checked=${r.existing} onChange=${tick('existing')} />
     <${Check} label="Enabled" checked=${r.enabled} onChange=${tick('enabled')} /></${Dialog}>`;
 }

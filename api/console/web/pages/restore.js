@@ -1,20 +1,20 @@
-// Brings deleted objects back, or objects as they were at a time.
+// Restores deleted objects, or restores objects to a point in time.
 
 import { html, t, useState } from '../language.js';
-import { backTo } from '../api/backto.js';
-import { failures, restoreChosen } from '../api/many.js';
+import { restoreToTime } from '../api/pointintime.js';
+import { summarizeFailures, restoreChosen } from '../api/bulk.js';
 import { Dialog } from '../ui/dialog.js';
-import { count, moment, plural } from '../ui/format.js';
-import { Button, Failure, Field, Note } from '../ui/parts.js';
+import { count, formatTime, plural } from '../ui/format.js';
+import { Button, Failure, Field, Note } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 import { Chosen } from './delete.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
 /** @typedef {import('../api/s3.js').Entry} Entry */
 
-/** @param {{session: Session, bucket: string, chosen: import('../api/many.js').Choice[], close: () => void, done: () => void}} props */
+/** @param {{session: Session, bucket: string, chosen: import('../api/bulk.js').Choice[], close: () => void, done: () => void}} props */
 export function RestoreObjects({ session, bucket, chosen: given, close, done }) {
-  const [chosen] = useState(given); // the list behind the dialog loads again, and forgets the choice
+  const [chosen] = useState(given); // capture the selection, which is cleared when the list reloads
   const [restored, setRestored] = useState(0);
   const [time, setTime] = useState('');
   const folders = chosen.some((c) => c.folder !== undefined);
@@ -22,25 +22,26 @@ export function RestoreObjects({ session, bucket, chosen: given, close, done }) 
     let n = 0;
     try {
       const more = (/** @type {number} */ done) => setRestored(n += done);
-      const failed = failures(await (time ? backTo(session, bucket, chosen, Date.parse(time), more, canceled) : restoreChosen(session, bucket, chosen, more, canceled)), t`restored`);
+      const failed = summarizeFailures(await (time ? restoreToTime(session, bucket, chosen, Date.parse(time), more, canceled) : restoreChosen(session, bucket, chosen, more, canceled)), t`restored`);
       if (failed) {
         throw new Error(failed);
       }
-      toast(canceled.aborted ? `${t`Canceled.`} ${t`Restored ${plural(n, 'object')}`}` : n ? t`Restored ${plural(n, 'object')}` : time ? t`Nothing here had other content then` : t`Nothing here was deleted`);
+      toast(canceled.aborted ? `${t`Canceled.`} ${t`Restored ${plural(n, 'object')}`}` : n ? t`Restored ${plural(n, 'object')}` : time ? t`No objects needed to be restored to that time` : t`No deleted objects found`);
     } finally {
       done();
     }
   };
   return html`<${Dialog} title=${chosen.length === 1 ? t`Restore ${chosen[0].folder ?? chosen[0].key}?` : t`Restore ${plural(chosen.length, 'item')}?`} action="Restore" close=${close} submit=${submit}>
     <${Chosen} chosen=${chosen} />
-    <${Field} label="As it was at" type="datetime-local" step="1" value=${time} onInput=${(/** @type {any} */ e) => setTime(e.target.value)} hint="Leave it empty to bring back only what was deleted." />
-    <p>${time ? t`Objects that were deleted or replaced since then get their earlier content again, as a new version. Objects that came later stay.` : folders ? t`All deleted objects in it come back as they were before they were deleted. Objects that are there now do not change.` : t`What was deleted comes back as it was before. Objects that are there now do not change.`}</p>
+    <${Field} label="Point in time" type="datetime-local" step="1" value=${time} onInput=${(/** @type {any} */ e) => setTime(e.target.value)} hint="Leave empty to restore only deleted objects." />
+    <p>${time ? t`Objects deleted or overwritten since that time are restored as new versions. Objects created later are kept.` : folders ? t`All deleted objects in the selection are restored to their last version. Existing objects are not changed.` : t`Deleted objects are restored to their last version. Existing objects are not changed.`}</p>
     ${restored > 0 && html`<p role="status">${count(restored)} restored so far</p>`}
   </${Dialog}>`;
 }
 
 /**
- * Says on the page of an object that it is deleted. versions are all that it has, the newest first; at is the delete marker that the page is about.
+ * The notice on the page of a deleted object. versions lists all of its versions, newest first, and
+ * at is the delete marker being viewed.
  * @param {{session: Session, bucket: string, versions: Entry[], at: Entry, done: () => void}} props
  */
 export function Deleted({ session, bucket, versions, at, done }) {
@@ -51,7 +52,7 @@ export function Deleted({ session, bucket, versions, at, done }) {
     setBusy(true);
     setError(null);
     try {
-      const failed = failures(await restoreChosen(session, bucket, [{ key: at.key }], () => {}, new AbortController().signal), t`restored`);
+      const failed = summarizeFailures(await restoreChosen(session, bucket, [{ key: at.key }], () => {}, new AbortController().signal), t`restored`);
       if (failed) {
         throw new Error(failed);
       }
@@ -63,9 +64,9 @@ export function Deleted({ session, bucket, versions, at, done }) {
     setBusy(false);
   };
   if (!latest.marker) {
-    return html`<${Note} icon="trash"><b>Deleted on ${moment(at.modified)}.</b> It exists again since then: see the current version below.</${Note}>`;
+    return html`<${Note} icon="trash"><b>Deleted on ${formatTime(at.modified)}.</b> The object has since been recreated. See the current version below.</${Note}>`;
   }
-  return html`<${Note} icon="trash"><b>Deleted on ${moment(latest.modified)}</b>
-    ${versions.some((v) => !v.marker) ? html`<p>The bucket still has what was there before.</p><div class="actions"><${Button} kind="primary" onClick=${restore} disabled=${busy}>Restore</${Button}></div>`
+  return html`<${Note} icon="trash"><b>Deleted on ${formatTime(latest.modified)}</b>
+    ${versions.some((v) => !v.marker) ? html`<p>An earlier version is still available.</p><div class="actions"><${Button} kind="primary" onClick=${restore} disabled=${busy}>Restore</${Button}></div>`
       : html`<p>No earlier version is left, so nothing can be restored.</p>`}</${Note}><${Failure} error=${error} />`;
 }

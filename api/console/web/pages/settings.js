@@ -1,11 +1,11 @@
-// The settings of a bucket, in three groups.
+// The bucket settings page.
 
 import { html, t, useState } from '../language.js';
 import { readAdmin } from '../api/admin.js';
 import { deleteSetting, readEncryption, readSetting } from '../api/bucket.js';
 import { isPublic } from '../api/buckets.js';
-import { writeUnchanged } from '../api/changed.js';
-import { useMay } from '../api/may.js';
+import { writeIfUnchanged } from '../api/conflict.js';
+import { usePermissions } from '../api/allowedactions.js';
 import { pretty } from '../api/policy.js';
 import { ApiError, send } from '../api/request.js';
 import { deleteBucket, pathOf } from '../api/s3.js';
@@ -14,12 +14,12 @@ import { link, open } from '../route.js';
 import { Confirm } from '../ui/dialog.js';
 import { bytes, count, plural } from '../ui/format.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Crumbs, Failure, Head, Row } from '../ui/parts.js';
+import { Badge, Button, Crumbs, Failure, Head, Row } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
-import { WhoMay } from './bucketaccess.js';
+import { AccessButton } from './bucketaccess.js';
 import { BucketPolicy } from './bucketpolicy.js';
 import { Cors } from './cors.js';
-import { empty } from './delete.js';
+import { deletePrefix } from './delete.js';
 import { Events } from './events.js';
 import { Replication } from './replication.js';
 import { EncryptionForm, LockForm, QuotaForm, VersioningForm } from './settingforms.js';
@@ -28,19 +28,23 @@ import { notKnown } from './objects.js';
 import { UnfinishedUploads } from './unfinished.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
-/** What each form gets. @typedef {{session: Session, bucket: string, value: any, close: () => void, save: (write: () => Promise<unknown>) => Promise<void>}} Form */
+/**
+ * The properties of each settings form.
+ * @typedef {{session: Session, bucket: string, value: any, close: () => void,
+ *   save: (write: () => Promise<unknown>) => Promise<void>}} Form
+ */
 
 /** @type {Record<string, string>} */
-const algorithms = { AES256: t`SSE-S3: the cluster keeps the key`, 'aws:kms': 'SSE-KMS', 'aws:kms:dsse': t`SSE-KMS, two layers` };
+const algorithms = { AES256: t`SSE-S3: cluster-managed key`, 'aws:kms': 'SSE-KMS', 'aws:kms:dsse': t`SSE-KMS, dual-layer` };
 
 /** @param {{session: Session, parts: string[]}} props */
 export function Settings({ session, parts }) {
   const [bucket] = parts;
   const [deleting, setDeleting] = useState(false);
   const card = { session, bucket };
-  const may = useMay(session, bucket);
+  const may = usePermissions(session, bucket);
   return html`<${Head} title="Settings" crumbs=${html`<${Crumbs} list=${[{ text: t`Buckets`, href: link('buckets') }, { text: bucket, href: link('objects', bucket) }]} />`}>
-      <${WhoMay} bucket=${bucket} />
+      <${AccessButton} bucket=${bucket} />
       ${may('s3:DeleteBucket') && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete bucket</${Button}>`}</${Head}>
     <div class="stack">
       <${Group} title="Access">
@@ -51,7 +55,7 @@ export function Settings({ session, parts }) {
       </${Group}>
       <${Group} title="Protection">
         <${Setting} ...${card} title="Versioning" load=${async () => text(await readSetting(session, bucket, 'versioning'), 'Status')} form=${VersioningForm}
-          show=${(/** @type {string} */ v) => (v === 'Enabled' ? t`On: replaced and deleted objects can be restored` : v === 'Suspended' ? t`Suspended: earlier versions stay, new ones replace each other` : t`Off: replaced and deleted objects are gone`)} />
+          show=${(/** @type {string} */ v) => (v === 'Enabled' ? t`On: replaced and deleted objects can be restored` : v === 'Suspended' ? t`Suspended: existing versions are kept, but new uploads are not versioned` : t`Off: replaced and deleted objects cannot be restored`)} />
         <${Setting} ...${card} title="Object lock" load=${() => readSetting(session, bucket, 'object-lock')} form=${LockForm} show=${showLock} fixed=${(/** @type {Element | undefined} */ v) => !v} />
         <${Setting} ...${card} title="Encryption" load=${() => readEncryption(session, bucket)} form=${EncryptionForm} show=${showEncryption} />
         <${Setting} ...${card} title="Size and quota" load=${() => usage(session, bucket)} form=${QuotaForm} show=${showUsage} mark=${(/** @type {any} */ u) => u?.quota_bytes} />
@@ -70,9 +74,11 @@ export function Settings({ session, parts }) {
 const Group = ({ title, children }) => html`<section class="card"><h2>${title}</h2><div class="rows">${children}</div></section>`;
 
 /**
- * A setting with a form. mark returns the part of its value that the form changes.
- * @param {{session: Session, bucket: string, title: string, load: () => Promise<any>, show: (value: any) => unknown, form: (props: Form) => unknown, fixed?: (value: any) => boolean,
- *   clear?: (value: any) => false | '' | (() => Promise<unknown>), mark?: (value: any) => unknown}} props
+ * A setting with an edit form. mark returns the part of the value that the form changes.
+ * @param {{session: Session, bucket: string, title: string, load: () => Promise<any>,
+ *   show: (value: any) => unknown, form: (props: Form) => unknown, fixed?: (value: any) => boolean,
+ *   clear?: (value: any) => false | '' | (() => Promise<unknown>),
+ *   mark?: (value: any) => unknown}} props
  */
 function Setting({ session, bucket, title, load, show, form, fixed, clear, mark = (value) => value }) {
   const { data, error, loading, reload } = useLoad(load, [session, bucket]);
@@ -80,24 +86,28 @@ function Setting({ session, bucket, title, load, show, form, fixed, clear, mark 
   const [clearing, setClearing] = useState(false);
   const ready = !error && (!loading || data !== undefined);
   const remove = ready && clear?.(data);
-  const save = (/** @type {() => Promise<unknown>} */ write) => writeUnchanged(
+  const save = (/** @type {() => Promise<unknown>} */ write) => writeIfUnchanged(
     { seen: mark(data), read: async () => mark(await load()), reload, what: t`this setting`, again: t`Close this form to see the change, or save again to replace it.` }, write);
   const actions = html`${remove && html`<${Button} kind="plain" onClick=${() => setClearing(true)}>Delete<span class="hidden"> ${title}</span></${Button}>`}
     ${ready && !fixed?.(data) && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> ${title}</span></${Button}>`}`;
   return html`<${Row} title=${title} actions=${actions}>${error ? html`<${Failure} error=${error} what="see this setting" />` : ready && show(data)}
     ${editing && html`<${form} session=${session} bucket=${bucket} value=${data} close=${() => setEditing(false)} save=${save} />`}
     ${clearing && remove && html`<${Confirm} title=${t`Delete the policy of ${bucket}?`} action="Delete" close=${() => setClearing(false)} submit=${() => save(remove)}>
-      <p>Access that it allows or forbids changes at once.</p></${Confirm}>`}</${Row}>`;
+      <p>The permissions that it grants or denies stop applying immediately.</p></${Confirm}>`}</${Row}>`;
 }
 
 /** @param {{session: Session, bucket: string, document: string}} props */
 function ShowPolicy({ session, bucket, document }) {
   const { data } = useLoad((signal) => isPublic(session, bucket, signal), [session, bucket, document]);
-  return html`${data && html`<p><${Badge} kind="bad">Public</${Badge}> People who are not signed in have access.</p>`}${data === null && html`<p>${notKnown}</p>`}
-    ${document ? html`<details><summary>Show the policy</summary><pre class="code">${document}</pre></details>` : t`None: only users of this account have access, by their own policies`}`;
+  return html`${data && html`<p><${Badge} kind="bad">Public</${Badge}> This bucket allows anonymous access.</p>`}${data === null && html`<p>${notKnown}</p>`}
+    ${document ? html`<details><summary>Show the policy</summary><pre class="code">${document}</pre></details>` : t`None: access is limited to users of this account whose policies allow it`}`;
 }
 
-/** Only root sees the size; others get null. @param {Session} session @param {string} bucket */
+/**
+ * Returns the bucket's usage, or null for users other than root, who cannot read it.
+ * @param {Session} session
+ * @param {string} bucket
+ */
 const usage = (session, bucket) => readAdmin(session, 'buckets/usage', { name: bucket }).catch((error) => {
   if (error instanceof ApiError && error.denied) {
     return null;
@@ -109,14 +119,14 @@ const usage = (session, bucket) => readAdmin(session, 'buckets/usage', { name: b
 const showUsage = (u) => (u ? t`${bytes(u.bytes)} in ${plural(u.objects, 'object')}${u.versions > u.objects ? t` with ${count(u.versions)} versions` : ''}${u.upload_bytes ? t`, and ${bytes(u.upload_bytes)} in unfinished uploads` : ''}. ${u.quota_bytes ? t`Quota: ${bytes(u.quota_bytes)}` : t`No quota`}` : t`Only the root credentials can see this`);
 
 /** @param {import('../api/bucket.js').Encryption} e */
-const showEncryption = (e) => `${e.algorithm ? `${algorithms[e.algorithm] ?? e.algorithm}${e.key && t` with ${e.key}`}` : t`Off, unless an upload asks for it`}${e.blocked ? t`. Uploads with SSE-C are rejected` : ''}`;
+const showEncryption = (e) => `${e.algorithm ? `${algorithms[e.algorithm] ?? e.algorithm}${e.key && t` with ${e.key}`}` : t`Off, unless requested on upload`}${e.blocked ? t`. Uploads with SSE-C are rejected` : ''}`;
 
 /** @param {Element | undefined} lock */
 function showLock(lock) {
   const mode = text(lock, 'Rule/DefaultRetention/Mode');
   const days = Number(text(lock, 'Rule/DefaultRetention/Days'));
   const years = Number(text(lock, 'Rule/DefaultRetention/Years'));
-  return !lock ? t`Off. Turn it on when you create a bucket` : mode ? t`New objects are locked for ${days ? plural(days, 'day') : plural(years, 'year')}, ${mode === 'COMPLIANCE' ? t`compliance mode` : t`governance mode`}` : t`On: objects can be locked one by one`;
+  return !lock ? t`Off. Turn it on when you create a bucket` : mode ? t`New objects are locked for ${days ? plural(days, 'day') : plural(years, 'year')}, ${mode === 'COMPLIANCE' ? t`compliance mode` : t`governance mode`}` : t`On: objects can be locked individually`;
 }
 
 /** @param {Session} session @param {string} bucket */
@@ -136,7 +146,7 @@ function DeleteBucket({ session, bucket, close }) {
   const [deleted, setDeleted] = useState(0);
   const submit = async (/** @type {AbortSignal} */ canceled) => {
     let n = 0;
-    await empty(session, bucket, '', true, (more) => setDeleted(n += more), canceled);
+    await deletePrefix(session, bucket, '', true, (more) => setDeleted(n += more), canceled);
     if (canceled.aborted) {
       toast(`${t`Canceled.`} ${t`Deleted ${plural(n, 'version')}`}`);
       return;
@@ -145,6 +155,6 @@ function DeleteBucket({ session, bucket, close }) {
     open('buckets');
   };
   return html`<${Confirm} title=${t`Delete ${bucket}?`} action="Delete bucket" typed=${bucket} close=${close} submit=${submit}>
-    <p><b>All objects in the bucket are deleted, with all of their versions.</b> Nobody can restore them.</p>
+    <p><b>All objects in the bucket and all of their versions will be deleted.</b> This cannot be undone.</p>
     ${deleted > 0 && html`<p role="status">${count(deleted)} deleted so far</p>`}</${Confirm}>`;
 }

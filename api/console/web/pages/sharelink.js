@@ -1,21 +1,25 @@
-// Makes one link to folders, or to several objects.
+// The dialog for creating one link to folders or multiple objects.
 
 import { html, t, useEffect, useState } from '../language.js';
-import { countFolders } from '../api/many.js';
+import { countFolders } from '../api/bulk.js';
 import { makeLink } from '../api/shared.js';
 import { Dialog } from '../ui/dialog.js';
-import { bytes, moment, plural } from '../ui/format.js';
-import { Button, Failure, Field, Note } from '../ui/parts.js';
+import { bytes, formatTime, plural } from '../ui/format.js';
+import { Button, Failure, Field, Note } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 import { Chosen } from './delete.js';
-import { howToEnd, times } from './share.js';
+import { revocationHint, times } from './share.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
-/** @typedef {import('../api/many.js').Choice} Choice */
+/** @typedef {import('../api/bulk.js').Choice} Choice */
 
-/** @param {{session: Session, bucket: string, folder: string, chosen: Choice[], close: () => void}} props folder is the one that is shown */
+/**
+ * @param {{session: Session, bucket: string, folder: string, chosen: Choice[], close: () => void}} props
+ *   folder is the current folder
+ */
 export function ShareLink({ session, close, ...given }) {
-  const [{ bucket, folder, chosen }] = useState(given); // the page behind the dialog can change to another folder
+  // Capture the initial values, because the page behind the dialog may navigate.
+  const [{ bucket, folder, chosen }] = useState(given);
   const [seconds, setSeconds] = useState(7 * 86400);
   const [made, setMade] = useState({ url: '', until: 0, error: /** @type {unknown} */ (null) });
   const [size, setSize] = useState({ objects: 0, bytes: 0, more: false, done: false });
@@ -25,7 +29,8 @@ export function ShareLink({ session, close, ...given }) {
   useEffect(() => {
     const abort = new AbortController();
     const alone = objects.reduce((sum, o) => sum + (o.size ?? 0), 0);
-    countFolders(session, bucket, folders, abort.signal, (s) => setSize({ ...s, objects: s.objects + objects.length, bytes: s.bytes + alone })).catch(() => {}); // the link says what is wrong
+    // Errors are reported when the link is created.
+    countFolders(session, bucket, folders, abort.signal, (s) => setSize({ ...s, objects: s.objects + objects.length, bytes: s.bytes + alone })).catch(() => {});
     return () => abort.abort();
   }, []);
   useEffect(() => {
@@ -43,15 +48,15 @@ export function ShareLink({ session, close, ...given }) {
     toast(t`Link copied`);
   };
   if (session.token) {
-    return html`<${Dialog} title=${t`Share ${name}`} close=${close}><${Note}>You signed in with temporary credentials. With these you can share objects, but not folders. Sign in with an access key to share folders.</${Note}></${Dialog}>`;
+    return html`<${Dialog} title=${t`Share ${name}`} close=${close}><${Note}>Temporary credentials can share objects, but not folders. Sign in with an access key to share folders.</${Note}></${Dialog}>`;
   }
   return html`<${Dialog} title=${t`Share ${name}`} close=${close}>
     <${Chosen} chosen=${chosen} />
     <p role="status">${size.more ? t`More than ${plural(size.objects, 'object')}` : plural(size.objects, 'object')}, ${bytes(size.bytes)}${size.done ? '.' : t` so far, still counting…`}</p>
-    <p>Anyone with the link can view and download these files without signing in. Objects that are encrypted with a key of yours (SSE-C) stay closed.</p>
-    ${folders.length > 0 && html`<p>Files that come into the folder later are shared, too.</p>`}
-    <${Field} as="select" label="Works for" value=${seconds} onChange=${(/** @type {any} */ e) => setSeconds(Number(e.target.value))}
-      hint=${made.until > 0 && `${t`Until ${moment(made.until)}.`} ${howToEnd(session)} ${t`Files that you move to another folder are not shared any more.`}`}>
+    <p>Anyone with the link can view and download these files without signing in. Objects encrypted with your own key (SSE-C) cannot be opened.</p>
+    ${folders.length > 0 && html`<p>Files added to the folder later are also shared.</p>`}
+    <${Field} as="select" label="Valid for" value=${seconds} onChange=${(/** @type {any} */ e) => setSeconds(Number(e.target.value))}
+      hint=${made.until > 0 && `${t`Until ${formatTime(made.until)}.`} ${revocationHint(session)} ${t`Files that you move to another folder are no longer shared.`}`}>
       ${times.map(([value, text]) => html`<option value=${value}>${text()}</option>`)}</${Field}>
     <${Field} as="textarea" label="Link" rows="4" readonly value=${made.url} />
     <${Failure} error=${made.error} what="share these files" />

@@ -1,11 +1,11 @@
 // The tags of an object.
 
 import { html, t, useState } from '../language.js';
-import { writeUnchanged } from '../api/changed.js';
+import { writeIfUnchanged } from '../api/conflict.js';
 import { getTags, putTags } from '../api/object.js';
 import { Dialog } from '../ui/dialog.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Failure } from '../ui/parts.js';
+import { Badge, Button, Failure } from '../ui/components.js';
 
 /** @typedef {import('../api/object.js').Tag} Tag */
 
@@ -15,7 +15,7 @@ const most = 10;
 export function Tags({ session, name }) {
   const { data, error, reload } = useLoad(() => getTags(session, name), [session, name.bucket, name.key, name.version]);
   const [editing, setEditing] = useState(false);
-  const save = (/** @type {Tag[]} */ tags) => writeUnchanged({ seen: data, read: () => getTags(session, name), reload, what: t`the tags`, again: t`Close this form to see them, or save again to replace them.` }, () => putTags(session, name, tags));
+  const save = (/** @type {Tag[]} */ tags) => writeIfUnchanged({ seen: data, read: () => getTags(session, name), reload, what: t`the tags`, again: t`Close this form to see the changes, or save again to overwrite them.` }, () => putTags(session, name, tags));
   return html`<section class="card"><div class="bar"><h2>Tags</h2>${data && html`<${Button} kind="plain" onClick=${() => setEditing(true)}>Edit<span class="hidden"> tags</span></${Button}>`}</div>
     <${Failure} error=${error} what="read the tags" />
     <div class="actions">${data?.map(({ key, value }) => html`<${Badge}>${key}${value && ` = ${value}`}</${Badge}>`)}${data?.length === 0 && html`<span class="muted">No tags</span>`}</div>

@@ -1,4 +1,4 @@
-// Small pictures. The browser makes them of the whole ones, when they come into view.
+// Thumbnails, generated in the browser from the full images as they scroll into view.
 
 import { html, useEffect, useRef, useState } from '../language.js';
 import { readBody } from '../api/object.js';
@@ -7,23 +7,25 @@ import { Icon } from '../ui/icons.js';
 /** @typedef {import('../api/sign.js').Session} Session */
 
 const pictures = /\.(jpe?g|png|gif|webp|avif|bmp|heic|heif)$/i;
-/** Larger ones are not read for this, in bytes. */
-const largest = 32 << 20;
-/** One that takes longer lets the next ones go first, in milliseconds: the connection may be cut. */
-const longest = 300_000;
-/** Pixels of a small one. */
+/** The size limit for generating a thumbnail, in bytes. */
+const maxImageSize = 32 << 20;
+/**
+ * The download timeout in milliseconds, so that a dead connection does not block other thumbnails.
+ */
+const downloadTimeout = 300_000;
+/** The thumbnail width in pixels. */
 const width = 480;
 
 /** @param {import('../api/s3.js').Entry} entry */
-export const isPicture = ({ key, size }) => pictures.test(key) && size > 0 && size <= largest;
+export const isPicture = ({ key, size }) => pictures.test(key) && size > 0 && size <= maxImageSize;
 
-/** So many are read at once. */
+/** The number of free download slots. */
 let free = 4;
-/** Those that wait, the first first. @type {(() => void)[]} */
+/** Callbacks waiting for a slot, in FIFO order. @type {(() => void)[]} */
 const waiting = [];
 
 /** @param {() => Promise<void>} work */
-async function inTurn(work) {
+async function withSlot(work) {
   if (!free) {
     await new Promise((go) => { waiting.push(() => go(undefined)); });
   } else {
@@ -43,11 +45,14 @@ export function Thumbnail({ session, bucket, name }) {
   useEffect(() => {
     const gone = new AbortController();
     const area = /** @type {HTMLCanvasElement} */ (canvas.current);
-    /** The small one, packed, so that the whole one is read once. @type {Blob | null} */
+    /**
+     * The compressed thumbnail, cached so that the full image is downloaded only once.
+     * @type {Blob | null}
+     */
     let small = null;
     let inView = false;
     let drawing = false;
-    const read = async () => (await readBody(session, { bucket, key: name }, { signal: AbortSignal.any([gone.signal, AbortSignal.timeout(longest)]) })).blob();
+    const read = async () => (await readBody(session, { bucket, key: name }, { signal: AbortSignal.any([gone.signal, AbortSignal.timeout(downloadTimeout)]) })).blob();
     const draw = async () => {
       if (gone.signal.aborted || !inView) {
         return;
@@ -63,14 +68,15 @@ export function Thumbnail({ session, bucket, name }) {
         release();
       }
     };
-    const release = () => Object.assign(area, { width: 0, height: 0 }); // thousands of pictures would fill the memory
+    // Thousands of canvases would exhaust memory.
+    const release = () => Object.assign(area, { width: 0, height: 0 });
     const seen = new IntersectionObserver((all) => {
       inView = all[all.length - 1].isIntersecting;
       if (!inView) {
         release();
       } else if (!drawing) {
         drawing = true;
-        inTurn(draw).catch(() => gone.signal.aborted || setBroken(true)).finally(() => { drawing = false; });
+        withSlot(draw).catch(() => gone.signal.aborted || setBroken(true)).finally(() => { drawing = false; });
       }
     }, { rootMargin: '400px' });
     seen.observe(area);

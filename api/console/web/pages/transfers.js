@@ -1,27 +1,27 @@
-// The panel with uploads and downloads.
+// The panel that shows uploads and downloads.
 
 import { html, t, useEffect, useRef, useState } from '../language.js';
 import { fileName } from '../api/download.js';
 import { link } from '../route.js';
 import { useStore } from '../store.js';
-import { cancelAll, clearFinished, forgetUnsent, isActive, transfers, tryAgain, unsent } from '../transfers.js';
+import { cancelAll, clearFinished, clearUnsent, isActive, transfers, retryAll, unsent } from '../transfers.js';
 import { bytes, count, duration, plural } from '../ui/format.js';
 import { Icon } from '../ui/icons.js';
-import { Button } from '../ui/parts.js';
+import { Button } from '../ui/components.js';
 
 /** @typedef {import('../transfers.js').Transfer} Transfer */
 /** @typedef {import('../transfers.js').State} State */
 
-/** How long the panel stays when nothing failed, in milliseconds. */
-const stays = 8000;
-/** The speed is that of this time, in milliseconds. */
-const recent = 15_000;
-/** More rows than this would be slow, and nobody reads them. */
-const mostRows = 40;
-/** What needs the user comes first. @type {State[]} */
+/** How long the panel stays open after all transfers succeed, in milliseconds. */
+const autoCloseDelay = 8000;
+/** The window over which the transfer rate is measured, in milliseconds. */
+const rateWindow = 15_000;
+/** The maximum number of rows, which keeps rendering fast. */
+const maxRows = 40;
+/** The display order of the states, with those that need attention first. @type {State[]} */
 const order = ['failed', 'running', 'waiting', 'done', 'handed', 'canceled'];
-/** What follows the number of files. @type {Record<State, string>} */
-const states = { failed: t`failed`, running: t`running`, waiting: t`waiting`, done: t`done`, handed: t`handed to the browser`, canceled: t`canceled` };
+/** State labels, as shown after a file count. @type {Record<State, string>} */
+const states = { failed: t`failed`, running: t`running`, waiting: t`waiting`, done: t`done`, handed: t`sent to the browser`, canceled: t`canceled` };
 
 /** @param {Transfer[]} list */
 function summary(list) {
@@ -44,15 +44,19 @@ function headline({ by, all, active, kind }) {
   return ends.length === 1 ? `${plural(all, 'file')} ${states[ends[0]]}` : ends.map((end) => `${count(by[end])} ${states[end]}`).join(', ');
 }
 
-/** Returns the bytes per second of the last moments. @param {number} done @param {boolean} begun */
+/**
+ * Returns the recent transfer rate in bytes per second.
+ * @param {number} done
+ * @param {boolean} begun
+ */
 function useRate(done, begun) {
   const seen = useRef(/** @type {{at: number, done: number}[]} */ ([]));
   const now = Date.now();
   const last = seen.current[seen.current.length - 1];
-  if (!begun || last && done < last.done) { // another batch, or a part that is sent again
+  if (!begun || last && done < last.done) { // a new batch has started, or a part is being resent
     seen.current = [];
   }
-  seen.current = [...seen.current.filter((s) => now - s.at < recent), { at: now, done }];
+  seen.current = [...seen.current.filter((s) => now - s.at < rateWindow), { at: now, done }];
   const [first] = seen.current;
   return now - first.at > 1000 ? ((done - first.done) * 1000) / (now - first.at) : 0;
 }
@@ -66,10 +70,10 @@ export function Transfers() {
   const left = rate > 0 && s.done < s.size ? t`, ${duration((s.size - s.done) / rate)} left` : '';
   const fine = list.length > 0 && !s.active && !s.by.failed;
   useEffect(() => {
-    const timer = fine ? setTimeout(clearFinished, stays) : 0;
+    const timer = fine ? setTimeout(clearFinished, autoCloseDelay) : 0;
     return () => clearTimeout(timer);
   }, [fine]);
-  useEffect(() => { // the time goes on when nothing arrives
+  useEffect(() => { // keep updating the estimate even when there is no progress
     const timer = s.active ? setInterval(() => tick((n) => n + 1), 1000) : 0;
     return () => clearInterval(timer);
   }, [s.active > 0]);
@@ -82,17 +86,20 @@ export function Transfers() {
     <header><h2 class=${!s.active && s.by.failed ? 'wrong' : ''}>${headline(s)}${s.active > 0 && s.by.failed > 0 && html`, <span class="wrong">${count(s.by.failed)} failed</span>`}</h2>
       <${Button} kind="plain" aria-expanded=${open} onClick=${() => setOpen(!open)}>${open ? t`Hide` : t`Show`}</${Button}>
       ${!s.active && html`<${Button} kind="plain" icon="close" label="Clear list" onClick=${clearFinished} />`}</header>
-    <span class="hidden" role="status">${s.active ? s.note || t`Transfers under way` : headline(s)}</span>
+    <span class="hidden" role="status">${s.active ? s.note || t`Transfers in progress` : headline(s)}</span>
     ${s.active > 0 && (s.all > 1 || !open) && html`<${Batch} s=${s} left=${left} />`}
-    ${open && s.by[stopped] > 1 && html`<div class="batch"><div class="small wrong">${s.why}</div><${Button} onClick=${() => tryAgain(stopped)}>Try all ${count(s.by[stopped])} again</${Button}></div>`}
+    ${open && s.by[stopped] > 1 && html`<div class="batch"><div class="small wrong">${s.why}</div><${Button} onClick=${() => retryAll(stopped)}>Retry all ${count(s.by[stopped])}</${Button}></div>`}
     ${open && html`<${Rows} list=${list} by=${s.by} why=${s.by.failed > 1 ? s.why : ''} left=${s.all === 1 ? left : ''} />`}
   </section>`;
 }
 
-/** Says what a page that was closed did not finish. @param {import('../transfers.js').Unsent} props */
+/**
+ * Reports uploads that were interrupted when the page was closed.
+ * @param {import('../transfers.js').Unsent} props
+ */
 const Unsent = ({ files, bucket }) => html`<section class="transfers" aria-label="Transfers">
-  <header><h2 class="wrong">${plural(files, 'file')} not uploaded</h2><${Button} kind="plain" icon="close" label="Clear list" onClick=${forgetUnsent} /></header>
-  <p>The page was closed before the end. Choose the same files again in <a href=${link('objects', bucket)}>${bucket}</a>: those that are there already can stay.</p></section>`;
+  <header><h2 class="wrong">${plural(files, 'file')} not uploaded</h2><${Button} kind="plain" icon="close" label="Clear list" onClick=${clearUnsent} /></header>
+  <p>The page was closed before the upload finished. Choose the same files again in <a href=${link('objects', bucket)}>${bucket}</a>. You can skip files that were already uploaded.</p></section>`;
 
 /** @param {{s: ReturnType<typeof summary>, left: string}} props */
 function Batch({ s, left }) {
@@ -104,7 +111,7 @@ function Batch({ s, left }) {
 
 /** @param {{list: Transfer[], by: Record<State, number>, why: string, left: string}} props */
 function Rows({ list, by, why, left }) {
-  const rows = order.flatMap((state) => (by[state] ? list.filter((t) => t.state === state).slice(0, mostRows) : [])).slice(0, mostRows);
+  const rows = order.flatMap((state) => (by[state] ? list.filter((t) => t.state === state).slice(0, maxRows) : [])).slice(0, maxRows);
   const more = order.map((state) => ({ n: by[state] - rows.filter((t) => t.state === state).length, state })).filter(({ n }) => n);
   return html`<ul>${rows.map((t) => html`<${Row} key=${t.id} of=${t} why=${why} left=${left} />`)}
     ${more.length > 0 && html`<li class="small muted">And ${more.map(({ n, state }) => `${count(n)} ${states[state]}`).join(', ')}</li>`}</ul>`;
@@ -115,14 +122,18 @@ function state(of, left) {
   switch (of.state) {
     case 'waiting': return t`Waiting`;
     case 'done': return t`Done, ${bytes(of.size)}`;
-    case 'handed': return t`Handed to the browser, which shows how far it is`;
+    case 'handed': return t`See your browser's downloads for progress`;
     case 'canceled': return t`Canceled`;
     case 'failed': return of.note;
   }
   return of.note || t`${bytes(of.done)} of ${bytes(of.size)}${left}`;
 }
 
-/** A reason that all failures share is above the list. @param {{of: Transfer, why: string, left: string}} props */
+/**
+ * One transfer. If all failures share a reason, it is passed as why and shown above the list
+ * instead.
+ * @param {{of: Transfer, why: string, left: string}} props
+ */
 function Row({ of, why, left }) {
   const name = fileName(of.key);
   return html`<li data-kind=${of.kind} data-state=${of.state}>

@@ -1,22 +1,30 @@
-// The dialog that uploads files.
+// The upload dialog.
 
 import { html, t, useRef, useState } from '../language.js';
 import { keyring } from '../api/customerkey.js';
-import { takenOf } from '../api/taken.js';
+import { findExisting } from '../api/existing.js';
 import { link } from '../route.js';
 import { useStore } from '../store.js';
 import { addUpload } from '../transfers.js';
 import { Dialog } from '../ui/dialog.js';
 import { bytes, plural } from '../ui/format.js';
-import { Button, Field } from '../ui/parts.js';
+import { Button, Field } from '../ui/components.js';
 import { Interrupted } from './unfinished.js';
 
-/** The list behind the dialog loads again while files arrive, at most this often in milliseconds. */
-const pause = 2000;
+/** The minimum interval between reloads of the object list during an upload, in milliseconds. */
+const reloadInterval = 2000;
 
-/** A file and its name below the folder, which has slashes if a folder was chosen. @typedef {{file: File, name: string}} Chosen */
+/**
+ * A file and its name relative to the destination folder. The name contains slashes if a directory
+ * was selected.
+ * @typedef {{file: File, name: string}} Chosen
+ */
 
-/** Returns the files that were dropped, with those in dropped folders. @param {DataTransfer} data @returns {Promise<Chosen[]>} */
+/**
+ * Returns the dropped files, including the contents of dropped directories.
+ * @param {DataTransfer} data
+ * @returns {Promise<Chosen[]>}
+ */
 export async function filesOf(data) {
   const entries = Array.from(data.items, (item) => item.webkitGetAsEntry()).filter((e) => e !== null);
   return (await Promise.all(entries.map((e) => walk(e)))).flat();
@@ -30,7 +38,7 @@ async function walk(entry) {
   }
   const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
   const all = [];
-  for (;;) { // a call returns some of the entries, and none at the end
+  for (;;) { // readEntries returns one batch per call, and an empty batch at the end
     /** @type {FileSystemEntry[]} */
     const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
     if (!some.length) {
@@ -54,11 +62,12 @@ export function UploadDialog({ session, bucket, folder, files, close, done }) {
   const prefix = into && !into.endsWith('/') ? into + '/' : into;
   const there = chosen.filter(({ name }) => taken.has(prefix + name)).length;
   const submit = async (/** @type {AbortSignal} */ closed) => {
-    const now = await takenOf(session, bucket, chosen.map(({ name }) => prefix + name), closed);
-    if ([...now].some((key) => !taken.has(key))) { // the user has not been asked about it
+    const now = await findExisting(session, bucket, chosen.map(({ name }) => prefix + name), closed);
+    // The user has not yet been warned about this conflict.
+    if ([...now].some((key) => !taken.has(key))) {
       setTaken(now);
-      throw new Error(now.size === 1 ? t`1 file has the name of an object that is there already. Choose what happens with it.`
-        : t`${plural(now.size, 'file')} have names of objects that are there already. Choose what happens with them.`);
+      throw new Error(now.size === 1 ? t`1 file has the same name as an existing object. Choose whether to skip or replace it.`
+        : t`${plural(now.size, 'file')} have the same names as existing objects. Choose whether to skip or replace them.`);
     }
     const customerKey = keys.find((k) => k.id === keyId);
     const place = location.hash;
@@ -67,10 +76,11 @@ export function UploadDialog({ session, bucket, folder, files, close, done }) {
     const arrived = () => {
       soon ??= setTimeout(() => {
         soon = undefined;
-        if (location.hash === place && !document.querySelector('td.tick :checked')) { // a new list would forget what is selected
+        // Reloading would clear the selection.
+        if (location.hash === place && !document.querySelector('td.tick :checked')) {
           done();
         }
-      }, chosen.length > 1 ? pause : 0);
+      }, chosen.length > 1 ? reloadInterval : 0);
     };
     const left = chosen.filter(({ name }) => replace || !now.has(prefix + name));
     left.forEach(({ file, name }) => addUpload(session, { bucket, key: prefix + name, file, customerKey, arrived }));
@@ -79,17 +89,17 @@ export function UploadDialog({ session, bucket, folder, files, close, done }) {
     <${Choose} choose=${setChosen} />
     <${Interrupted} session=${session} bucket=${bucket} folder=${folder} />
     ${chosen.length > 0 && html`<p role="status">${chosen.length === 1 ? chosen[0].name : plural(chosen.length, 'file')}, ${bytes(total)}</p>`}
-    <${Field} label="Folder" value=${into} placeholder="Top of the bucket" onInput=${(/** @type {any} */ e) => setInto(e.target.value)} />
-    ${there > 0 && html`<${Field} as="select" label="Objects that are there already" value=${replace} onChange=${(/** @type {any} */ e) => setReplace(e.target.value)} hint="In a bucket without versioning, what is replaced is lost.">
-      <option value="">${leave(chosen.length - there)}</option><option value="yes">Replace ${plural(there, 'object')}</option></${Field}>`}
+    <${Field} label="Folder" value=${into} placeholder="Bucket root" onInput=${(/** @type {any} */ e) => setInto(e.target.value)} />
+    ${there > 0 && html`<${Field} as="select" label="Existing objects" value=${replace} onChange=${(/** @type {any} */ e) => setReplace(e.target.value)} hint="Unless versioning is enabled, replaced objects are permanently lost.">
+      <option value="">${skipLabel(chosen.length - there)}</option><option value="yes">Replace ${plural(there, 'object')}</option></${Field}>`}
     <${Field} as="select" label="Encryption" value=${keyId} onChange=${(/** @type {any} */ e) => setKeyId(e.target.value)}
-        hint=${keys.length ? t`Nobody can read the files without the key that you choose, and nobody can restore it for you.` : html`To encrypt with a key of your own, add one on the page <a href=${link('keys')}>SSE-C keys</a>.`}>
-      <option value="">As the bucket is set</option>${keys.map((k) => html`<option value=${k.id}>SSE-C: ${k.name}</option>`)}</${Field}>
+        hint=${keys.length ? t`The files can only be read with the selected key. A lost key cannot be recovered.` : html`To encrypt with your own key, add it on the <a href=${link('keys')}>SSE-C keys</a> page.`}>
+      <option value="">Bucket default</option>${keys.map((k) => html`<option value=${k.id}>SSE-C: ${k.name}</option>`)}</${Field}>
   </${Dialog}>`;
 }
 
-/** What happens if the user replaces nothing. @param {number} others */
-const leave = (others) => (others > 1 ? t`Leave them, and upload the other ${plural(others, 'file')}` : others ? t`Leave them, and upload the other file` : t`Leave them, and upload nothing`);
+/** Returns the label of the option that skips existing objects. @param {number} others */
+const skipLabel = (others) => (others > 1 ? t`Skip them and upload the other ${plural(others, 'file')}` : others ? t`Skip them and upload the other file` : t`Skip them and upload nothing`);
 
 /** @param {{choose: (files: Chosen[]) => void}} props */
 function Choose({ choose }) {

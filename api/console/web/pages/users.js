@@ -4,10 +4,10 @@ import { html, t, useState } from '../language.js';
 import { callIAM, listGroups, listPolicies, listUsers } from '../api/iam.js';
 import { link, open } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
-import { moment, plural } from '../ui/format.js';
+import { formatTime, plural } from '../ui/format.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Empty, Failure, Field, Head, Loading, Name } from '../ui/parts.js';
+import { Badge, Button, Empty, Failure, Field, Head, Loading, Name } from '../ui/components.js';
 import { SortHead, sorted, useOrder } from '../ui/sort.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
@@ -15,9 +15,9 @@ import { SortHead, sorted, useOrder } from '../ui/sort.js';
 
 /** @type {Record<string, {title: string, create: string, what: string, find: string, none: string, count: (n: number) => string, icon: string, list: (session: Session) => Promise<Row[]>, page: string, by: 'name' | 'arn', text: string}>} */
 const kinds = {
-  users: { title: t`Users`, create: t`Create user`, what: t`list users`, find: t`Find users`, none: t`No users yet`, count: (n) => plural(n, 'user'), icon: 'users', list: listUsers, page: 'user', by: 'name', text: t`Make a user for each person and application. Keep the root credentials for administration.` },
-  groups: { title: t`Groups`, create: t`Create group`, what: t`list groups`, find: t`Find groups`, none: t`No groups yet`, count: (n) => plural(n, 'group'), icon: 'users', list: listGroups, page: 'group', by: 'name', text: t`All members of a group have its policies.` },
-  policies: { title: t`Policies`, create: t`Create policy`, what: t`list policies`, find: t`Find policies`, none: t`No policies yet`, count: (n) => plural(n, 'policy'), icon: 'file', list: listPolicies, page: 'policy', by: 'arn', text: t`A policy says what its users and groups may do. It has the same format as on AWS.` },
+  users: { title: t`Users`, create: t`Create user`, what: t`list users`, find: t`Find users`, none: t`No users yet`, count: (n) => plural(n, 'user'), icon: 'users', list: listUsers, page: 'user', by: 'name', text: t`Create a user for each person and application. Use the root credentials only for administration.` },
+  groups: { title: t`Groups`, create: t`Create group`, what: t`list groups`, find: t`Find groups`, none: t`No groups yet`, count: (n) => plural(n, 'group'), icon: 'users', list: listGroups, page: 'group', by: 'name', text: t`A group's policies apply to all of its members.` },
+  policies: { title: t`Policies`, create: t`Create policy`, what: t`list policies`, find: t`Find policies`, none: t`No policies yet`, count: (n) => plural(n, 'policy'), icon: 'file', list: listPolicies, page: 'policy', by: 'arn', text: t`A policy defines what users and groups can do. It uses the AWS policy format.` },
 };
 
 /** Tabs for the three lists. @param {{current: string}} props */
@@ -49,7 +49,7 @@ function List({ rows, kind }) {
   return html`<div class="card flush"><table>
   <thead><tr><${SortHead} order=${order} by="name">Name</${SortHead}><${SortHead} order=${order} by=${policies ? 'attached' : 'created'} class=${policies ? '' : 'wide'}>${policies ? t`Used by` : t`Created`}</${SortHead}></tr></thead>
   <tbody>${sorted(rows, order).map((r) => html`<tr key=${r.arn}><td class="name"><a href=${link(kind.page, r[kind.by])}><${Icon} name=${kind.icon} /><${Name} text=${r.name} />${r.arn.startsWith('arn:aws:iam::aws:') && html`<${Badge}>Built in</${Badge}>`}</a></td>
-    <td class=${policies ? 'muted' : 'wide muted'}>${policies ? r.attached || '–' : moment(r.created)}</td></tr>`)}</tbody></table></div>
+    <td class=${policies ? 'muted' : 'wide muted'}>${policies ? r.attached || '–' : formatTime(r.created)}</td></tr>`)}</tbody></table></div>
   <p class="small muted">${kind.count(rows.length)}</p>`;
 }
 

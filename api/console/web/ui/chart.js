@@ -1,4 +1,4 @@
-// A line chart in SVG. Colours come from the style sheet, so it follows the theme.
+// An SVG line chart. Colors come from the style sheet, so the chart follows the theme.
 
 import { html, locale, t, useState } from '../language.js';
 
@@ -6,12 +6,19 @@ const width = 420;
 const height = 170;
 const top = 10;
 const bottom = 22;
-/** Room for the labels of the scale. */
+/** The width reserved for the axis labels. */
 const left = 78;
 
-/** A line. A value of null leaves a gap. @typedef {{name: string, values: (number | null)[]}} Line */
+/**
+ * A data series. A null value leaves a gap.
+ * @typedef {{name: string, values: (number | null)[]}} Line
+ */
 
-/** Returns a round number that is not below n. @param {number} n @param {number} base 10, or 1024 for sizes */
+/**
+ * Rounds n up to a round number for the top of the axis.
+ * @param {number} n
+ * @param {number} base 10, or 1024 for sizes
+ */
 function ceiling(n, base) {
   if (n <= 0) {
     return 1;
@@ -36,8 +43,9 @@ function path(values, max) {
 }
 
 /**
- * Draws lines over the same moments. Screen readers get the latest and the highest value of each.
- * @param {{title: string, lines: Line[], times: Date[], format: (n: number) => string, base?: number}} props
+ * Draws series that share a time axis. Screen readers get the latest and highest value of each.
+ * @param {{title: string, lines: Line[], times: Date[], format: (n: number) => string,
+ *   base?: number}} props
  */
 export function Chart({ title, lines, times, format, base = 10 }) {
   const [at, setAt] = useState(-1);
@@ -55,7 +63,7 @@ export function Chart({ title, lines, times, format, base = 10 }) {
   const text = lines.map((l) => t`${l.name}: now ${format(l.values[l.values.length - 1] ?? 0)}, highest ${format(highest(l))}`).join('. ');
   return html`<section class="card chart"><h2>${title}</h2>
     <ul>${lines.map((l, i) => html`<li><span class=${'key line' + i}></span>${l.name} <b>${l.values[shown] === null ? '–' : format(l.values[shown] ?? 0)}</b></li>`)}<li class="muted">${time(times[shown])}</li></ul>
-    <svg viewBox=${`0 0 ${width} ${height}`} role="img" aria-label=${t`${title} of the last hour. ${text}`} onPointerMove=${point} onPointerLeave=${() => setAt(-1)}>
+    <svg viewBox=${`0 0 ${width} ${height}`} role="img" aria-label=${t`${title} in the last hour. ${text}`} onPointerMove=${point} onPointerLeave=${() => setAt(-1)}>
       ${[0, 0.5, 1].map((part) => { const y = top + (height - top - bottom) * (1 - part); return html`<path class="grid" d=${`M${left},${y}H${width}`} /><text x=${left - 8} y=${y + 4} text-anchor="end">${format(max * part)}</text>`; })}
       <text x=${left} y=${height - 4}>${time(times[0])}</text><text x=${width} y=${height - 4} text-anchor="end">${time(times[times.length - 1])}</text>
       ${lines.map((l, i) => html`<path class=${'line' + i} d=${path(l.values, max)} />`)}

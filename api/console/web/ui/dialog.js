@@ -1,15 +1,18 @@
-// Dialogs on the browser's own <dialog>, which keeps the focus inside and closes with Escape.
+// Dialogs built on the native <dialog> element, which traps the focus and closes on Escape.
 
 import { html, t, useId, useLayoutEffect, useRef, useState } from '../language.js';
-import { Button, Failure, Field } from './parts.js';
+import { Button, Failure, Field } from './components.js';
 import { toast, Toasts } from './toast.js';
 
 /** @typedef {import('../vendor/preact.js').Child} Child */
 
 /**
- * A dialog with a form. submit may be asynchronous; the dialog shows its error, and close is called when it succeeds. Its signal says that the user has
- * closed the dialog: long work ends then.
- * @param {{title: string, close: () => void, submit?: (closed: AbortSignal) => unknown, action?: string, kind?: string, disabled?: boolean, broad?: boolean, cancel?: string, children?: Child}} props
+ * A dialog with a form. submit may be asynchronous. The dialog shows its error, or calls close if
+ * it succeeds. The signal passed to submit is aborted when the user closes the dialog, and
+ * long-running work should then stop.
+ * @param {{title: string, close: () => void, submit?: (closed: AbortSignal) => unknown,
+ *   action?: string, kind?: string, disabled?: boolean, broad?: boolean, cancel?: string,
+ *   children?: Child}} props
  */
 export function Dialog({ title, close, submit, action, kind = 'primary', disabled = false, broad = false, cancel = t`Cancel`, children }) {
   /** @type {{current: HTMLDialogElement | null}} */
@@ -23,7 +26,7 @@ export function Dialog({ title, close, submit, action, kind = 'primary', disable
     dialog.current?.showModal();
     return () => {
       closed.abort(new Error(t`Canceled`));
-      // Once the dialog has gone, the keyboard goes on where it was; if that has gone too, at the top of the page.
+      // Restore the previous focus, or focus the page heading if that element no longer exists.
       setTimeout(() => (before?.isConnected ? before : /** @type {HTMLElement | null} */ (document.querySelector('main h1')))?.focus());
     };
   }, []);
@@ -37,7 +40,7 @@ export function Dialog({ title, close, submit, action, kind = 'primary', disable
     setError(null);
     try {
       await submit(closed.signal);
-      if (!closed.signal.aborted) { // else this could close the next dialog
+      if (!closed.signal.aborted) { // otherwise this could close a dialog that was opened later
         close();
       }
     } catch (problem) {
@@ -62,8 +65,11 @@ export function Dialog({ title, close, submit, action, kind = 'primary', disable
 }
 
 /**
- * Asks before something is lost. typed is a name that the user has to type first. kind is "primary" where it can be undone.
- * @param {{title: string, action: string, close: () => void, submit: (closed: AbortSignal) => unknown, typed?: string, kind?: string, children?: Child}} props
+ * Asks the user to confirm a destructive action. If typed is set, the user must enter it first. Use
+ * kind "primary" for actions that can be undone.
+ * @param {{title: string, action: string, close: () => void,
+ *   submit: (closed: AbortSignal) => unknown, typed?: string, kind?: string,
+ *   children?: Child}} props
  */
 export function Confirm({ title, action, close, submit, typed, kind = 'danger', children }) {
   const [text, setText] = useState('');

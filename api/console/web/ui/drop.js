@@ -1,15 +1,18 @@
-// Files can be dropped anywhere on a page that takes them.
+// Drag and drop of files anywhere on a page.
 
 import { useEffect, useState } from '../vendor/preact.js';
 
-/** Calls drop with what is dropped on the page. Returns whether files are being dragged over it. @param {(data: DataTransfer) => void} drop */
+/**
+ * Calls drop when files are dropped on the page. Returns whether files are being dragged over it.
+ * @param {(data: DataTransfer) => void} drop
+ */
 export function useDrop(drop) {
   const [over, setOver] = useState(false);
   useEffect(() => {
     /** @param {DragEvent} event */
     const drag = (event) => {
       if (event.dataTransfer?.types.includes('Files')) {
-        event.preventDefault(); // else the browser opens the file in place of the console
+        event.preventDefault(); // otherwise the browser navigates to the file
         setOver(true);
       }
     };

@@ -1,4 +1,4 @@
-// Numbers, sizes and times for people.
+// Formatting of numbers, sizes and times for display.
 
 import { locale, wordFor } from '../language.js';
 
@@ -20,20 +20,24 @@ export function bytes(n) {
 /** @param {number} n */
 export const count = (n) => Math.round(n).toLocaleString(locale);
 
-/** With one digit behind the point, or least: how many there always are. @param {number} n @param {number} [least] */
+/**
+ * Formats n with at most one decimal place. least is the minimum number of decimal places.
+ * @param {number} n
+ * @param {number} [least]
+ */
 export const decimal = (n, least = 0) => n.toLocaleString(locale, { minimumFractionDigits: least, maximumFractionDigits: 1 });
 
-/** @param {number} n @param {string} one in English */
+/** @param {number} n @param {string} one the English singular */
 export const plural = (n, one) => `${count(n)} ${wordFor(n, one)}`;
 
 /** @param {string | number | Date} time */
-export function moment(time) {
+export function formatTime(time) {
   const at = new Date(time);
   return isNaN(at.getTime()) || at.getFullYear() < 1971 ? '' : at.toLocaleString(locale, { dateStyle: 'medium', timeStyle: 'short' });
 }
 
-/** With seconds, which tell versions apart. @param {string} time */
-export const exactMoment = (time) => new Date(time).toLocaleString(locale, { dateStyle: 'medium', timeStyle: 'medium' });
+/** Formats a time including seconds, so that versions can be distinguished. @param {string} time */
+export const formatExactTime = (time) => new Date(time).toLocaleString(locale, { dateStyle: 'medium', timeStyle: 'medium' });
 
 /** @param {number} seconds */
 export function duration(seconds) {

@@ -30,5 +30,8 @@ const paths = {
   versions: 'M12 7v5l3.5 2M4 12a8 8 0 1 0 2.5-5.8L4 8.5M4 4v4.5h4.5',
 };
 
-/** Draws an icon that only decorates: screen readers skip it. @param {{name: string, class?: string}} props */
+/**
+ * Draws a decorative icon, which screen readers skip.
+ * @param {{name: string, class?: string}} props
+ */
 export const Icon = ({ name, class: extra = '' }) => html`<svg class=${'icon ' + extra} viewBox="0 0 24 24" aria-hidden="true"><path d=${paths[name]} /></svg>`;

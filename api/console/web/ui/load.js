@@ -1,9 +1,11 @@
-// Loads data for a part of the page.
+// A hook that loads data for a component.
 
 import { useCallback, useEffect, useRef, useState } from '../vendor/preact.js';
 
 /**
- * Calls load at once and when a value in deps changes. every repeats it, in milliseconds, while the page is visible; the former data stays meanwhile.
+ * Calls load immediately and whenever a value in deps changes. If every is set, it also polls at
+ * that interval in milliseconds while the page is visible, keeping the previous data during each
+ * reload.
  * @template T
  * @param {(signal: AbortSignal) => Promise<T>} load
  * @param {unknown[]} deps
@@ -15,7 +17,7 @@ export function useLoad(load, deps, every = 0) {
   /** @type {{current: AbortController | null}} */
   const running = useRef(null);
   const newest = useRef(load);
-  newest.current = load; // whoever kept reload gets what the page shows now
+  newest.current = load; // a saved reference to reload must use the latest load
   const reload = useCallback(async () => {
     running.current?.abort();
     const abort = new AbortController();

@@ -1,12 +1,17 @@
-// Pages of a long list. The server continues after a token, so the former tokens lead back.
+// Pagination. The server pages forward with continuation tokens, so earlier tokens are kept for
+// paging back.
 
 import { html } from '../language.js';
-import { Button } from './parts.js';
-import { useTokens } from './place.js';
+import { Button } from './components.js';
+import { useTokens } from './position.js';
 
 /** @typedef {{after: string, page: number, next: (after: string) => void, back: () => void}} Paging */
 
-/** Begins at the first page, and again whenever the list is another one. @param {string} list @returns {Paging} */
+/**
+ * Returns the paging state, which resets to the first page whenever list changes.
+ * @param {string} list
+ * @returns {Paging}
+ */
 export function usePager(list) {
   const [tokens, setTokens] = useTokens(list);
   return { after: tokens[tokens.length - 1], page: tokens.length, next: (after) => setTokens([...tokens, after]), back: () => setTokens(tokens.slice(0, -1)) };

@@ -1,4 +1,4 @@
-// Short messages that go away by themselves. Screen readers announce them.
+// Toasts: short messages that disappear automatically. Screen readers announce them.
 
 import { html } from '../language.js';
 import { store, useStore } from '../store.js';

@@ -1,8 +1,8 @@
-// What can be done with the objects and folders that are selected.
+// Actions on the selected objects and folders.
 
 import { html } from '../language.js';
 import { count } from '../ui/format.js';
-import { Button } from '../ui/parts.js';
+import { Button } from '../ui/components.js';
 import { DownloadArchive } from './archive.js';
 import { DeleteObjects } from './delete.js';
 import { MoveObjects } from './move.js';
@@ -12,12 +12,16 @@ import { Share } from './share.js';
 import { ShareLink } from './sharelink.js';
 
 /** @typedef {import('../api/sign.js').Session} Session */
-/** @typedef {import('../api/many.js').Choice} Choice */
-/** A dialog, and what it is about. @typedef {{dialog: string, chosen: Choice[]}} Task */
+/** @typedef {import('../api/bulk.js').Choice} Choice */
+/**
+ * An open dialog and the selection that it applies to.
+ * @typedef {{dialog: string, chosen: Choice[]}} Task
+ */
 
 /**
- * The bar with the actions.
- * @param {{session: Session, bucket: string, versions: boolean, picked: Set<string>, clear: () => void, begin: (task: Task) => void}} props
+ * The toolbar for the selection.
+ * @param {{session: Session, bucket: string, versions: boolean, picked: Set<string>,
+ *   clear: () => void, begin: (task: Task) => void}} props
  */
 export function Picked({ session, bucket, versions, picked, clear, begin }) {
   const chosen = [...picked].map((id) => /** @type {Choice} */ (JSON.parse(id)));
@@ -34,17 +38,22 @@ export function Picked({ session, bucket, versions, picked, clear, begin }) {
     <${Button} kind="plain" icon="close" label="Clear selection" onClick=${clear} /></div>`;
 }
 
-/** Whether what was chosen gets one link. Temporary credentials can make links to single objects only. @param {{session: Session, chosen: Choice[]}} task */
-const mayLink = ({ session, chosen }) => chosen.some((c) => c.folder !== undefined) || chosen.length > 1 && !session.token;
+/**
+ * Reports whether the selection is shared through one link. Temporary credentials can only create a
+ * link per object.
+ * @param {{session: Session, chosen: Choice[]}} task
+ */
+const usesSingleLink = ({ session, chosen }) => chosen.some((c) => c.folder !== undefined) || chosen.length > 1 && !session.token;
 
 /**
- * The dialog of an action. It stays while the list loads again, so that it can say what failed.
- * @param {Task & {session: Session, bucket: string, folder: string, close: () => void, done: () => void}} props
+ * The dialog for an action. It stays open while the list reloads, so that it can show errors.
+ * @param {Task & {session: Session, bucket: string, folder: string, close: () => void,
+ *   done: () => void}} props
  */
 export function TaskDialog({ dialog, ...rest }) {
   switch (dialog) {
     case 'archive': return html`<${DownloadArchive} ...${rest} />`;
-    case 'share': return html`<${mayLink(rest) ? ShareLink : Share} ...${rest} />`;
+    case 'share': return html`<${usesSingleLink(rest) ? ShareLink : Share} ...${rest} />`;
     case 'move': return html`<${MoveObjects} ...${rest} />`;
     case 'restore': return html`<${RestoreObjects} ...${rest} />`;
   }

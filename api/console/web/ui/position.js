@@ -1,38 +1,49 @@
-// Where the user was in a list. It belongs to an entry of the browser's history, so "Back" returns to the page of the list and the scroll position.
+// List positions. Each is tied to a browser history entry, so that Back restores the list page and
+// the scroll position.
 
 import { useLayoutEffect, useState } from '../vendor/preact.js';
 
-/** @typedef {{scroll?: number, lists: Record<string, string[]>}} Place lists: the tokens that led to the page that is shown, by list */
+/**
+ * lists holds, for each list, the continuation tokens up to the current page.
+ * @typedef {{scroll?: number, lists: Record<string, string[]>}} Place
+ */
 
 /** @type {Map<string, Place>} */
 const places = new Map();
-/** Steps back that are remembered. */
-const most = 200;
+/** The maximum number of history entries to track. */
+const maxEntries = 200;
 
-/** Returns the place that belongs to the current entry of the history. @returns {Place} */
-function here() {
+/** Returns the position for the current history entry. @returns {Place} */
+function currentPosition() {
   const id = history.state?.place ?? crypto.randomUUID();
   if (!history.state?.place) {
     history.replaceState({ ...history.state, place: id }, '');
   }
   const place = places.get(id) ?? { lists: {} };
   places.set(id, place);
-  if (places.size > most) {
+  if (places.size > maxEntries) {
     places.delete(places.keys().next().value ?? '');
   }
   return place;
 }
 
-/** Like useState, for the tokens of a list. @param {string} list @returns {[string[], (tokens: string[]) => void]} */
+/**
+ * Like useState, but stores a list's continuation tokens with the history entry.
+ * @param {string} list
+ * @returns {[string[], (tokens: string[]) => void]}
+ */
 export function useTokens(list) {
   const [, render] = useState({});
-  const place = here();
+  const place = currentPosition();
   return [place.lists[list] ?? [''], (tokens) => { place.lists[list] = tokens; place.scroll = 0; scrollTo(0, 0); render({}); }];
 }
 
-/** Scrolls to where the user was once the list is there, and remembers where they go. @param {boolean} ready */
+/**
+ * Restores the scroll position once the list is ready, and tracks later scrolling.
+ * @param {boolean} ready
+ */
 export function useScroll(ready) {
-  const place = here();
+  const place = currentPosition();
   useLayoutEffect(() => {
     if (!ready) {
       return;

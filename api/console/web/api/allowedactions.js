@@ -1,4 +1,4 @@
-// What the user may do at a place, so that pages offer nothing that would fail.
+// Permission checks that let pages hide actions that would be denied.
 
 import { useEffect, useState } from '../vendor/preact.js';
 import { address } from './request.js';
@@ -10,8 +10,14 @@ import { emptyHash, sign } from './sign.js';
 const header = 'x-holdfast-may';
 const all = 's3:CreateBucket,s3:DeleteBucket,s3:PutObject,s3:DeleteObject,s3:GetBucketPolicy,s3:GetEncryptionConfiguration,s3:GetLifecycleConfiguration';
 
-/** The server answers also where it refuses to list. An older one does not: then the user has to try. @param {Session} session @param {string} bucket @param {string} folder */
-async function ask(session, bucket, folder) {
+/**
+ * Fetches the allowed actions, which the server reports even if it denies the listing. Older
+ * servers do not report them, so all actions are assumed to be allowed.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {string} folder
+ */
+async function fetchAllowedActions(session, bucket, folder) {
   /** @type {Record<string, string>} */
   const query = bucket ? { 'max-keys': '0', prefix: folder } : { 'max-buckets': '1' };
   const signed = await sign(session, { service: 's3', method: 'GET', path: '/' + bucket, query, headers: { [header]: all }, hash: emptyHash });
@@ -20,17 +26,22 @@ async function ask(session, bucket, folder) {
 }
 
 /**
- * Returns whether the user may do something in a folder of a bucket; "" for the whole bucket, or for no bucket. Before the answer is there: undefined.
- * @param {Session} session @param {string} [bucket] @param {string} [folder] @returns {(action: Action) => boolean | undefined}
+ * Returns a function that reports whether the user can perform an action in a folder. An empty
+ * folder means the whole bucket, and an empty bucket means the account. The function returns
+ * undefined until the server responds.
+ * @param {Session} session
+ * @param {string} [bucket]
+ * @param {string} [folder]
+ * @returns {(action: Action) => boolean | undefined}
  */
-export function useMay(session, bucket = '', folder = '') {
+export function usePermissions(session, bucket = '', folder = '') {
   const root = session.arn.endsWith(':root');
   const [may, setMay] = useState(/** @type {string | undefined} */ (undefined));
   useEffect(() => {
     let current = true;
     setMay(undefined);
     if (!root) {
-      ask(session, bucket, folder).catch(() => all).then((answer) => current && setMay(answer));
+      fetchAllowedActions(session, bucket, folder).catch(() => all).then((answer) => current && setMay(answer));
     }
     return () => { current = false; };
   }, [session, bucket, folder]);
@@ -38,10 +49,12 @@ export function useMay(session, bucket = '', folder = '') {
 }
 
 /**
- * Returns whether the user may see settings of a bucket. Undefined before the answer is there.
- * @param {Session} session @param {string} bucket
+ * Reports whether the user can read any of the bucket's settings. Returns undefined until the
+ * server responds.
+ * @param {Session} session
+ * @param {string} bucket
  */
-export function useMaySettings(session, bucket) {
-  const may = useMay(session, bucket);
+export function useCanViewSettings(session, bucket) {
+  const may = usePermissions(session, bucket);
   return may('s3:GetBucketPolicy') || may('s3:GetEncryptionConfiguration') || may('s3:GetLifecycleConfiguration');
 }

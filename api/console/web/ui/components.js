@@ -1,4 +1,4 @@
-// Small parts that pages are made of.
+// Basic UI components.
 
 import { html, t, useId } from '../language.js';
 import { ApiError } from '../api/request.js';
@@ -7,8 +7,9 @@ import { Icon } from './icons.js';
 /** @typedef {import('../vendor/preact.js').Child} Child */
 
 /**
- * A button, or a link that looks like one. label names a button that has only an icon.
- * @param {{icon?: string, kind?: string, label?: string, href?: string, children?: Child, [rest: string]: unknown}} props
+ * A button, or a link styled as a button. label is the accessible name of an icon-only button.
+ * @param {{icon?: string, kind?: string, label?: string, href?: string, children?: Child,
+ *   [rest: string]: unknown}} props
  */
 export function Button({ icon, kind = '', label, href, children, ...rest }) {
   const inner = html`${icon && html`<${Icon} name=${icon} />`}${children}`;
@@ -19,10 +20,16 @@ export function Button({ icon, kind = '', label, href, children, ...rest }) {
 /** @param {{kind?: string, children?: Child}} props */
 export const Badge = ({ kind = '', children }) => html`<span class=${'badge ' + kind}>${children}</span>`;
 
-/** A name that users chose: in any script, and as long as they like. @param {{text: string}} props */
+/**
+ * Displays a user-supplied name, which may have any length and writing direction.
+ * @param {{text: string}} props
+ */
 export const Name = ({ text }) => html`<bdi class="clamp" title=${text.length > 40 ? text : undefined}>${text}</bdi>`;
 
-/** A row of settings. actions are its buttons. @param {{title: string, actions?: Child, children?: Child}} props */
+/**
+ * A settings row. actions holds its buttons.
+ * @param {{title: string, actions?: Child, children?: Child}} props
+ */
 export const Row = ({ title, actions, children }) => html`<div class="row"><h3>${title}</h3><div class="muted">${children}</div><div class="actions">${actions}</div></div>`;
 
 export const Loading = () => html`<div class="loading" role="status"><div class="spinner"></div><span class="hidden">Loading</span></div>`;
@@ -33,38 +40,52 @@ export const Empty = ({ icon, title, children }) => html`<div class="empty"><${I
 /** @param {{kind?: string, icon?: string, children?: Child}} props */
 export const Note = ({ kind = '', icon = 'warning', children }) => html`<div class=${'note ' + kind} role=${kind === 'bad' ? 'alert' : undefined}><${Icon} name=${icon} /><div>${children}</div></div>`;
 
-/** Texts of the server are for terminals, with commands in backquotes. @param {string} text */
-export const prose = (text) => (text.charAt(0).toUpperCase() + text.slice(1)).split('`').map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
+/**
+ * Formats a server message for display. Messages are written for terminals, with commands in
+ * backquotes.
+ * @param {string} text
+ */
+export const formatServerMessage = (text) => (text.charAt(0).toUpperCase() + text.slice(1)).split('`').map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
 
-/** What the server answers when the access key was deleted, disabled or has ended. */
+/** Error codes for an access key that has been deleted, disabled or has expired. */
 const signedOut = ['SignatureDoesNotMatch', 'InvalidAccessKeyId', 'InvalidClientTokenId', 'ExpiredToken'];
 
-/** Says who can help with a refusal. The server names the right that is missing, or who has it. @param {ApiError} error */
-function help({ code, message }) {
+/**
+ * Returns advice for an access denied error, based on the missing permission or required
+ * credentials in the server's message.
+ * @param {ApiError} error
+ */
+function accessDeniedHint({ code, message }) {
   if (signedOut.includes(code)) {
-    return t`Your access key does not work any more: sign in again.`;
+    return t`Your access key is no longer valid. Sign in again.`;
   }
   const [, right] = message.match(/to perform: ([\w-]+:\w+)/) ?? [];
   if (message.includes('root credentials')) {
-    return t`Only the root credentials of the server may do this.`;
+    return t`This action requires the server's root credentials.`;
   }
-  return right ? t`Ask an administrator for the right ${right}.` : t`Ask an administrator for it.`;
+  return right ? t`Ask an administrator for the ${right} permission.` : t`Ask an administrator for access.`;
 }
 
-/** Says what went wrong. Where something is closed to the user, that is one quiet sentence. what completes "You do not have permission to". @param {{error: unknown, what?: string}} props */
+/**
+ * Displays an error. Access denied errors appear as one muted sentence, in which the what property
+ * completes "You do not have permission to".
+ * @param {{error: unknown, what?: string}} props
+ */
 export function Failure({ error, what = t`do this` }) {
   if (!error) {
     return null;
   }
   if (error instanceof ApiError && error.denied) {
-    return html`<p class="denied" role="status"><${Icon} name="lock" /><span>You do not have permission to ${what}. ${help(error)}</span></p>`;
+    return html`<p class="denied" role="status"><${Icon} name="lock" /><span>You do not have permission to ${what}. ${accessDeniedHint(error)}</span></p>`;
   }
-  return html`<${Note} kind="bad">${prose(error instanceof Error ? error.message : String(error))}</${Note}>`;
+  return html`<${Note} kind="bad">${formatServerMessage(error instanceof Error ? error.message : String(error))}</${Note}>`;
 }
 
 /**
- * A labelled input. Other properties go to the input; as is "select", "textarea" or "input".
- * @param {{label: string, hint?: Child, wrong?: string, as?: string, children?: Child, [rest: string]: unknown}} props
+ * A labeled input. The as property is "select", "textarea" or "input". Remaining properties are
+ * passed to that element.
+ * @param {{label: string, hint?: Child, wrong?: string, as?: string, children?: Child,
+ *   [rest: string]: unknown}} props
  */
 export function Field({ label, hint, wrong, as = 'input', children, ...rest }) {
   const id = useId();
@@ -85,7 +106,10 @@ export function Check({ label, hint, ...rest }) {
     ${hint && html`<div class="hint" id=${id + 'hint'}>${hint}</div>`}</div>`;
 }
 
-/** The top of a page: its heading, a line about it, and its buttons. @param {{title: Child, lead?: Child, crumbs?: Child, children?: Child}} props */
+/**
+ * A page header with a title, a description and buttons.
+ * @param {{title: Child, lead?: Child, crumbs?: Child, children?: Child}} props
+ */
 export const Head = ({ title, lead, crumbs, children }) => html`<div class="head">
   <div>${crumbs}<h1 tabindex="-1">${title}</h1>${lead && html`<p class="lead">${lead}</p>`}</div>
   <div class="actions">${children}</div>

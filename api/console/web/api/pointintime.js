@@ -1,21 +1,22 @@
-// Brings objects back to how they were at a time, by copies of their versions. It deletes nothing, and leaves what came later.
+// Point-in-time restore. It copies earlier versions, deletes nothing, and keeps objects that were
+// created later.
 
 import { t } from '../language.js';
 import { readSetting } from './bucket.js';
 import { copy } from './copy.js';
-import { versionsOf } from './many.js';
+import { versionsOf } from './bulk.js';
 import { findKey } from './object.js';
 import { pool } from './pool.js';
 import { text } from './xml.js';
 
 /** @typedef {import('./sign.js').Session} Session */
 /** @typedef {import('./s3.js').Entry} Entry */
-/** @typedef {import('./s3.js').Refused} Refused */
+/** @typedef {import('./s3.js').ObjectError} ObjectError */
 
-const atOnce = 4;
+const concurrency = 4;
 
-/** Puts the versions of each key together, newest first. @param {AsyncIterable<Entry[]>} pages */
-async function* histories(pages) {
+/** Groups versions by key, newest first. @param {AsyncIterable<Entry[]>} pages */
+async function* groupByKey(pages) {
   /** @type {Entry[]} */
   let all = [];
   for await (const entries of pages) {
@@ -33,24 +34,34 @@ async function* histories(pages) {
   yield all.length ? [all] : [];
 }
 
-/** Returns the version that an object had at a time, unless it has the same content now, or had none. Times have whole seconds. @param {Entry[]} versions @param {number} time in milliseconds */
+/**
+ * Returns the version that was current at time, or undefined if there was none or the content is
+ * unchanged. Timestamps have a resolution of one second.
+ * @param {Entry[]} versions
+ * @param {number} time in milliseconds
+ */
 function versionAt(versions, time) {
   const at = versions.findIndex((v) => Date.parse(v.modified) <= time);
   const [now, then] = [versions[0], versions[at]];
-  const replaced = versions.slice(0, at).some((v) => v.version === 'null'); // from a time without versioning: another one may have been there
+  // An unversioned write may have overwritten the version that was current then.
+  const replaced = versions.slice(0, at).some((v) => v.version === 'null');
   return at > 0 && !then.marker && !replaced && (now.marker || now.etag !== then.etag || now.size !== then.size) ? then : undefined;
 }
 
 /**
- * Returns those that failed.
- * @param {Session} session @param {string} bucket @param {import('./many.js').Choice[]} chosen @param {number} time in milliseconds
- * @param {(n: number) => void} progress is called with how many more are restored @param {AbortSignal} canceled ends it after the objects that are under way
+ * Restores the selection to its state at time. Returns the objects that failed.
+ * @param {Session} session
+ * @param {string} bucket
+ * @param {import('./bulk.js').Choice[]} chosen
+ * @param {number} time in milliseconds
+ * @param {(n: number) => void} progress receives the number of newly restored objects
+ * @param {AbortSignal} canceled stops after the objects in progress
  */
-export async function backTo(session, bucket, chosen, time, progress, canceled) {
+export async function restoreToTime(session, bucket, chosen, time, progress, canceled) {
   if (text(await readSetting(session, bucket, 'versioning'), 'Status') !== 'Enabled') {
-    throw new Error(t`Enable versioning first: without it, what is restored would replace the present objects for good.`);
+    throw new Error(t`Enable versioning first. Without it, restoring would permanently overwrite the current objects.`);
   }
-  /** @type {Refused[]} */
+  /** @type {ObjectError[]} */
   const failed = [];
   const work = async (/** @type {Entry[]} */ versions) => {
     const then = versionAt(versions, time);
@@ -67,11 +78,11 @@ export async function backTo(session, bucket, chosen, time, progress, canceled) 
       }
     }
   };
-  for await (const whole of histories(versionsOf(session, bucket, chosen))) {
+  for await (const whole of groupByKey(versionsOf(session, bucket, chosen))) {
     if (canceled.aborted) {
       break;
     }
-    await pool(whole, atOnce, work);
+    await pool(whole, concurrency, work);
   }
   return failed;
 }

@@ -1,10 +1,10 @@
-// Repair, rebalance and scrub: how far they are, and their settings.
+// Progress and settings of repair, rebalance and scrub.
 
 import { html, t, useState } from '../language.js';
 import { changeAdmin } from '../api/admin.js';
 import { Dialog } from '../ui/dialog.js';
-import { bytes, duration, moment, plural } from '../ui/format.js';
-import { Button, Field, Note, Row } from '../ui/parts.js';
+import { bytes, duration, formatTime, plural } from '../ui/format.js';
+import { Button, Field, Note, Row } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 import { progress } from './progress.js';
 
@@ -49,42 +49,45 @@ function repairText({ repair, redundancy }, time) {
   return [
     repair.queued > 0 ? t`${plural(repair.queued, 'piece')} of data to repair${time}` : !redundancy.lost_drives && t`Nothing to repair`,
     redundancy.lost_drives > 0 && t`${plural(redundancy.lost_drives, 'lost drive')} being rebuilt`,
-    next && t`${next.path ?? next.drive} is unreachable; its data is rebuilt from ${moment(next.given_up_at)} on`,
-    repair.failed_rebuilds > 0 && t`${plural(repair.failed_rebuilds, 'failed attempt')} so far, repeated automatically`,
+    next && t`${next.path ?? next.drive} is unreachable; rebuilding starts at ${formatTime(next.given_up_at)}`,
+    repair.failed_rebuilds > 0 && t`${plural(repair.failed_rebuilds, 'failed attempt')} so far, retrying automatically`,
   ].filter(Boolean).join('. ');
 }
 
 /** @param {import('../api/admin.js').Status['rebalance']} r @param {string} time */
 function rebalanceText(r, time) {
   if (r.left_shards + r.left_replicas === 0) {
-    return r.paused ? t`Paused` : r.surveyed ? t`Data is where it belongs` : t`Checking where data belongs`;
+    return r.paused ? t`Paused` : r.surveyed ? t`Data is balanced` : t`Checking data placement`;
   }
   const rate = r.bytes_per_second > 0 ? `, ${bytes(r.bytes_per_second)}/s` : '';
   const left = r.eta_seconds ? t`, about ${duration(r.eta_seconds)} left` : time;
   const what = [r.left_shards > 0 && t`${bytes(r.left_bytes)} of data`, r.left_replicas > 0 && plural(r.left_replicas, 'metadata replica')].filter(Boolean).join(t` and `);
-  return `${r.paused ? t`Paused` + '. ' : ''}${t`${what} to move`}${rate}${left}${r.waiting_shards ? t`. ${plural(r.waiting_shards, 'shard')} wait for a drive with room` : ''}`;
+  return `${r.paused ? t`Paused` + '. ' : ''}${t`${what} to move`}${rate}${left}${r.waiting_shards ? t`. ${plural(r.waiting_shards, 'shard')} waiting for a drive with free space` : ''}`;
 }
 
 /** @param {import('../api/admin.js').Status} s */
 function scrubText({ scrub, at }) {
-  const wrong = scrub.wrong_shards ? t`; ${plural(scrub.wrong_shards, 'shard')} stored with wrong bytes` : '';
+  const wrong = scrub.wrong_shards ? t`; ${plural(scrub.wrong_shards, 'shard')} with silent corruption` : '';
   if (!scrub.running) {
-    const last = moment(scrub.last_complete ?? '');
-    return `${last ? t`Last complete on ${last}` : t`No complete scrub since the start`}${wrong}`;
+    const last = formatTime(scrub.last_complete ?? '');
+    return `${last ? t`Last completed on ${last}` : t`No scrub has completed since startup`}${wrong}`;
   }
   const began = Math.min(...(scrub.nodes ?? []).map((n) => Date.parse(n.began ?? '')).filter((t) => t > 0));
   const done = scrub.done_shards / scrub.total_shards;
   const left = done > 0 ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
-  return t`${plural(scrub.done_shards, 'shard')} of ${plural(scrub.total_shards, 'shard')} verified${isFinite(left) && left > 0 ? t`, about ${duration(left)} left` : ''}${scrub.damaged_shards ? t`; ${plural(scrub.damaged_shards, 'damaged shard')} found` : ''}${wrong}`;
+  return t`${plural(scrub.done_shards, 'shard')} of ${plural(scrub.total_shards, 'shard')} verified${isFinite(left) && left > 0 ? t`, about ${duration(left)} left` : ''}${scrub.damaged_shards ? t`; ${plural(scrub.damaged_shards, 'corrupt shard')} found` : ''}${wrong}`;
 }
 
-/** What a scrub has left open. @param {{scrub: import('../api/admin.js').Status['scrub']}} props */
+/**
+ * Shows the problems that a scrub could not resolve.
+ * @param {{scrub: import('../api/admin.js').Status['scrub']}} props
+ */
 function Findings({ scrub }) {
   const { damaged_objects: damaged = 0, undecided_data: undecided = 0 } = scrub;
   const texts = [
-    damaged > 0 && t`${plural(damaged, 'object')} damaged. The logs of the nodes name them: restore them from a backup, or write them again.`,
-    undecided > 0 && t`The shards of ${plural(undecided, 'object')} contradict each other. A deep scrub decides by checksums. Objects under SSE-C are decided when a client reads them with their key.`,
-    scrub.incomplete && !scrub.running && t`The last scrub could not read everything. It is repeated automatically; check that all drives respond.`,
+    damaged > 0 && t`Found corruption in ${plural(damaged, 'object')}. See the node logs for the names, then restore from a backup or upload again.`,
+    undecided > 0 && t`The shards of ${plural(undecided, 'object')} are inconsistent. Run a deep scrub to find the corrupt shards by checksum. SSE-C objects are checked when a client reads them with their key.`,
+    scrub.incomplete && !scrub.running && t`The last scrub could not read all data and will be retried automatically. Check that all drives are responding.`,
   ].filter(Boolean);
   return texts.length > 0 && html`<div class="below"><${Note} kind=${damaged + undecided > 0 ? 'bad' : 'warn'}><ul>${texts.map((text) => html`<li>${text}</li>`)}</ul></${Note}></div>`;
 }
@@ -105,7 +108,7 @@ function Settings({ session, status, reload, close }) {
     await reload();
   };
   return html`<${Dialog} title="Background work" action="Save" close=${close} submit=${submit}>
-    <${Field} label="Most data that each node moves, in MiB per second" type="number" min="0" step="any" required value=${rate} onInput=${(/** @type {any} */ e) => setRate(e.target.value)} hint="0 for the default. A higher rate slows clients down." />
-    <${Field} label="Minutes that a drive can be unreachable before its data is rebuilt" type="number" min="0" step="any" required value=${after} onInput=${(/** @type {any} */ e) => setAfter(e.target.value)} hint="0 for the default. Make it longer than a restart of a node takes." />
+    <${Field} label="Rebalance rate limit per node, in MiB per second" type="number" min="0" step="any" required value=${rate} onInput=${(/** @type {any} */ e) => setRate(e.target.value)} hint="Use 0 for the default. A higher rate slows down clients." />
+    <${Field} label="Minutes that a drive can be unreachable before its data is rebuilt" type="number" min="0" step="any" required value=${after} onInput=${(/** @type {any} */ e) => setAfter(e.target.value)} hint="Use 0 for the default. Allow enough time for a node to restart." />
   </${Dialog}>`;
 }
