@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// healthy are the metrics of two nodes that are well, as promtool writes series.
+// healthySeries returns the metrics of two healthy nodes, in promtool's series notation.
 func healthy() map[string]string {
 	all := map[string]string{}
 	for _, node := range []string{"a", "b"} {
@@ -35,7 +35,8 @@ func healthy() map[string]string {
 	return all
 }
 
-// seriesOf adds the labels of a node: up{} is up{instance="a",job="holdfast"}.
+// nodeSeries adds a node's labels to series. For example, up becomes
+// up{instance="a",job="holdfast"}.
 func seriesOf(series, node string) string {
 	name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
 	text := fmt.Sprintf("%s{instance=%q,job=%q", name, node, "holdfast")
@@ -45,7 +46,8 @@ func seriesOf(series, node string) string {
 	return text + "}"
 }
 
-// TestAlertsFire when something is wrong with one of two nodes, and only then.
+// TestAlertsFire checks that each alert fires when its fault is present, and that no alert fires
+// for healthy nodes.
 func TestAlertsFire(t *testing.T) {
 	slowtest.Integration(t)
 	if _, err := exec.LookPath("promtool"); err != nil {
@@ -58,7 +60,7 @@ func TestAlertsFire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong := map[string]map[string]string{ // what node a shows instead
+	wrong := map[string]map[string]string{ // series overrides for node a, by alert
 		"NodeDown":           {"up": "0x%d"},
 		"DriveOut":           {"holdfast_drive_up{path=/d}": "0x%d"},
 		"RedundancyNotFull":  {"holdfast_full_redundancy": "0x%d"},
@@ -95,7 +97,7 @@ func TestAlertsFire(t *testing.T) {
 		for changed, values := range wrong[name] {
 			series[seriesOf(changed, "a")] = values
 		}
-		if name == "GroupWithoutLeader" { // no node knows one
+		if name == "GroupWithoutLeader" { // requires that no node reports a leader
 			for _, node := range []string{"a", "b"} {
 				series[seriesOf("holdfast_group_leader{group=1}", node)] = "0x%d"
 			}
@@ -107,11 +109,12 @@ func TestAlertsFire(t *testing.T) {
 	}
 }
 
-// alertTest asks after some time whether an alert is firing, or any if name is "".
+// promtoolTestFile returns a promtool test that checks whether the named alert is firing at the end
+// of the series. An empty name matches any alert.
 func alertTest(rules, name string, series map[string]string, want int) string {
-	// The longest waits for an hour, and rates look at five minutes.
+	// The longest "for" duration is one hour, and rates use a five-minute window.
 	step, end, count := "2m", "90m", 90/2
-	if name == "ScrubOverdue" { // it waits for weeks
+	if name == "ScrubOverdue" { // takes weeks to fire
 		step, end, count = "4h", "25d", 25*24/4
 	}
 	var b strings.Builder

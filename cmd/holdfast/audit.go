@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/audit"
 )
 
-// errAltered is the exit status where an audit log is not whole. What is wrong was printed before.
+// errAuditVerifyFailed makes "holdfast audit verify" exit with status 1 after it has printed the
+// details.
 var errAltered = errors.New("the audit log is not whole")
 
 func newAudit() *cobra.Command {
@@ -64,7 +65,8 @@ Exit status: 0 if all lines are there as they were written; 1 if not, or if the 
 	return cmd
 }
 
-// auditFiles takes the files of directories.
+// findAuditFiles expands each directory in args to the audit log files that it contains, including
+// archives. Other paths are returned unchanged.
 func auditFiles(args []string) (files []string, err error) {
 	for _, path := range args {
 		info, err := os.Stat(path)
@@ -124,7 +126,8 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 	return nil
 }
 
-// printStart reports a log that does not start at line 1, and whether the node accounts for that.
+// printMissingStart prints a note if the log does not start at line 1, and reports whether the node
+// recorded deleting the earlier lines.
 func printStart(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return

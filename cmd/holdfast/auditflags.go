@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/quantity"
 )
 
-// auditFlags are about the log of who did what.
+// auditFlags holds the flags that configure the audit log.
 type auditFlags struct {
 	dir      string
 	size     string
@@ -28,11 +28,11 @@ func (a *auditFlags) bind(f *pflag.FlagSet) {
 	boolVar(f, &a.required, "audit-log-required", false, "refuse changes while the audit log cannot be written")
 }
 
-// leastAudit is the lowest --audit-log-size in bytes.
+// minAuditLogSize is the smallest allowed --audit-log-size, in bytes.
 const leastAudit = 128 << 20
 
 func (a *auditFlags) config() (audit.Config, error) {
-	size, err := int64(0), error(nil) // its default
+	size, err := int64(0), error(nil) // zero selects the default
 	if a.size != "" {
 		size, err = quantity.Bytes(a.size)
 	}

@@ -11,12 +11,12 @@ import (
 	"holdfast/internal/yamlfile"
 )
 
-// maxConfigFile bounds the --config file in bytes.
+// maxConfigFile is the maximum size of the --config file, in bytes.
 const maxConfigFile = 1 << 20
 
-// fromFile sets every flag that was given neither on the command line nor in the environment from a
-// YAML file whose keys are the flags' names. A flag that may be repeated takes a list. null, ~ and nothing behind the colon
-// leave a flag as it is.
+// applyConfigFile sets flags from a YAML file whose keys are flag names. It skips flags that were
+// already set on the command line or in the environment. Repeatable flags accept a list. A null
+// value (null, ~ or empty) leaves the flag unchanged.
 func fromFile(f *pflag.FlagSet, path string) error {
 	if path == "" {
 		return nil
@@ -56,7 +56,8 @@ func fromFile(f *pflag.FlagSet, path string) error {
 	return nil
 }
 
-// suggested names the flag that a wrong name in the file is nearest to.
+// suggestSetting returns a "did you mean" hint for a misspelled setting, or "" if no flag has a
+// similar name.
 func suggested(f *pflag.FlagSet, name string) string {
 	var names []string
 	f.VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// settingsFrom parses what a server would.
+// parseServerFlags parses args, the environment and the given configuration file contents as
+// "holdfast server" would.
 func settingsFrom(t *testing.T, file string, args ...string) (serverFlags, error) {
 	t.Helper()
 	var f serverFlags
@@ -69,7 +70,8 @@ func TestAWrongConfigFileIsRefusedByLine(t *testing.T) {
 	}
 }
 
-// TestNullsInTheFileSetNothing: a template that leaves a value out must not lock clients out.
+// TestConfigFileIgnoresNullValues checks that null values keep the defaults, so that a template
+// with a missing value cannot lock clients out.
 func TestNullsInTheFileSetNothing(t *testing.T) {
 	for _, null := range []string{"null", "~", "", "Null", "# nothing"} {
 		f, err := settingsFrom(t, "region: "+null+"\nexpect: "+null+"\ndata: "+null+"\ndomain: [a.test, ~]\n")

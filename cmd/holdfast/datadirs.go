@@ -10,10 +10,10 @@ import (
 	"holdfast/server"
 )
 
-// dataFlag names the directories of the drives.
+// dataFlag is the name of the flag that lists the data directories, one per drive.
 const dataFlag = "data"
 
-// dataDirectories are the absolute paths of --data.
+// resolveDataDirs expands and validates the values of --data, and returns them as absolute paths.
 func dataDirectories(given []string) ([]string, error) {
 	var all []string
 	given, err := withoutRanges(given)
@@ -29,7 +29,7 @@ func dataDirectories(given []string) ([]string, error) {
 		if d == "" || !there(d) && server.SeveralPaths(filepath.Clean(d), first) {
 			return nil, fmt.Errorf("--data %q is no directory: give --data once for each drive, or separate them by commas in HOLDFAST_DATA; if it is the name of one directory, make that first", d)
 		}
-		path, err := filepath.Abs(d) // the cluster remembers it, whatever directory the next start is in
+		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
 		if err != nil {
 			return nil, err
 		}
@@ -41,7 +41,8 @@ func dataDirectories(given []string) ([]string, error) {
 	return all, nil
 }
 
-// withoutRanges expands the ranges in names of directories, but not of one that is there: 0.1.0 made it.
+// expandDataDirs expands ranges such as {1...4} in paths. A path that already exists is kept as is,
+// because release 0.1.0 did not expand ranges and may have created it.
 func withoutRanges(given []string) (all []string, err error) {
 	for _, d := range given {
 		names := []string{d}
@@ -55,7 +56,8 @@ func withoutRanges(given []string) (all []string, err error) {
 	return all, nil
 }
 
-// warnOfOneForSeveral names drives that 0.1.0 made of a list of directories: what they hold has no redundancy.
+// warnAboutJoinedPaths logs a warning for each path that looks like a list of directories. Release
+// 0.1.0 treated such a list as a single drive, so its data has no redundancy.
 func warnOfOneForSeveral(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {

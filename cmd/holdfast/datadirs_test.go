@@ -32,7 +32,8 @@ func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
 	}
 }
 
-// TestAMissingDriveWithASpaceIsPassedOver: its directory goes when it is unmounted, and the others must start.
+// TestDataDirsAcceptMissingPathWithSpace checks that a node still starts when an unmounted drive's
+// directory is missing and has a space in its name.
 func TestAMissingDriveWithASpaceIsPassedOver(t *testing.T) {
 	dir := t.TempDir()
 	formatted, away := filepath.Join(dir, "disk 1"), filepath.Join(dir, "Ann's disk")

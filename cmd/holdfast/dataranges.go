@@ -6,11 +6,13 @@ import (
 	"strings"
 )
 
-// maxRange is more drives than one machine has. It keeps a slip of the keyboard from making millions of names.
+// maxExpandedPaths limits range expansion, so that a typo cannot generate millions of paths. It
+// exceeds the number of drives in any one machine.
 const maxRange = 1024
 
-// expandRanges makes of /mnt/disk{1...4} the four names that it stands for, as MinIO does: numbers, with leading zeros where
-// the first one has them, or single letters. Two dots do as well, as in a shell. A path may have several ranges.
+// expandRanges expands MinIO-style ranges, so that /mnt/disk{1...4} yields four paths. The bounds
+// are numbers or single letters. Numbers are zero-padded if the lower bound has a leading zero. The
+// shell form {1..4} is also accepted, and a path may contain several ranges.
 func expandRanges(path string) ([]string, error) {
 	before, rest, ok := strings.Cut(path, "{")
 	text, after, closed := strings.Cut(rest, "}")
@@ -41,7 +43,7 @@ func expandRanges(path string) ([]string, error) {
 	return all, nil
 }
 
-// rangeOf are the names from one to the other, both included.
+// rangeValues returns the numbers or letters in the inclusive range [from, to].
 func rangeOf(from, to string) (names []string, err error) {
 	low, err := strconv.ParseUint(from, 10, 31)
 	high, err2 := strconv.ParseUint(to, 10, 31)

@@ -29,7 +29,8 @@ func TestRangesOfDirectories(t *testing.T) {
 	}
 }
 
-// TestRangesStayWithinLimits: whatever is typed is refused, or stands for a bounded number of names that begin as it does.
+// TestExpandRangesIsBounded checks that any input is either rejected or expands to a limited number
+// of paths that keep its prefix.
 func TestRangesStayWithinLimits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		path := rapid.StringMatching(`(/?[a-c0-9]{0,2}(\{[0-9a-c]{0,3}\.{1,4}[0-9a-c]{0,3}\})?){0,3}`).Draw(t, "path")

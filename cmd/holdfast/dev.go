@@ -24,7 +24,7 @@ const (
 	maxDevDrives     = 32
 )
 
-// devFlags are those of `holdfast dev` alone.
+// devFlags holds the flags of "holdfast dev".
 type devFlags struct {
 	settings
 	drives int
@@ -66,12 +66,13 @@ production.`,
 	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; fixed at the first start")
 	pathVar(flags, &f.dir, "dir", "holdfast-data", "`directory` for data, credentials and certificates")
 	addressVar(flags, &f.address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
-	f.console = true // the default here
+	f.console = true // on by default for dev only
 	f.bind(flags)
 	return cmd
 }
 
-// config makes what is missing below the directory. asked says that the user gave --drives.
+// config returns the server configuration, and creates any missing files in the directory.
+// drivesSet indicates that the user passed --drives.
 func (f *devFlags) config(asked bool) (cfg server.Config, fromEnvironment bool, err error) {
 	if f.drives < 1 || f.drives > maxDevDrives {
 		return server.Config{}, false, fmt.Errorf("--drives %d is out of range: use 1 to %d", f.drives, maxDevDrives)
@@ -100,12 +101,13 @@ func (f *devFlags) config(asked bool) (cfg server.Config, fromEnvironment bool, 
 	return cfg, fromEnvironment, err
 }
 
-// remember keeps the number of drives in a file beside them, so that a start after one was
-// deleted makes a new one in its place.
+// syncDriveCount saves the number of drives on the first start and loads it on later starts, so
+// that a deleted drive directory is replaced with a new one.
 func (f *devFlags) remember(asked bool) error {
 	path := filepath.Join(f.dir, "drives")
 	text, err := os.ReadFile(path)
-	if made, _ := filepath.Glob(filepath.Join(f.dir, "drive*", "drive.json")); errors.Is(err, fs.ErrNotExist) || len(made) == 0 { // the first start may have been refused
+	// an earlier first start may have failed
+	if made, _ := filepath.Glob(filepath.Join(f.dir, "drive*", "drive.json")); errors.Is(err, fs.ErrNotExist) || len(made) == 0 {
 		return keyfile.Replace(path, fmt.Appendln(nil, f.drives), keyfile.Public)
 	}
 	if err != nil {
@@ -122,7 +124,8 @@ func (f *devFlags) remember(asked bool) error {
 	return nil
 }
 
-// added counts a drive that was added as the next of the directory's. Another is not found at the next start.
+// recordAddedDrive increments the saved drive count if path is the next drive directory in
+// sequence. A drive at any other path is not opened on the next start.
 func (f *devFlags) added(path string) error {
 	if path != f.drivePath(f.drives+1) {
 		return nil
@@ -135,7 +138,8 @@ func (f *devFlags) drivePath(n int) string { return filepath.Join(f.dir, fmt.Spr
 
 func (f *devFlags) credentialsPath() string { return filepath.Join(f.dir, "credentials") }
 
-// credentials come from the environment, or else from the file, which is made when it is not there.
+// credentials returns the root credentials from the environment if they are set. Otherwise it loads
+// the credentials file, creating it if necessary.
 func (f *devFlags) credentials() (root secret.Root, fromEnvironment bool, err error) {
 	user, password := environmentCredentials()
 	if user != "" || password != "" {
@@ -146,7 +150,8 @@ func (f *devFlags) credentials() (root secret.Root, fromEnvironment bool, err er
 	return root, false, err
 }
 
-// reachable is an address at which a program on this machine finds the one that is listened on.
+// localDialAddress returns the address that a local client should dial to reach the given listen
+// address. It replaces an unspecified IP address with 127.0.0.1.
 func reachable(address string) string {
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() {

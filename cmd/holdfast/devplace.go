@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// checkDir asks before a mistyped --dir becomes a new, empty server. Scripts are not asked: they go on, and the warning is in their output.
+// confirmNewDir asks for confirmation before a --dir that looks mistyped is created as a new, empty
+// server. Without a terminal it only prints a warning, so that scripts continue.
 func (f *devFlags) checkDir(ctx context.Context, people asker) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil || there(dir) {
@@ -35,9 +36,11 @@ func (f *devFlags) checkDir(ctx context.Context, people asker) error {
 	return nil
 }
 
-// similarServer returns the directory of a test server beside dir whose name is dir's but for a slip, "" for none. Other digits are no slip: try1, try2.
+// findSimilarDevDir returns a sibling of dir that holds a test server and whose name differs only
+// by a typo, or "" if there is none. Digits are ignored, so try1 and try2 do not count as a typo.
 func similarServer(dir string) string {
-	made, _ := filepath.Glob(filepath.Join(globQuoted(filepath.Dir(dir)), "*", "drive1", "drive.json")) // the pattern is well formed
+	// the pattern is always valid
+	made, _ := filepath.Glob(filepath.Join(globQuoted(filepath.Dir(dir)), "*", "drive1", "drive.json"))
 	for _, drive := range made {
 		near := filepath.Dir(filepath.Dir(drive))
 		if a, b := withoutDigits(filepath.Base(dir)), withoutDigits(filepath.Base(near)); a != b && slips(a, b) <= mostSlips {
@@ -47,7 +50,7 @@ func similarServer(dir string) string {
 	return ""
 }
 
-// mostSlips are as many letters as are wrong, missing or too many in a mistyped name.
+// maxTypoDistance is the largest edit distance at which a name is considered a typo.
 const mostSlips = 2
 
 func globQuoted(path string) string {
@@ -63,7 +66,8 @@ func withoutDigits(name string) string {
 	}, name)
 }
 
-// slips counts the letters that have to be added, removed or changed to make one name of the other.
+// levenshtein returns the number of single-byte insertions, deletions and substitutions needed to
+// turn a into b.
 func slips(a, b string) int {
 	row := make([]int, len(b)+1)
 	for i := range row {

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A person who mistypes --dir is asked before a new, empty server takes the place of the old one. Scripts go on.
+// TestDevConfirmsMistypedDir checks that a mistyped --dir requires confirmation in a terminal, and
+// only causes a warning in a script.
 func TestDevAsksAboutMistypedDirectory(t *testing.T) {
 	top := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(top, "photos1", "drive1"), 0o700); err != nil {

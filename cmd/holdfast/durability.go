@@ -14,7 +14,7 @@ import (
 	"holdfast/erasure/durability"
 )
 
-// usualSchemes are shown where none is asked for.
+// defaultSchemes lists the schemes that are shown if --scheme is not set.
 const usualSchemes = "2+2,4+2,6+2,5+3,8+3,8+4,12+4,16+4"
 
 func newDurability() *cobra.Command {

@@ -12,15 +12,16 @@ import (
 	"holdfast/internal/secret"
 )
 
-// envPrefix begins the environment variable of each flag: --log-level is HOLDFAST_LOG_LEVEL. A
-// repeatable flag takes its values separated by commas.
+// envPrefix is the prefix of the environment variable for each flag. For example, --log-level maps
+// to HOLDFAST_LOG_LEVEL. The values of a repeatable flag are separated by commas.
 const envPrefix = "HOLDFAST_"
 
 func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// fromEnv sets every flag that was not given from its environment variable, if that is set.
+// applyEnv sets flags from their environment variables. It skips flags that were set on the command
+// line.
 func fromEnv(f *pflag.FlagSet) error {
 	var failed error
 	f.VisitAll(func(flag *pflag.Flag) {
@@ -31,10 +32,11 @@ func fromEnv(f *pflag.FlagSet) error {
 		values := []string{unquote(value)}
 		if _, many := flag.Value.(pflag.SliceValue); many {
 			values = listOf(value)
-			if flag.Name != dataFlag || !slices.ContainsFunc(values, there) { // 0.1.0 made directories with quotes in their names
+			// keep quotes in paths that release 0.1.0 created
+			if flag.Name != dataFlag || !slices.ContainsFunc(values, there) {
 				values = listOf(unquote(value))
 			}
-		} else if values[0] == "" && flag.DefValue != "" { // as Compose passes a variable that is not set
+		} else if values[0] == "" && flag.DefValue != "" { // Docker Compose passes unset variables as empty
 			return
 		}
 		for _, v := range values {
@@ -46,7 +48,8 @@ func fromEnv(f *pflag.FlagSet) error {
 	return failed
 }
 
-// unquote removes the quotes around a value. Shells do so, but docker run --env-file does not.
+// unquote removes surrounding quotes from value. A shell strips them, but "docker run --env-file"
+// does not.
 func unquote(value string) string {
 	value = strings.TrimSpace(value)
 	if n := len(value); n > 1 && (value[0] == '"' || value[0] == '\'') && value[n-1] == value[0] && strings.Count(value, value[:1]) == 2 {
@@ -55,7 +58,7 @@ func unquote(value string) string {
 	return value
 }
 
-// listOf are the values of a list with commas, without empty ones.
+// splitCommaList splits each value at commas and returns the trimmed, non-empty items.
 func listOf(texts ...string) []string {
 	var all []string
 	for _, text := range texts {
@@ -68,11 +71,13 @@ func listOf(texts ...string) []string {
 	return all
 }
 
-// kubernetesPattern matches the variables that Kubernetes gives each container for a service named holdfast or holdfast-…
+// kubernetesPattern matches the variables that Kubernetes injects into every container for a
+// service named holdfast or holdfast-*.
 const kubernetesPattern = `^HOLDFAST_(.+_)?(SERVICE_(HOST|PORT(_.+)?)|PORT_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$`
 
-// strangeVariables names each HOLDFAST_ variable that has no effect, with the nearest one that has, and a quoted password. environ is as of
-// os.Environ. Values may be secrets, and are not in it. likely leaves out names that are not near a real one.
+// envWarnings returns a warning for each unknown HOLDFAST_ variable in environ, and for a quoted
+// root password. environ has the format of os.Environ. The warnings never include values, which may
+// be secret. If typosOnly is set, unknown variables are reported only if they resemble a known one.
 func strangeVariables(environ []string, likely bool) []string {
 	known := variables()
 	kubernetes := regexp.MustCompile(kubernetesPattern)
@@ -82,7 +87,7 @@ func strangeVariables(environ []string, likely bool) []string {
 		if name == secret.EnvPassword && unquote(value) != strings.TrimSpace(value) {
 			all = append(all, name+" is in quotes, and they count as part of the password; remove them (\"docker run --env-file\" does not)")
 		}
-		service := strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://") // Kubernetes again
+		service := strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://") // also injected by Kubernetes
 		if !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || service || kubernetes.MatchString(name) {
 			continue
 		}
@@ -99,7 +104,7 @@ func strangeVariables(environ []string, likely bool) []string {
 	return all
 }
 
-// variables are the names of all environment variables that a command reads.
+// knownEnvVars returns the names of the environment variables that the commands read.
 func variables() []string {
 	names := []string{secret.EnvUser, secret.EnvPassword, envSecret}
 	add := func(f *pflag.Flag) { names = append(names, envName(f.Name)) }
@@ -109,10 +114,12 @@ func variables() []string {
 	return names
 }
 
-// maxName bounds in bytes what is compared with real names: a key in a file can have a megabyte.
+// maxSuggestionInput is the maximum length, in bytes, of a name that closestName compares. It
+// limits the cost, because a key in a configuration file can be a megabyte long.
 const maxName = 64
 
-// nearest is the name that takes the fewest edits to reach; "" if none is near.
+// closestName returns the entry of names with the smallest edit distance to name, or "" if none is
+// similar enough.
 func nearest(name string, names []string) string {
 	name = strings.TrimPrefix(name, envPrefix)
 	if len(name) > maxName {
@@ -127,9 +134,10 @@ func nearest(name string, names []string) string {
 	return best
 }
 
-// distance is how many letters have to be added, removed, replaced or swapped with the next to make a into b.
+// editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
+// bytes needed to turn a into b.
 func distance(a, b string) int {
-	rows := make([][]int, len(a)+1) // edits from the first i letters of a to the first j of b
+	rows := make([][]int, len(a)+1) // rows[i][j] is the distance from a[:i] to b[:j]
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)
 		rows[i][0] = i

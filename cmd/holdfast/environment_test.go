@@ -38,19 +38,19 @@ func TestUnknownVariablesAreNamed(t *testing.T) {
 	}
 }
 
-// TestVariablesLoseTheirQuotes: docker run --env-file passes them on.
+// TestEnvValuesAreUnquoted covers "docker run --env-file", which does not strip quotes.
 func TestVariablesLoseTheirQuotes(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("HOLDFAST_REGION", `"eu-north-1"`)
 	t.Setenv("HOLDFAST_DATA", `"/a,/b"`)
 	t.Setenv("HOLDFAST_DOMAIN", `'a.test'`)
-	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "") // as Compose passes what is not set
+	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "") // Docker Compose passes unset variables as empty
 	t.Setenv("HOLDFAST_LOG_LEVEL", " ")
 	f, err := settingsFrom(t, "")
 	if err != nil || f.region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.drain.Seconds() != 20 || f.logLevel != "info" {
 		t.Errorf("%q %q %q %v %q, %v", f.region, f.data, f.domains, f.drain, f.logLevel, err)
 	}
-	if err := os.MkdirAll(`"/a`, 0o700); err != nil { // as 0.1.0 made them
+	if err := os.MkdirAll(`"/a`, 0o700); err != nil { // as created by release 0.1.0
 		t.Fatal(err)
 	}
 	if f, err := settingsFrom(t, ""); err != nil || !slices.Equal(f.data, []string{`"/a`, `/b"`}) {
@@ -66,7 +66,8 @@ func TestCredentialsInTheEnvironmentMayEndWithALine(t *testing.T) {
 	}
 }
 
-// TestAdminWarnsOfMisspeltVariables on standard error: without its endpoint a command would change another cluster.
+// TestAdminWarnsAboutMisspelledEnvVars checks for a warning on standard error. With a misspelled
+// endpoint variable, a command could modify the wrong cluster.
 func TestAdminWarnsOfMisspeltVariables(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(secret.EnvUser, "")

@@ -13,10 +13,10 @@ import (
 	"holdfast/internal/quantity"
 )
 
-// The flags below take more spellings than those of pflag. Their type names and printed defaults are the same, so that help and
-// completion stay as they are.
+// The flag types in this file accept more input formats than their pflag equivalents. They report
+// the same type names and defaults, so help and shell completion are unaffected.
 
-// durationFlag is a duration as package quantity reads it.
+// durationFlag is a duration flag that is parsed by quantity.Duration.
 type durationFlag time.Duration
 
 func durationVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Duration, usage string) {
@@ -25,7 +25,8 @@ func durationVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Dur
 	flag.DefValue = shortDuration(value)
 }
 
-// shortDuration is a duration as people write it: 7d, not 168h0m0s. "0" is not printed as a default.
+// formatFlagDuration formats d compactly for help output, for example 7d instead of 168h0m0s. Zero
+// is formatted as "0", which pflag does not print as a default.
 func shortDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -56,7 +57,7 @@ func (d *durationFlag) Set(text string) error {
 	return err
 }
 
-// boolFlag is a boolean as parseBool reads it.
+// boolFlag is a boolean flag that is parsed by parseBool.
 type boolFlag bool
 
 func boolVar(f *pflag.FlagSet, p *bool, name string, value bool, usage string) {
@@ -70,7 +71,7 @@ func (b *boolFlag) String() string { return strconv.FormatBool(bool(*b)) }
 // Type implements pflag.Value.
 func (*boolFlag) Type() string { return "bool" }
 
-// IsBoolFlag tells pflag that the flag needs no value.
+// IsBoolFlag reports to pflag that the flag can be used without a value.
 func (*boolFlag) IsBoolFlag() bool { return true }
 
 // Set implements pflag.Value.
@@ -82,7 +83,7 @@ func (b *boolFlag) Set(text string) error {
 	return err
 }
 
-// parseBool parses what strconv.ParseBool does, and yes, no, on and off, in any letter case.
+// parseBool is like strconv.ParseBool, but ignores case and also accepts yes, y, on, no, n and off.
 func parseBool(text string) (bool, error) {
 	text = strings.TrimSpace(text)
 	if v, err := strconv.ParseBool(text); err == nil {
@@ -97,7 +98,8 @@ func parseBool(text string) (bool, error) {
 	return false, fmt.Errorf("%q is neither true nor false", text)
 }
 
-// pathFlag is the path of a file or directory. It is made absolute, so that errors show where a relative one leads.
+// pathFlag is a flag that holds a file or directory path. Relative paths are made absolute, so that
+// error messages show the full path.
 type pathFlag string
 
 func pathVar(f *pflag.FlagSet, p *string, name, value, usage string) {
@@ -119,18 +121,19 @@ func (p *pathFlag) Set(text string) error {
 	}
 	if path != "" && !filepath.IsAbs(path) {
 		if dir, err := os.Getwd(); err == nil {
-			path = dir + "/" + path // as it is: to clean it would pass over a symbolic link in front of ..
+			// Do not clean the path, because that would skip a symbolic link that precedes "..".
+			path = dir + "/" + path
 		}
 	}
 	*p = pathFlag(path)
 	return nil
 }
 
-// homePath replaces ~ at the beginning of a path. A shell does so at the beginning of a word only, not in --flag=~/file, in a
-// YAML file or in a list.
+// expandHome replaces a leading ~ in path with the home directory. A shell only expands ~ at the
+// start of a word, so it is left unexpanded in --flag=~/file, in lists and in YAML files.
 func homePath(path string) (string, error) {
 	rest, home := strings.CutPrefix(path, "~")
-	if !home || rest != "" && rest[0] != '/' || there("~") { // a directory may have that name
+	if !home || rest != "" && rest[0] != '/' || there("~") { // a directory named "~" takes precedence
 		return path, nil
 	}
 	dir, err := os.UserHomeDir()

@@ -12,7 +12,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestFlagHelpIsThatOfPflag: type names and defaults are printed as those of pflag's own flags, but for shorter durations.
+// TestFlagHelpMatchesPflag checks that the custom flag types print the same type names and defaults
+// as pflag's, except that durations are shorter.
 func TestFlagHelpIsThatOfPflag(t *testing.T) {
 	var d time.Duration
 	var b bool
@@ -62,7 +63,8 @@ func TestBooleansAsPeopleWriteThem(t *testing.T) {
 	})
 }
 
-// FuzzBool: what Go takes for a boolean means the same, and nothing is both.
+// FuzzBool checks that parseBool agrees with strconv.ParseBool on every input that the latter
+// accepts, and never returns true with an error.
 func FuzzBool(f *testing.F) {
 	for _, s := range []string{"yes", "T", "0", "off", " on", "ja"} {
 		f.Add(s)

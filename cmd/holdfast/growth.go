@@ -12,21 +12,26 @@ import (
 	"holdfast/cluster/growth"
 )
 
-// grown is how a cluster grew since the first day of the last month that is known.
+// usageGrowth describes how the stored data has grown since the oldest daily sample of the past
+// month.
 type grown struct {
-	Since  time.Time    `json:"since"`
-	Bytes  int64        `json:"bytes"`
-	PerDay int64        `json:"bytes_per_day"`
-	Full   *time.Time   `json:"full_at,omitempty"` // at that rate; nil: not for long, or it cannot be told
-	Days   []growth.Day `json:"days"`
+	Since  time.Time `json:"since"`
+	Bytes  int64     `json:"bytes"`
+	PerDay int64     `json:"bytes_per_day"`
+	// FullAt is the projected time at which the cluster fills up. It is nil if that time is unknown
+	// or far in the future.
+	Full *time.Time   `json:"full_at,omitempty"`
+	Days []growth.Day `json:"days"`
 }
 
-// growth compares what buckets have with what they had. It returns nil before the first day has passed, and for some buckets only.
+// fetchGrowth sets the growth of each row from the oldest daily sample, and returns the growth of
+// the whole cluster. It returns nil if there is less than a day of history, or if prefix selects a
+// subset of the buckets.
 func (s *session) growth(ctx context.Context, rows []usageRow, prefix string) (*grown, error) {
 	var known admin.UsageDays
 	err := s.client.look(ctx, "usage/days", nil, &known)
 	var told *apiError
-	if errors.As(err, &told) && told.Status == http.StatusNotFound { // an earlier version
+	if errors.As(err, &told) && told.Status == http.StatusNotFound { // the server runs an older release
 		return nil, nil
 	}
 	if err != nil {

@@ -6,10 +6,11 @@ import (
 	"text/template"
 )
 
-// guide is what `holdfast dev` prints once it is ready: lines to paste.
+// devBanner holds the data for the message that "holdfast dev" prints when it is ready, which
+// includes client commands to copy and paste.
 type guide struct {
 	Version  string
-	Endpoint string // https://127.0.0.1:9000
+	Endpoint string // for example https://127.0.0.1:9000
 	Console  bool
 	Region   string
 	Drives   int
@@ -17,17 +18,19 @@ type guide struct {
 	Parity   int
 	Dir      string
 	Access   string
-	// Secret is shown unless it came from the environment: then whoever reads this has it.
+	// Secret is the root password. It is not shown if it came from the environment, because the
+	// user already has it.
 	Secret          string
 	FromEnvironment bool
-	// InFile says to take the credentials from the file into the environment: the output is no terminal, and logs keep what they get.
+	// InFile makes the banner refer to the credentials file instead of printing the password. It is
+	// set if the output is not a terminal and may end up in a log.
 	InFile          bool
 	CredentialsFile string
 	CA              string
-	Key             string // an SSE-C key for the examples, base64
+	Key             string // base64-encoded SSE-C key for the examples
 }
 
-// RawKey is the key without padding, as mc wants it.
+// RawKey returns Key without base64 padding, as mc requires.
 func (g guide) RawKey() string { return strings.TrimRight(g.Key, "=") }
 
 const guideText = `

@@ -16,10 +16,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// healthTimeout bounds a health check. The server itself looks at nothing that takes longer than a second.
+// healthTimeout is the timeout for a health check. The server's own checks take at most a second.
 const healthTimeout = 5 * time.Second
 
-// newHealth asks the server on this machine how it is. Images without a shell need it for their health check.
+// newHealthCmd returns the command that probes the local server. Container images without a shell
+// use it as their health check.
 func newHealth() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
@@ -47,7 +48,8 @@ ready  The server accepts requests. If only this fails, do not restart it: it ma
 	return cmd
 }
 
-// checkHealth returns nil if the server answers 200. It asks over HTTP, which shares the port with HTTPS, so it needs no CA.
+// checkHealth returns nil if the probe returns 200 OK. It uses plain HTTP, which is served on the
+// same port as HTTPS, so no CA certificate is needed.
 func checkHealth(ctx context.Context, address, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -56,7 +58,8 @@ func checkHealth(ctx context.Context, address, what string) error {
 	if err != nil {
 		return err
 	}
-	client := http.Client{Transport: &http.Transport{DialContext: (&net.Dialer{}).DialContext, DisableKeepAlives: true}} // no proxy: it is this machine
+	// The server is local, so bypass any proxy.
+	client := http.Client{Transport: &http.Transport{DialContext: (&net.Dialer{}).DialContext, DisableKeepAlives: true}}
 	resp, err := client.Do(r)
 	if err != nil {
 		return fmt.Errorf("the server does not respond: %w", err)

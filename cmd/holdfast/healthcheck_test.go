@@ -11,7 +11,7 @@ import (
 	"holdfast/server"
 )
 
-// health runs "holdfast health".
+// runHealth runs "holdfast health" and returns its exit status and standard error.
 func health(t *testing.T, args ...string) (code int, stderr string) {
 	t.Helper()
 	var errs strings.Builder
@@ -19,7 +19,8 @@ func health(t *testing.T, args ...string) (code int, stderr string) {
 	return code, errs.String()
 }
 
-// checks answers as a server that is not ready for some reasons.
+// fakeHealthHandler serves the health endpoints. It reports that the server is not ready if reasons
+// is non-empty.
 func checks(reasons []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		is := server.Readiness{Ready: len(reasons) == 0, Reasons: reasons}

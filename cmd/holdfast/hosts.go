@@ -13,8 +13,8 @@ import (
 	"holdfast/api/s3"
 )
 
-// hostList are the names or addresses in the values of a repeatable flag: separated by commas, spaces or semicolons, which none
-// of them can have.
+// splitHosts splits the values of a repeatable flag into host names or addresses. Commas,
+// semicolons and white space are all separators, because none can occur in a host.
 func hostList(texts []string) []string {
 	var all []string
 	for _, text := range texts {
@@ -23,7 +23,8 @@ func hostList(texts []string) []string {
 	return all
 }
 
-// prefixes takes --trusted-proxy values: networks, or single addresses.
+// parseTrustedProxies parses the values of --trusted-proxy, which are CIDR networks or IP
+// addresses.
 func prefixes(texts []string) ([]netip.Prefix, error) {
 	var all []netip.Prefix
 	for _, text := range hostList(texts) {
@@ -40,7 +41,7 @@ func prefixes(texts []string) ([]netip.Prefix, error) {
 	return all, nil
 }
 
-// domainNames takes --domain values.
+// parseDomains parses the values of --domain.
 func domainNames(texts []string) ([]string, error) {
 	all, err := s3.ParseDomains(hostList(texts))
 	if err != nil {
@@ -49,22 +50,23 @@ func domainNames(texts []string) ([]string, error) {
 	return all, nil
 }
 
-// addressFlag is an address to listen on. A port or a host alone gets the rest from the default.
+// addressFlag is a flag that holds a listen address. If the value omits the host or the port, that
+// part is taken from the default.
 type addressFlag struct {
 	address    *string
-	host, port string // of the default
+	host, port string // from the default value
 }
 
 func addressVar(f *pflag.FlagSet, p *string, name, value, usage string) {
 	*p = value
 	a := &addressFlag{address: p}
-	a.host, a.port, _ = net.SplitHostPort(value) // a constant
+	a.host, a.port, _ = net.SplitHostPort(value) // defaults are always valid
 	f.Var(a, name, usage)
 }
 
 // String implements pflag.Value.
 func (a *addressFlag) String() string {
-	if a.address == nil { // pflag asks the zero value, too
+	if a.address == nil { // pflag also calls String on the zero value
 		return ""
 	}
 	return *a.address
@@ -88,14 +90,14 @@ func (a *addressFlag) Set(text string) error {
 	case err != nil:
 		host, port = strings.Trim(text, "[]"), a.port
 	}
-	if host == "*" { // every address, as web servers write it
+	if host == "*" { // all interfaces, as in web server configurations
 		host = ""
 	}
 	*a.address = net.JoinHostPort(host, port)
 	return nil
 }
 
-// isPort reports whether text is nothing but digits.
+// isPort reports whether text is non-empty and consists only of digits.
 func isPort(text string) bool {
 	return text != "" && strings.Trim(text, "0123456789") == ""
 }

@@ -13,8 +13,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestReleasedOperationsStay covers the operations of S3, IAM and STS. Those of S3 are in the table that the tests of api/s3
-// make of its routes; the others are asked for.
+// TestReleasedOperationsRemainSupported checks that every released S3, IAM and STS operation is
+// still implemented. S3 operations come from the route table that the api/s3 tests generate. The
+// others are probed on a running server.
 func TestReleasedOperationsStay(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -34,7 +35,7 @@ func TestReleasedOperationsStay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		actions := []string{"GetAccountSummary", "GetCallerIdentity"} // which have no members
+		actions := []string{"GetAccountSummary", "GetCallerIdentity"} // These actions have no request parameters.
 		for _, m := range regexp.MustCompile(`(?m)^(\w+) form `).FindAllStringSubmatch(string(members), -1) {
 			actions = append(actions, m[1])
 		}

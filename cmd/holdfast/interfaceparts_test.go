@@ -20,7 +20,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// checkComplete reports what the lists of a release would lack. Other tests may pass while something new is not in them.
+// checkAdminCoverage fails the test if an admin route or command is missing from adminRequests or
+// adminCommands. The other tests would still pass, but the release's interface lists would be
+// incomplete.
 func checkComplete(t *testing.T, calls map[string]bool) {
 	t.Helper()
 	for _, c := range adminCalls(t) {
@@ -31,13 +33,14 @@ func checkComplete(t *testing.T, calls map[string]bool) {
 	eachCommand(newAdmin(), func(c *cobra.Command) {
 		name := strings.TrimPrefix(c.CommandPath(), "admin ")
 		if !c.HasSubCommands() && name != "ca" && !strings.Contains("\n"+strings.ReplaceAll(adminCommands, "!", ""), "\n"+name) {
-			t.Errorf("add %q to adminCommands", name) // but for "ca", which prints no JSON
+			t.Errorf("add %q to adminCommands", name) // "ca" is exempt because it prints no JSON
 		}
 	})
 }
 
-// listArguments finds out which arguments each call takes. One that is given twice is refused, and in other words than one that
-// the call does not know; so nothing is carried out.
+// probeQueryParams discovers which query parameters each admin route accepts, without executing the
+// route. It sends each parameter twice, which is rejected with a different message than an unknown
+// parameter.
 func listArguments(t *testing.T, r *servertest.Server, calls []string) (lines []string) {
 	t.Helper()
 	var names []string
@@ -65,7 +68,8 @@ func listArguments(t *testing.T, r *servertest.Server, calls []string) (lines []
 	return lines
 }
 
-// lastJSON reads the last of some JSON values: a command that waits prints the state again and again.
+// decodeLastJSON decodes the last JSON value in text. Commands that wait print their state
+// repeatedly.
 func lastJSON(text string, into *any) error {
 	err := io.ErrUnexpectedEOF
 	for d := json.NewDecoder(strings.NewReader(text)); ; {
@@ -79,7 +83,8 @@ func lastJSON(text string, into *any) error {
 	}
 }
 
-// shape lists the fields of a JSON value with their types, a line each behind prefix. It notes the last text of each name in seen.
+// describeJSON returns one line for each field of the JSON value v, consisting of prefix, the
+// field's path and its type. It records the last string value of each field in seen.
 func shape(prefix string, v any, seen map[string]string) []string {
 	var lines []string
 	var visit func(path string, v any)
@@ -88,7 +93,8 @@ func shape(prefix string, v any, seen map[string]string) []string {
 		case map[string]any:
 			lines = append(lines, path+" object")
 			for name, e := range v {
-				if slices.Contains([]string{"warnings", "moved", "finishes_at", "days"}, name) { // they depend on the machine or the moment; their types are listed
+				// environment-dependent; covered by describeJSONType
+				if slices.Contains([]string{"warnings", "moved", "finishes_at", "days"}, name) {
 					continue
 				}
 				if text, ok := e.(string); ok {
@@ -101,7 +107,7 @@ func shape(prefix string, v any, seen map[string]string) []string {
 			for _, e := range v {
 				visit(path+"[]", e)
 			}
-		case nil: // says nothing of the type
+		case nil: // null has no type information
 		default:
 			lines = append(lines, path+" "+map[reflect.Kind]string{reflect.Float64: "number", reflect.Bool: "bool", reflect.String: "string"}[reflect.TypeOf(v).Kind()])
 		}
@@ -113,7 +119,8 @@ func shape(prefix string, v any, seen map[string]string) []string {
 	return lines
 }
 
-// steady leaves out of the status of a cluster what depends on the moment. Its type is listed in full.
+// stripVolatileStatus removes the timing-dependent parts of a cluster status, and returns other
+// values unchanged. describeJSONType covers the full status type.
 func steady(v any) any {
 	m, ok := v.(map[string]any)
 	if _, status := m["layout_version"]; !ok || !status {
@@ -137,7 +144,7 @@ func steady(v any) any {
 	return short
 }
 
-// fieldsOf lists the JSON fields of a type with those of the types in it.
+// describeJSONType returns one line for each JSON field of v's type, including nested fields.
 func fieldsOf(prefix string, v any) (lines []string) {
 	var visit func(path string, t reflect.Type)
 	visit = func(path string, t reflect.Type) {
@@ -172,7 +179,7 @@ func fieldsOf(prefix string, v any) (lines []string) {
 	return lines
 }
 
-// listMetrics lists the names of the server's metrics with type and labels.
+// listMetrics returns the name, type and labels of each metric that the server exports.
 func listMetrics(t *testing.T, r *servertest.Server) []string {
 	t.Helper()
 	_, text := r.Fetch(t, "https://"+r.Address+"/-/metrics")
@@ -187,7 +194,7 @@ func listMetrics(t *testing.T, r *servertest.Server) []string {
 		}
 		if m := sample.FindStringSubmatch(line); m != nil {
 			name := m[1]
-			if kinds[name] == "" { // a counter may end in _count
+			if kinds[name] == "" { // a counter's own name may end in _count
 				name += m[2]
 			}
 			for _, l := range label.FindAllStringSubmatch(m[3], -1) {

@@ -34,8 +34,9 @@ import (
 
 var listed = flag.String("release", "", "write the lists of interfaces as those of this release")
 
-// stay compares a list of interfaces, a line each, with those of all releases: what a release had must be there unchanged. A
-// line may be taken out of a release's list only where it was a wrong result.
+// checkReleasedInterfaces checks that lines contains every entry of the named interface list of
+// every release. An entry may be removed from a release's list only if it recorded incorrect
+// behavior.
 func stay(t *testing.T, name string, lines []string) {
 	t.Helper()
 	if *listed != "" {
@@ -63,7 +64,7 @@ func stay(t *testing.T, name string, lines []string) {
 	}
 }
 
-// eachCommand calls do for a command and all below it.
+// walkCommands calls fn for c and all its subcommands, recursively.
 func eachCommand(c *cobra.Command, do func(*cobra.Command)) {
 	do(c)
 	for _, sub := range c.Commands() {
@@ -71,7 +72,8 @@ func eachCommand(c *cobra.Command, do func(*cobra.Command)) {
 	}
 }
 
-// TestReleasedFlagsStay covers commands, and their flags with type and default.
+// TestReleasedFlagsAreUnchanged checks that every released command and flag still exists, with the
+// same type and default.
 func TestReleasedFlagsStay(t *testing.T) {
 	var lines []string
 	eachCommand(newRoot(), func(c *cobra.Command) {
@@ -85,7 +87,8 @@ func TestReleasedFlagsStay(t *testing.T) {
 	stay(t, "flags", lines)
 }
 
-// TestReleasedSettingsStay sets each flag by its environment variable, and by its name in a configuration file.
+// TestReleasedSettingsAreUnchanged checks that every released setting can still be set through its
+// environment variable and the configuration file.
 func TestReleasedSettingsStay(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	var lines []string
@@ -109,7 +112,7 @@ func TestReleasedSettingsStay(t *testing.T) {
 			if err := fromEnv(set); err == nil && set.Lookup(f.Name).Value.String() == want {
 				lines = append(lines, fmt.Sprintf("%s reads %s (%s)", name, variable, f.Value.Type()))
 			}
-			os.Unsetenv(variable) // until the test ends, when it is as before
+			os.Unsetenv(variable) // t.Setenv restores the original value at the end
 			if err := os.WriteFile(file, []byte(f.Name+": "+value+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -132,13 +135,14 @@ func TestReleasedSettingsStay(t *testing.T) {
 	stay(t, "settings", lines)
 }
 
-// fill replaces {name} by what an earlier answer had there.
+// expandPlaceholders replaces each {name} in text with seen[name].
 func fill(text string, seen map[string]string) string {
 	return regexp.MustCompile(`{(\w+)}`).ReplaceAllStringFunc(text, func(name string) string { return seen[name[1:len(name)-1]] })
 }
 
-// adminRequests call the whole admin API, in an order in which all succeed, but for those with an exclamation mark, which the only
-// node refuses. {name} is a field of an earlier answer, or something of surroundings. A body follows the target.
+// adminRequests exercises the whole admin API, one request per line, with an optional body after
+// the target. In this order all requests succeed, except for those marked "!", which are expected
+// to be rejected. {name} is a field of an earlier response or a value from startExternalServices.
 const adminRequests = `GET status
 GET upgrade
 POST upgrade/finish
@@ -213,7 +217,7 @@ POST imports/skip?source=old&buckets=videos
 POST imports/switch?source=old&force=true&compare=false
 POST imports/finish?source=old&abandon=true`
 
-// adminCommands are those of holdfast admin, likewise.
+// adminCommands exercises the "holdfast admin" commands, in the same format as adminRequests.
 const adminCommands = `account create shop --email shop@example.org
 account list
 account email shop new@example.org
@@ -317,7 +321,8 @@ import finish old
 target add hook --kind webhook --url http://127.0.0.1:1/
 target list`
 
-// TestReleasedAnswersStay asks a running server for everything that operators can ask.
+// TestReleasedAdminResponsesAreUnchanged checks that the admin API, the JSON output of the admin
+// commands and the metrics of a running server still have every released field.
 func TestReleasedAnswersStay(t *testing.T) {
 	slowtest.Integration(t)
 	f := servertest.New(t, 4, erasure.Scheme{K: 2, M: 1})
@@ -369,7 +374,7 @@ func TestReleasedAnswersStay(t *testing.T) {
 		lines = append(append(lines, call), shape(call+" answers", answer, seen)...)
 	}
 	lines = append(lines, listArguments(t, r, slices.Sorted(maps.Keys(calls)))...)
-	for name, v := range map[string]any{ // fields that are left out when they are empty
+	for name, v := range map[string]any{ // also covers fields that are omitted when empty
 		"status": operate.Status{}, "change": operate.Change{}, "settings": operate.Settings{}, "scrub": operate.Started{}, "upgrade": operate.Upgrade{},
 		"activity": operate.Activity{}, "secret status": operate.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
 		"import source": importer.Source{}, "import plan": importer.PlannedBucket{}, "import job": importer.Job{}, "import": importer.Status{}, "imported users": importer.ImportedUsers{},

@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/telemetry"
 )
 
-// Priorities of the systemd journal, as a prefix of a line. Without one, "journalctl -p warning" shows no line of the server.
+// Line prefixes that set the priority in the systemd journal. Without them, "journalctl -p warning"
+// would show none of the server's messages.
 const (
 	journalError   = "<3>"
 	journalWarning = "<4>"
@@ -20,10 +21,12 @@ const (
 	journalDebug   = "<7>"
 )
 
-// envJournal names the connection to the systemd journal by device and inode.
+// envJournal is the variable in which systemd passes the device and inode numbers of the journal
+// stream.
 const envJournal = "JOURNAL_STREAM"
 
-// inJournal reports whether a file is the connection to the journal.
+// isJournalStream reports whether f is the journal stream identified by stream, the value of
+// JOURNAL_STREAM.
 func inJournal(f *os.File, stream string) bool {
 	info, err := f.Stat()
 	if err != nil || stream == "" {
@@ -33,7 +36,8 @@ func inJournal(f *os.File, stream string) bool {
 	return ok && stream == fmt.Sprintf("%d:%d", at.Dev, at.Ino)
 }
 
-// newLogger writes lines to w, with a priority for the journal if they go there.
+// newLogger returns a logger that writes to w. If journal is set, each line is prefixed with its
+// journal priority.
 func newLogger(w io.Writer, journal bool, format, level string) (*slog.Logger, error) {
 	if !journal {
 		return telemetry.NewLogger(w, format, level)
@@ -49,7 +53,7 @@ func newLogger(w io.Writer, journal bool, format, level string) (*slog.Logger, e
 	return slog.New(h), nil
 }
 
-// prefixed puts a prefix before each line. A write has whole lines.
+// prefixWriter adds a prefix to every line. Each write must consist of complete lines.
 type prefixed struct {
 	io.Writer
 	prefix string
@@ -66,7 +70,8 @@ func (p prefixed) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// journalHandler has a handler for each priority.
+// journalHandler is a slog.Handler that dispatches each record to the handler for its journal
+// priority.
 type journalHandler map[string]slog.Handler
 
 func (h journalHandler) of(l slog.Level) slog.Handler {

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestJournalKnowsPriorities: operators look for trouble by "journalctl -u holdfast -p warning".
+// TestJournalLoggerAddsPriorities checks the prefixes that "journalctl -u holdfast -p warning"
+// depends on.
 func TestJournalKnowsPriorities(t *testing.T) {
 	var out bytes.Buffer
 	log, err := newLogger(&out, true, "text", "info")

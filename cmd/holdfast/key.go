@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// keyBytes is the length of an SSE-C key: AES-256.
+// customerKeySize is the size of an SSE-C (AES-256) key, in bytes.
 const keyBytes = 32
 
-// newCustomerKey draws an SSE-C key and returns it with its MD5, both in base64, as the S3
-// headers want them.
+// newCustomerKey generates an SSE-C key and returns it with its MD5 digest. Both are
+// base64-encoded, as the S3 headers require.
 func newCustomerKey() (key, sum string) {
 	var raw [keyBytes]byte
 	rand.Read(raw[:]) //nolint:errcheck // it cannot fail: crypto/rand ends the process instead

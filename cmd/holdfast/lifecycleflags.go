@@ -9,7 +9,7 @@ import (
 	rules "holdfast/bucket/lifecycle"
 )
 
-// lifecycleFlags say when the lifecycle rules of buckets are carried out.
+// lifecycleFlags holds the flags that control when bucket lifecycle rules are applied.
 type lifecycleFlags struct {
 	interval, debug time.Duration
 }
@@ -21,10 +21,12 @@ func (l *lifecycleFlags) bind(f *pflag.FlagSet) {
 		"for tests only: length of a \"day\" in lifecycle rules, and the interval between runs; objects expire far too early")
 }
 
-// minLifecycleInterval is the shortest time between walks: each lists all buckets.
+// minLifecycleInterval is the minimum time between lifecycle runs, each of which lists every
+// bucket.
 const minLifecycleInterval = time.Second
 
-// intervals are those of Config.
+// intervals returns the LifecycleInterval and LifecycleDay for server.Config. A negative interval
+// disables lifecycle runs.
 func (l *lifecycleFlags) intervals() (interval, day time.Duration, err error) {
 	interval, day = l.interval, rules.Day
 	if l.debug != 0 {

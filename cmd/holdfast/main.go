@@ -1,7 +1,8 @@
-// Command holdfast is the whole of Holdfast in one binary: the server, a server with everything
-// made for you (dev), and the tools that make keys and secrets.
+// Command holdfast is the Holdfast server and its command-line tools. It runs a storage node
+// (server) or a test server (dev), administers a cluster (admin), and generates keys and secrets.
 //
-// One file holds one command. The server itself is package server, whose Config the flags fill.
+// Each command is defined in its own file. The server is implemented in package server, and this
+// package builds its Config from the flags.
 package main
 
 import (
@@ -19,7 +20,8 @@ import (
 func main() {
 	spareClock()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// After the first signal the default comes back: a second one ends the process at once.
+	// Restore the default handler after the first signal, so that a second signal kills the process
+	// immediately.
 	context.AfterFunc(ctx, stop)
 	var errs io.Writer = os.Stderr
 	if inJournal(os.Stderr, os.Getenv(envJournal)) {
@@ -28,7 +30,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, errs))
 }
 
-// run is main without the process: it returns the exit status.
+// run executes the command line args and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot()
 	root.SetArgs(args)
@@ -49,11 +51,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// unknownCommand refuses what cobra answers with the help of a group of commands, and success: a script would go on.
+// checkSubcommand returns an error if args names an unknown subcommand of a command group. Cobra
+// would print the group's help and exit with status 0, so a script would not notice the mistake.
 func unknownCommand(root *cobra.Command, args []string) error {
 	cmd, rest, err := root.Find(args)
 	if err != nil || cmd.Runnable() || !cmd.HasSubCommands() || cmd.ParseFlags(rest) != nil || cmd.Flags().NArg() == 0 {
-		return nil // cobra has its say
+		return nil // leave these cases to cobra
 	}
 	return fmt.Errorf("unknown command %q; see %q", cmd.CommandPath()+" "+cmd.Flags().Arg(0), cmd.CommandPath()+" --help")
 }
@@ -68,7 +71,7 @@ Clients can send their own encryption key with each request (SSE-C). Holdfast ne
   holdfast key new                    # create an SSE-C key
   holdfast secret new > cluster.secret
   holdfast server --data /mnt/a --data /mnt/b --data /mnt/c --cluster-secret-file cluster.secret`,
-		SilenceUsage:      true, // an error says what was wrong; the whole usage would bury it
+		SilenceUsage:      true, // the usage text would bury the error message
 		SilenceErrors:     true,
 		DisableAutoGenTag: true,
 	}

@@ -24,12 +24,12 @@ import (
 	"holdfast/server"
 )
 
-// command runs the program and returns its exit status and output.
+// runHoldfast runs the program with args and returns its exit status and output.
 func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // a server that starts after all stops at once
+	cancel() // if a server does start, it stops immediately
 	code = run(ctx, args, &out, &errs)
 	return code, out.String(), errs.String()
 }
@@ -75,8 +75,8 @@ func TestSecretNewMakesWhatTheServerTakes(t *testing.T) {
 	}
 }
 
-// TestSecretRedirectedByTheShellIsPrivate: the server refuses a secret that others may read, so
-// the documented line must not make one.
+// TestSecretNewRestrictsRedirectedFile checks that the documented "secret new > file" produces a
+// private file. The server rejects a secret file that other users can read.
 func TestSecretRedirectedByTheShellIsPrivate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "cluster.secret")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
@@ -215,7 +215,8 @@ func TestTheGuideHidesAPasswordFromTheEnvironment(t *testing.T) {
 	}
 }
 
-// TestDevPrintsNoPasswordToFiles: what is no terminal is a log, or ends up in one.
+// TestDevBannerHidesPasswordWithoutTerminal checks that the password is not written to output that
+// may end up in a log.
 func TestDevPrintsNoPasswordToFiles(t *testing.T) {
 	root, err := secret.NewRoot("root", "pass-word")
 	if err != nil {
@@ -232,7 +233,7 @@ func TestDevPrintsNoPasswordToFiles(t *testing.T) {
 }
 
 func TestDevRemembersItsDrives(t *testing.T) {
-	t.Setenv(secret.EnvUser, "") // who follows the README has them set
+	t.Setenv(secret.EnvUser, "") // the README tells users to export these
 	t.Setenv(secret.EnvPassword, "")
 	dir := t.TempDir()
 	f := devFlags{dir: dir, drives: 4, settings: settings{logFormat: "text", logLevel: "error", reclaimAfter: 1}}
@@ -265,7 +266,8 @@ func TestDevRemembersItsDrives(t *testing.T) {
 	}
 }
 
-// TestFlagsThatCannotBeMeantAreRefused before anything is made.
+// TestServerRejectsInvalidFlags checks that implausible flag values are rejected before anything is
+// created.
 func TestFlagsThatCannotBeMeantAreRefused(t *testing.T) {
 	for want, args := range map[string][]string{
 		"give --data once for each drive": {"--data", "/mnt/a,/mnt/b"},
@@ -282,10 +284,12 @@ func TestFlagsThatCannotBeMeantAreRefused(t *testing.T) {
 	}
 }
 
-// TestAMachineWithSeveralAddressesIsReachedByTheOneTowardsTheOthers: Docker's bridge is one, and a floating address.
+// TestPickLocalAddressUsesRouteToPeers covers machines with extra addresses, such as a Docker
+// bridge or a floating IP.
 func TestAMachineWithSeveralAddressesIsReachedByTheOneTowardsTheOthers(t *testing.T) {
 	own := []string{"10.0.0.1", "172.17.0.1"}
-	routes := map[string]net.IP{"n1:9001": net.IPv4(127, 0, 1, 1), "n3:9001": net.IPv4(10, 0, 0, 1)} // n1 is this one, n2 is not found
+	// n1 is this machine, and n2 does not resolve.
+	routes := map[string]net.IP{"n1:9001": net.IPv4(127, 0, 1, 1), "n3:9001": net.IPv4(10, 0, 0, 1)}
 	source := func(other string) net.IP { return routes[other] }
 	if got, err := ownAddress(own, []string{"n1:9001", "n2:9001", "n3:9001"}, source); err != nil || got != "10.0.0.1" {
 		t.Errorf("%q, %v", got, err)
@@ -298,7 +302,8 @@ func TestAMachineWithSeveralAddressesIsReachedByTheOneTowardsTheOthers(t *testin
 	}
 }
 
-// TestAHangUpDoesNotEndTheServer: tools that renew certificates send one, and the server reads those again by itself.
+// TestServerIgnoresSIGHUP checks that the server survives the SIGHUP that certificate renewal tools
+// send.
 func TestAHangUpDoesNotEndTheServer(t *testing.T) {
 	defer signal.Reset(syscall.SIGHUP)
 	dir := t.TempDir()
@@ -314,7 +319,8 @@ func TestAHangUpDoesNotEndTheServer(t *testing.T) {
 	}
 }
 
-// TestAnEmptyVariableIsNoValue: HOLDFAST_DATA= on a front names no drive.
+// TestEmptyEnvListHasNoValues checks that an empty HOLDFAST_DATA, as on a front node, specifies no
+// drives.
 func TestAnEmptyVariableIsNoValue(t *testing.T) {
 	t.Setenv("HOLDFAST_DATA", " ,")
 	cmd := newServer()

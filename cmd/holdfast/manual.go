@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// newManual writes the manual pages that packages install. It is hidden, as cobra's own completion command.
+// newManCmd returns the command that generates the man pages for the distribution packages. Like
+// cobra's completion command, it is hidden.
 func newManual() *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",
@@ -26,7 +27,7 @@ func newManual() *cobra.Command {
 	}
 }
 
-// writeManual writes the page of a command and of all below it.
+// writeManPages writes the man pages for c and all its subcommands to dir.
 func writeManual(c *cobra.Command, dir string) error {
 	var page strings.Builder
 	manualPage(&page, c)
@@ -41,7 +42,8 @@ func writeManual(c *cobra.Command, dir string) error {
 
 func manualName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manualPage writes one page for man(1). It has no date, so that builds are reproducible.
+// renderManPage writes the man page for c in roff format. It omits the date, so that builds are
+// reproducible.
 func manualPage(w io.Writer, c *cobra.Command) {
 	fmt.Fprintf(w, ".TH %q 1 \"\" %q \"Holdfast\"\n", strings.ToUpper(manualName(c)), "holdfast "+versionText())
 	fmt.Fprintf(w, ".SH NAME\n%s \\- %s\n", roff(manualName(c)), roff(c.Short))
@@ -68,7 +70,7 @@ func manualPage(w io.Writer, c *cobra.Command) {
 	}
 }
 
-// manualFlags writes what --help says about flags.
+// renderManFlags writes a man page section with the same flag descriptions as --help.
 func manualFlags(w io.Writer, title string, flags *pflag.FlagSet) {
 	if !flags.HasAvailableFlags() {
 		return
@@ -90,12 +92,14 @@ func manualFlags(w io.Writer, title string, flags *pflag.FlagSet) {
 	})
 }
 
-// verbatim keeps lines as they are, because help texts are laid out by hand.
+// renderVerbatimSection writes a man page section with line filling disabled, because help texts
+// are already formatted.
 func verbatim(w io.Writer, title, text string) {
 	fmt.Fprintf(w, ".SH %s\n.nf\n%s\n.fi\n", title, roff(text))
 }
 
-// roff escapes text, in which backslashes, hyphens and a dot or quote at the beginning of a line mean something.
+// escapeRoff escapes the characters that are special in roff: backslashes, hyphens, and a dot or
+// apostrophe at the start of a line.
 func roff(text string) string {
 	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text), "\n")
 	for i, l := range lines {

@@ -8,13 +8,15 @@ import (
 	"holdfast/internal/quantity"
 )
 
-// momentLayouts are the ways in which people write a time. Without a zone it is that of this machine.
+// timeArgLayouts lists the accepted formats for absolute times. A time without a zone is local
+// time.
 var momentLayouts = []string{
 	time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04", "2006-01-02 15:04:05.999999999", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05 MST", "2006-01-02 15:04", time.DateOnly,
 	"2.1.2006 15:04:05", "2.1.2006 15:04", "2.1.2006",
 }
 
-// moment is a time as people write it: 2d for two days ago, yesterday, 2026-12-24, 2026-12-24 18:00, or as in RFC 3339.
+// parseTimeArg parses an absolute or relative time from the command line, such as "2026-12-24",
+// "2026-12-24 18:00", an RFC 3339 timestamp, "yesterday", or "2d" for two days ago.
 func moment(text string, now time.Time) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	switch strings.ToLower(text) {

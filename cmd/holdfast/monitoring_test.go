@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// documentedMetrics fails unless the manual explains every metric, and the alerts ask for none that is not there.
+// checkMetricsDocumented checks that docs/monitoring.md documents every metric, and that it and the
+// alert rules refer only to metrics that exist.
 func documentedMetrics(t *testing.T, lines []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/monitoring.md")

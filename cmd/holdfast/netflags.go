@@ -16,7 +16,7 @@ import (
 	"holdfast/server"
 )
 
-// The ports of a cluster, where none is given.
+// Default ports for traffic between nodes.
 const (
 	peerPort   = "9001"
 	gossipPort = "9002"
@@ -45,7 +45,7 @@ func (n *networkFlags) bind(f *pflag.FlagSet) {
 	durationVar(f, &n.repairAfter, "repair-after", 15*time.Minute, "time that a drive can be unreachable before its data is rebuilt on other drives")
 }
 
-// maxExpect is far above what anybody starts with, and below what would be a typing error.
+// maxExpect is the largest allowed --expect. A larger value is almost certainly a typo.
 const maxExpect = 1000
 
 func (n *networkFlags) network() (server.Network, error) {
@@ -77,13 +77,13 @@ func (n *networkFlags) network() (server.Network, error) {
 	}
 	out.ReadCacheIsDefault = !n.readCacheFlag.Changed
 	if out.Name == "" {
-		out.Name, _ = os.Hostname() // a node without a name is shown by its ID
+		out.Name, _ = os.Hostname() // on error, the node is displayed by its ID
 	}
 	out.Advertise, err = advertised(n.advertise, n.peer, out.Join)
 	return out, err
 }
 
-// withPort adds a port to a host that has none.
+// withDefaultPort validates a HOST or HOST:PORT value, and appends port if it has none.
 func withPort(text, port string) (string, error) {
 	if strings.Contains(text, "/") || isPort(text) {
 		return "", errors.New("use HOST or HOST:PORT of the peer address, without https://")
@@ -98,8 +98,9 @@ func withPort(text, port string) (string, error) {
 	return text, nil
 }
 
-// advertised is the host by which others reach this node: what is given, what it listens on, or the
-// machine's own address. Of several that is the one that its packets to the others come from.
+// resolveAdvertiseHost returns the host that other nodes use to reach this one. It is the first
+// available of --advertise, the host of the listen address, and a local IP address chosen by
+// pickLocalAddress.
 func advertised(given, listen string, others []string) (string, error) {
 	if _, _, err := net.SplitHostPort(given); err == nil || strings.Contains(given, "/") {
 		return "", fmt.Errorf("--advertise %s: use a host without a port; --peer-address and --gossip-address set the ports", given)
@@ -127,23 +128,25 @@ func advertised(given, listen string, others []string) (string, error) {
 	return ownAddress(own, others, sourceTowards)
 }
 
-// ownAddress is the only address of a machine, or the one that source finds on the way to any of the others.
+// pickLocalAddress returns the machine's address if it has exactly one. Otherwise it returns the
+// source address of the route to the first peer for which sourceIP finds one.
 func ownAddress(own, others []string, source func(other string) net.IP) (string, error) {
 	if len(own) == 1 {
 		return own[0], nil
 	}
 	for _, other := range others {
-		if ip := source(other); ip != nil && !ip.IsLoopback() { // a machine's own name may stand for that
+		if ip := source(other); ip != nil && !ip.IsLoopback() { // this machine's own name may resolve to loopback
 			return ip.String(), nil
 		}
 	}
 	return "", fmt.Errorf("this machine has %d addresses (%s): set --advertise to the one that other nodes can reach", len(own), strings.Join(own, ", "))
 }
 
-// sourcePatience bounds how long the name of another machine is looked up.
+// peerLookupTimeout is the timeout for resolving a peer's host name.
 const sourcePatience = 2 * time.Second
 
-// sourceTowards is this machine's address on its way to another; nil if there is none. Nothing is sent.
+// sourceIPFor returns the local IP address that packets to address would be sent from, or nil if
+// there is no route. It sends no packets to that address.
 func sourceTowards(address string) net.IP {
 	c, err := net.DialTimeout("udp", address, sourcePatience)
 	if err != nil {

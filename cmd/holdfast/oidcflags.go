@@ -9,7 +9,7 @@ import (
 	"holdfast/identity/oidc"
 )
 
-// oidcFlags say how people sign in with OpenID Connect.
+// oidcFlags holds the flags that configure sign-in with OpenID Connect.
 type oidcFlags struct {
 	signIn oidc.SignIn
 	ca     string
@@ -24,9 +24,10 @@ func (o *oidcFlags) bind(f *pflag.FlagSet) {
 	pathVar(f, &o.ca, "oidc-ca", "", "PEM `file` with CA certificates that are trusted for identity providers, besides the system's")
 }
 
-// config is the zero value where people cannot sign in so.
+// config returns the validated sign-in settings, or the zero value if OpenID Connect is not
+// configured.
 func (o *oidcFlags) config() (oidc.SignIn, error) {
-	if _, err := oidc.New(oidc.Config{CAFile: o.ca}); err != nil { // asks nobody, but reads the file
+	if _, err := oidc.New(oidc.Config{CAFile: o.ca}); err != nil { // reads the CA file but makes no requests
 		return oidc.SignIn{}, fmt.Errorf("--oidc-ca: %w", err)
 	}
 	s := o.signIn

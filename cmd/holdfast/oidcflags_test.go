@@ -21,7 +21,8 @@ func TestScopesAreSeparatedByCommasAndSpaces(t *testing.T) {
 	}
 }
 
-// TestTokenOfKubectlIsRead: as text, and as the JSON of `kubectl create token -o json`.
+// TestReadTokenAcceptsKubectlOutput covers both a plain token and the output of "kubectl create
+// token -o json".
 func TestTokenOfKubectlIsRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	for text, want := range map[string]string{

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// TestPackagedConfigFitsTheServer: each setting that the packages' configuration file names exists, and takes the
-// value that is shown. Where the server has a default, it is that.
+// TestPackagedConfigMatchesFlags checks that every setting in the packaged configuration file
+// exists and has a valid example value. If the flag has a default, the example must equal it.
 func TestPackagedConfigFitsTheServer(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/package/holdfast.yaml")
 	if err != nil {
@@ -66,7 +66,8 @@ func TestManualHasAPagePerCommand(t *testing.T) {
 	}
 }
 
-// TestServiceKeepsMemoryOffDisks: the memory of the server has keys of clients. Its files are for its user alone.
+// TestSystemdUnitDisablesSwapAndCoreDumps checks that client keys in the server's memory cannot
+// reach the disk, and that the server's files are private to its user.
 func TestServiceKeepsMemoryOffDisks(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/package/holdfast.service")
 	if err != nil {

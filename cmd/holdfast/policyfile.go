@@ -11,10 +11,12 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxPolicyFile bounds the file of a policy in bytes. The server's own limits are far lower, and do not count white space.
+// maxPolicyFile is the maximum size of a policy file, in bytes. The server's own limits are much
+// lower, but exclude white space.
 const maxPolicyFile = 1 << 20
 
-// readPolicy returns the JSON document in a file. The IAM API says only that a document is malformed; this finds the place.
+// readPolicy reads a JSON policy document from path. It checks the syntax locally, because the IAM
+// API does not report the position of an error.
 func readPolicy(path string) (string, error) {
 	text, err := plaintext.ReadFile(path, maxPolicyFile)
 	if err != nil {
@@ -26,7 +28,8 @@ func readPolicy(path string) (string, error) {
 	return string(text), nil
 }
 
-// checkJSON reports by line and column why text is not a JSON object.
+// checkJSONObject returns an error if text is not a JSON object. Syntax errors include the line and
+// column.
 func checkJSON(text []byte) error {
 	if err := plaintext.Check(text); err != nil {
 		return err
@@ -38,7 +41,7 @@ func checkJSON(text []byte) error {
 	case len(bytes.TrimSpace(text)) == 0:
 		return errors.New("the file is empty")
 	case errors.As(err, &syntax):
-		at := max(0, int(syntax.Offset)-1) // of the character that is wrong
+		at := max(0, int(syntax.Offset)-1) // offset of the invalid character
 		hint := ""
 		if strings.ContainsAny(string(text[at:min(len(text), at+utf8.UTFMax)]), "“”„‘’«»") {
 			hint = "; use straight quotes"

@@ -19,7 +19,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// Nothing that is shipped has a secret with which a server would start.
+// No shipped file may contain a password or cluster secret that the server would accept.
 func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
 	seen := 0
 	for _, pattern := range []string{"../../*.md", "../../*.yml", "../../Dockerfile", "../../docs/*", "../../scripts/*/*"} {
@@ -33,7 +33,7 @@ func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
 				seen++
 				value := strings.Trim(m[2], `"'`)
 				if strings.HasPrefix(value, "$") {
-					continue // made or asked for when it is used
+					continue // generated or supplied at run time
 				}
 				_, root := secret.NewRoot("admin", value)
 				if _, shared := secret.Parse(value); root == nil || shared == nil {
@@ -47,8 +47,8 @@ func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
 	}
 }
 
-// All that the port has under /-/, as a golden file: what is open, and what answers nobody but the first root. None of it
-// tells of the process's environment or secrets.
+// The golden file lists every route under /-/, and whether it is public or restricted to the first
+// account's root. No route may leak secrets or the process environment.
 func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	t.Setenv("HOLDFAST_CANARY", "canary-of-the-environment")
 	f := servertest.New(t, 1, erasure.Scheme{})
@@ -96,7 +96,7 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 		routes = append(routes, method+" "+admin.Prefix+what+" the first root")
 	}
 	for _, path := range []string{"debug/pprof/", "debug/vars", "env", "bootstrap", "admin/v2/status", "admin/", "admin", "..%2flive", ""} {
-		for _, method := range []string{"GET", "PUT", "POST"} { // no object can be put there either
+		for _, method := range []string{"GET", "PUT", "POST"} { // objects cannot be stored under /-/ either
 			if code, text := r.Ask(t, servertest.Root, "s3", method, server.OperationsPrefix+path, ""); code != http.StatusNotFound && code != http.StatusMethodNotAllowed {
 				t.Errorf("%s /-/%s: %d %s", method, path, code, text)
 			}
@@ -108,7 +108,7 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	golden(t, "port", strings.Join(routes, "\n")+"\n")
 }
 
-// adminCalls are those in the source of the admin API.
+// adminRoutesFromSource extracts the routes of the admin API from its source code.
 func adminCalls(t *testing.T) []string {
 	t.Helper()
 	files, _ := filepath.Glob("../../api/admin/*.go")

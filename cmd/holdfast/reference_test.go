@@ -24,8 +24,10 @@ import (
 
 const reference = "../../docs/reference.md"
 
-// TestReferencePageMatchesTheCode makes docs/reference.md from the commands, flags, constants and error codes.
-// After a change of any of them, run: go test ./cmd/holdfast -run TestReferencePage -update
+// TestReferencePageIsUpToDate checks docs/reference.md against the commands, flags, constants and
+// error codes that it is generated from. To regenerate the page, run:
+//
+//	go test ./cmd/holdfast -run TestReferencePage -update
 func TestReferencePageMatchesTheCode(t *testing.T) {
 	page := template.New("reference.tmpl").Funcs(template.FuncMap{
 		"commands": commandRows,
@@ -64,7 +66,7 @@ func TestReferencePageMatchesTheCode(t *testing.T) {
 
 type commandRow struct{ Use, Short, Flags string }
 
-// commandRows are the commands that do something. Flags are their own, without those of their parents.
+// commandRows returns a table row for each runnable, visible command. Inherited flags are omitted.
 func commandRows() (rows []commandRow) {
 	eachCommand(newRoot(), func(c *cobra.Command) {
 		if !c.Runnable() || c.Hidden {
@@ -98,7 +100,7 @@ func flagsOf(command string) *pflag.FlagSet {
 
 type flagRow struct{ Name, Default, Usage string }
 
-// flagRows are flags that others has not.
+// flagRows returns a table row for each flag in flags that is not in exclude.
 func flagRows(flags, others *pflag.FlagSet) (rows []flagRow) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if others != nil && others.Lookup(f.Name) != nil {
@@ -114,10 +116,11 @@ func flagRows(flags, others *pflag.FlagSet) (rows []flagRow) {
 	return rows
 }
 
-// cell is text as a cell of a Markdown table.
+// escapeTableCell escapes text for use in a Markdown table cell.
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
-// constantIn is the value of a constant in a file of this repository; limits are not exported only for this page.
+// evalConstant returns the value of an integer constant by parsing its source file, so that limits
+// need not be exported just for the reference page.
 func constantIn(t *testing.T, file, name string) int64 {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), "../../"+file, nil, parser.SkipObjectResolution)
@@ -153,7 +156,8 @@ type refusalRow struct {
 	Status        int
 }
 
-// refusalRows are the codes of package operate with their comments, and the status that the API answers with.
+// errorCodeRows returns a table row for each error code of package operations, with its doc comment
+// and the HTTP status that the API returns for it.
 func refusalRows(t *testing.T) (rows []refusalRow) {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), "../../cluster/operate/refused.go", nil, parser.ParseComments|parser.SkipObjectResolution)

@@ -19,11 +19,11 @@ import (
 	"holdfast/server/servertest"
 )
 
-// releasedSets are the data directories that released versions have written.
+// releasedSets is the directory of data sets written by released versions.
 const releasedSets = "testdata/released"
 
-// TestReleasedDataOpens keeps the promise that data stored by a released version opens whole in every later one.
-// CONTRIBUTING.md says how a release adds its sets.
+// TestReleasedDataOpens checks that all data written by any released version is still readable.
+// CONTRIBUTING.md explains how to add the data sets for a new release.
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
 	sets, err := set.Find(releasedSets)
@@ -39,7 +39,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				t.Fatal(err)
 			}
 			checkReleasedAudit(t, s, dir, false)
-			var later []*set.Object // stored by this version
+			var later []*set.Object // objects written by the current version
 			reopen(t, s, dir, func(c *set.Client) error {
 				if err := errors.Join(
 					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
@@ -54,7 +54,7 @@ func TestReleasedDataOpens(t *testing.T) {
 					}
 					later = append(later, o)
 				}
-				if err := finishUpgrade(t.Context(), c); err != nil { // what later versions do otherwise begins now
+				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
 					return err
 				}
 				o, err := set.Put(t.Context(), c, "open", "later", 300_000)
@@ -73,7 +73,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	}
 }
 
-// finishUpgrade asks until the nodes have heard of each other's versions.
+// finishUpgrade finishes the upgrade, retrying until all nodes have learned each other's versions.
 func finishUpgrade(ctx context.Context, c *set.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, servertest.Patience)
 	defer cancel()
@@ -90,8 +90,9 @@ func finishUpgrade(ctx context.Context, c *set.Client) error {
 	}
 }
 
-// reopen runs a server on the drives of each node while do speaks to the first, and stops all. Ports and directories are not
-// those of the release: nodes find each other by --join.
+// withReleasedCluster starts a server for each node of s, calls fn with a client for one of them,
+// and stops them all. The ports and directories differ from those that the release used, so the
+// nodes find each other through --join.
 func reopen(t *testing.T, s *set.Set, dir string, do func(*set.Client) error) {
 	t.Helper()
 	shared, err := secret.Load(filepath.Join(dir, set.SecretName))

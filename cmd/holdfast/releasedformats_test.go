@@ -17,7 +17,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// The checks in this file are part of TestReleasedDataOpens. Each skips sets that predate its format.
+// The checks in this file are part of TestReleasedDataOpens. Each skips sets that predate its
+// format.
 
 // checkReleasedLevel verifies that the cluster has not fallen below the release's protocol level.
 func checkReleasedLevel(ctx context.Context, s *set.Set, c *set.Client) error {
@@ -28,9 +29,10 @@ func checkReleasedLevel(ctx context.Context, s *set.Set, c *set.Client) error {
 	return err
 }
 
-// checkReleasedStarts verifies start.json after the first start of this version. A server ignores a
-// file that it cannot parse, so a successful start proves nothing. The rewritten file does: last
-// comes from the system group, and the pending tokens come from the release's file.
+// checkReleasedStarts verifies start.json after the first start of the current version. A
+// successful start proves nothing, because the server ignores a file that it cannot parse. The
+// rewritten file shows that parsing worked: Last comes from the system group, and the pending
+// tokens come from the release's file.
 func checkReleasedStarts(s *set.Set, dir string) error {
 	var errs []error
 	for drive, old := range s.Starts {

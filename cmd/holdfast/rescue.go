@@ -20,12 +20,13 @@ import (
 )
 
 const (
-	// exitFailed is when a rescue could not begin or end, and exitPartly when something did not come.
+	// Exit statuses of "holdfast rescue". exitFailed means that the rescue could not start or
+	// finish, and exitIncomplete that some versions were not recovered.
 	exitFailed exitStatus = 2
 	exitPartly exitStatus = 1
 )
 
-// rescueFlags say what is rescued, and where to.
+// rescueFlags holds the flags of "holdfast rescue".
 type rescueFlags struct {
 	to, list             string
 	secretFile, rootFile string
@@ -98,11 +99,11 @@ The exit status is 0 if everything was saved, 1 if something was not, and 2 if t
 	f.IntVar(&r.parallel, "parallel", 4, "`number` of objects to save at the same time")
 	boolVar(f, &r.json, "json", false, "print the result as JSON")
 	r.vault.bind(f)
-	_ = f.MarkHidden("vault-key") // new objects alone need it
+	_ = f.MarkHidden("vault-key") // only needed to encrypt new objects
 	return cmd
 }
 
-// failed says why a command could not do its work.
+// reportRescueError prints err and returns exitFailed.
 func failed(cmd *cobra.Command, err error) error {
 	printError(cmd.ErrOrStderr(), err)
 	return exitFailed
@@ -166,7 +167,8 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 	return report, errors.Join(err, end())
 }
 
-// target opens what --to names.
+// openTarget opens the destination given by --to, stores it in cfg, and returns a function that
+// closes it.
 func (r *rescueFlags) target(cfg *rescue.Config) (end func() error, err error) {
 	end = func() error { return nil }
 	store, remote := strings.CutPrefix(r.to, "s3://")
@@ -207,7 +209,8 @@ func (r *rescueFlags) target(cfg *rescue.Config) (end func() error, err error) {
 	return func() error { c.Close(); return s.Close() }, nil
 }
 
-// storeFromEnv connects to the store that the variables of AWS's tools name.
+// s3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
+// variables.
 func storeFromEnv() (*client.Client, string, error) {
 	first := func(names ...string) string {
 		for _, name := range names {

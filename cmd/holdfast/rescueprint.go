@@ -15,8 +15,8 @@ import (
 	"holdfast/seal"
 )
 
-// loadCustomerKey reads an SSE-C key: its bytes, as aws s3 cp takes them, or their base64 or hexadecimal text.
-// It also accepts the output of "holdfast key new".
+// loadCustomerKey reads an SSE-C key from a file. It accepts raw bytes (as "aws s3 cp" does),
+// base64, hexadecimal, or the output of "holdfast key new".
 func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 	path, err := homePath(path)
 	if err != nil {
@@ -50,7 +50,7 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 	return seal.ParseCustomer(seal.Algorithm, base64.StdEncoding.EncodeToString(key), base64.StdEncoding.EncodeToString(sum[:]))
 }
 
-// lineEvery is how often progress is printed where it is not drawn over.
+// rescueProgressInterval is the time between progress lines when the output is not a terminal.
 const lineEvery = 30 * time.Second
 
 func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
@@ -71,7 +71,7 @@ func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
 	}
 }
 
-// states are those of the result, in its order, with what they mean.
+// stateDescriptions returns each rescue state with its description, in display order.
 func (r *rescueFlags) states() [][2]string {
 	came, sealed := "saved", "saved encrypted: the key is missing"
 	if r.to == "" {
@@ -85,10 +85,10 @@ func (r *rescueFlags) states() [][2]string {
 	}
 }
 
-// maxShown is how many versions are named that were not saved.
+// maxProblemsShown is the maximum number of problem versions that the report lists individually.
 const maxShown = 30
 
-// print prints the result. done: the run came to its end.
+// printReport prints the result of a rescue. done indicates that the run completed.
 func (r *rescueFlags) print(w io.Writer, report *rescue.Report, done bool) error {
 	if r.json {
 		return json.NewEncoder(w).Encode(report)

@@ -17,17 +17,19 @@ import (
 
 const rightsPage = "../../docs/rights.md"
 
-// rightsOfAPI is a table of the manual.
+// permissionTable is the table of permissions for one API in docs/rights.md.
 type rightsOfAPI struct {
 	Name string
 	Rows []rightsLine
 }
 
-// rightsLine names all routes of an API that need a right.
+// permissionRow lists the routes of an API that require one permission.
 type rightsLine struct{ Right, On, Routes string }
 
-// TestRightsPageMatchesTheServer makes docs/rights.md from the routes of a running server.
-// After a change of any of them, run: go test ./cmd/holdfast -run TestRightsPage -update
+// TestRightsPageIsUpToDate checks docs/rights.md against the routes of a running server. To
+// regenerate the page, run:
+//
+//	go test ./cmd/holdfast -run TestRightsPage -update
 func TestRightsPageMatchesTheServer(t *testing.T) {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	f.Config.Console = true
@@ -68,7 +70,8 @@ func tablesOfRights(t *testing.T, rows []rights.Row) (tables []rightsOfAPI) {
 		switch {
 		case i < 0:
 			*lines = append(*lines, rightsLine{row.Right, row.On, row.Route})
-		case !slices.Contains(strings.Split((*lines)[i].Routes, ", "), row.Route): // some routes have several forms
+		// a route can appear more than once
+		case !slices.Contains(strings.Split((*lines)[i].Routes, ", "), row.Route):
 			(*lines)[i].Routes += ", " + row.Route
 		}
 	}
@@ -81,7 +84,8 @@ func tablesOfRights(t *testing.T, rows []rights.Row) (tables []rightsOfAPI) {
 	return tables
 }
 
-// strangersAreRefused sends the operator's calls with the keys of a user who may do everything else, and with none.
+// checkOperatorRoutesDenied checks that operator-only routes deny both anonymous requests and a
+// user whose policy allows everything.
 func strangersAreRefused(t *testing.T, r *servertest.Server) {
 	user := r.User(t, "all", servertest.Statements(`{"Effect":"Allow","Action":"*","Resource":"*"}`))
 	for _, row := range r.Rights {

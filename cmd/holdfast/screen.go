@@ -10,13 +10,13 @@ import (
 	"unicode/utf8"
 )
 
-// printable returns text as a single line that a terminal displays and does not interpret.
+// printable escapes text so that a terminal displays it on one line without interpreting it.
 // Control characters, bidirectional overrides and other invisible characters become \uXXXX, and
 // invalid UTF-8 becomes U+FFFD.
 func printable(text string) string { return escapeInvisible(text, false) }
 
-// escapeInvisible implements printable. With keepLayout, it keeps tabs and line endings. The
-// escapes are JSON's, so JSON output keeps its value.
+// escapeInvisible implements printable. If keepLayout is set, tabs and line endings are preserved.
+// The escapes are valid JSON, so escaping JSON output does not change its value.
 func escapeInvisible(text string, keepLayout bool) string {
 	var b strings.Builder
 	for i, r := range text {
@@ -31,19 +31,19 @@ func escapeInvisible(text string, keepLayout bool) string {
 	return b.String()
 }
 
-// printError prints the error that ends a command. Further lines are indented, so that text from
-// a server cannot pose as other output.
+// printError prints a command's final error. Continuation lines are indented, so that text from a
+// server cannot be mistaken for other output.
 func printError(w io.Writer, err error) {
 	indent := strings.NewReplacer("\n  ", "\n  ", "\n", "\n  ")
 	fmt.Fprintln(w, "holdfast:", indent.Replace(escapeInvisible(err.Error(), true)))
 }
 
-// screen is the output of a command. It escapes everything that a terminal would interpret, except
-// for tabs and line endings: use printable for untrusted text that must stay on one line.
+// screen is an io.Writer for command output. It escapes everything that a terminal would interpret,
+// except for tabs and line endings. Use printable for untrusted text that must stay on one line.
 type screen struct {
 	raw      io.Writer
-	terminal bool   // progress can be drawn over earlier output
-	pending  []byte // the end of the last write, if the next write may complete it
+	terminal bool   // whether progress lines can be redrawn in place
+	pending  []byte // incomplete UTF-8 sequence or CR held over from the last write
 }
 
 func newScreen(w io.Writer) *screen {
@@ -75,5 +75,5 @@ func (s *screen) Write(p []byte) (int, error) {
 // clear erases the terminal.
 func (s *screen) clear() { fmt.Fprint(s.raw, "\x1b[H\x1b[2J") }
 
-// replaceLine draws text over the current line of the terminal.
+// replaceLine overwrites the current terminal line with text.
 func (s *screen) replaceLine(text string) { fmt.Fprint(s.raw, "\r\x1b[K"+printable(text)) }

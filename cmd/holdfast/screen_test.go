@@ -14,7 +14,7 @@ import (
 // unsafeRunes are C0 and C1 controls, bidirectional overrides, line separators and a tag character.
 const unsafeRunes = "\x00\a\b\r\x1b\x7f\u0085\u009b\u202e\u2066\u2028\U000e0041"
 
-// hostileText also contains a byte that is not UTF-8, and a forged line.
+// hostileText contains unsafeRunes, an invalid UTF-8 byte and a forged output line.
 const hostileText = "a" + unsafeRunes + "\x9b\tb\nforged"
 
 func checkTerminalSafe(t *testing.T, out string) {

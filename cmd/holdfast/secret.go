@@ -75,7 +75,7 @@ func makeSecret(stdout io.Writer, file string) error {
 	return giveSecret(stdout, base64.StdEncoding.EncodeToString(raw[:])+"\n", file)
 }
 
-// giveSecret writes a secret to a new file, or to the output.
+// writeSecret writes text to a new file with mode 0600, or to stdout if file is empty.
 func giveSecret(stdout io.Writer, text, file string) error {
 	if file != "" {
 		err := keyfile.Create(file, []byte(text), keyfile.Private)
@@ -84,7 +84,8 @@ func giveSecret(stdout io.Writer, text, file string) error {
 		}
 		return err
 	}
-	// The shell made the file that our output goes to, as open as its umask lets it be.
+	// If stdout is redirected to a file, the shell created it according to the umask, and other
+	// users may be able to read it.
 	if f, ok := stdout.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			if err := f.Chmod(keyfile.Private); err != nil {

@@ -19,7 +19,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// formatAsReleased makes drives as release 0.1.0 does: their mark derives from the cluster secret, and no file has a root key.
+// formatLegacyDrives formats drives as release 0.1.0 did, with a mark derived from the cluster
+// secret and no root key file.
 func formatAsReleased(t *testing.T, f *servertest.Fixture) {
 	t.Helper()
 	mark, err := f.Config.Secret.Derive("drives", 8)
@@ -37,7 +38,8 @@ func formatAsReleased(t *testing.T, f *servertest.Fixture) {
 	}
 }
 
-// TestSecretOfFirstReleaseChanges on a server alone and on a node of a cluster: all that the old secret sealed still opens.
+// TestSecretRotationOnLegacyDrives rotates the secret of a standalone server and of a cluster node,
+// both formatted by release 0.1.0. Everything encrypted under the old secret must remain readable.
 func TestSecretOfFirstReleaseChanges(t *testing.T) {
 	slowtest.Integration(t)
 	for name, network := range map[string]server.Network{
@@ -45,10 +47,10 @@ func TestSecretOfFirstReleaseChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := servertest.New(t, 1, erasure.Scheme{})
-			f.Config.Address = f.Listen(t) // of the presigned URL
+			f.Config.Address = f.Listen(t) // keep the presigned URL valid across restarts
 			formatAsReleased(t, f)
 			r := f.Start(t)
-			if f.Config.Network = network; network.Enabled() { // a node finds its drives as it left them under 0.1.0
+			if f.Config.Network = network; network.Enabled() { // restore the drive to its 0.1.0 state
 				if err := errors.Join(r.End(), os.Remove(filepath.Join(f.Config.Data[0], keyring.FileName))); err != nil {
 					t.Fatal(err)
 				}
@@ -60,7 +62,7 @@ func TestSecretOfFirstReleaseChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			file := filepath.Join(f.Dir, "new.secret")
-			for _, want := range []string{"Created a new secret", "The cluster now accepts"} { // again does no harm
+			for _, want := range []string{"Created a new secret", "The cluster now accepts"} { // rotate is idempotent
 				operateWith(t, r)
 				if code, out, errs := tool(t, "secret", "rotate", file); code != 0 || !strings.HasPrefix(out, want) {
 					t.Fatalf("%d %s%s", code, out, errs)

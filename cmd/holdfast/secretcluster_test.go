@@ -36,13 +36,14 @@ import (
 	"holdfast/server/servertest"
 )
 
-// member is a node of a cluster in this process. It is started and stopped as often as a test likes.
+// testNode is an in-process cluster node that can be started and stopped repeatedly.
 type member struct {
 	*servertest.Fixture
 	process *servertest.Process
 }
 
-// newMembers configures storage nodes of one drive each, and a front, which is the last.
+// newTestNodes configures the given number of single-drive storage nodes, followed by one front
+// node.
 func newMembers(t *testing.T, storage int) (all []*member) {
 	t.Helper()
 	var join []string
@@ -62,13 +63,13 @@ func newMembers(t *testing.T, storage int) (all []*member) {
 	return all
 }
 
-// boot starts the node's process and does not wait.
+// boot starts the node without waiting for it to become ready.
 func (m *member) boot(t *testing.T) {
 	t.Helper()
 	m.process = m.Boot(t)
 }
 
-// ready waits until the node serves clients.
+// waitReady waits until the node is serving clients.
 func (m *member) ready(t *testing.T) *servertest.Server {
 	t.Helper()
 	return m.process.Ready(t)
@@ -76,7 +77,7 @@ func (m *member) ready(t *testing.T) *servertest.Server {
 
 func (m *member) stop() error { return m.process.End() }
 
-// again restarts the node with a secret.
+// restartWithSecret restarts the node with the cluster secret s.
 func (m *member) again(t *testing.T, s secret.Cluster) *servertest.Server {
 	t.Helper()
 	if err := m.stop(); err != nil {
@@ -87,7 +88,8 @@ func (m *member) again(t *testing.T, s secret.Cluster) *servertest.Server {
 	return m.ready(t)
 }
 
-// busy writes and reads through a node until stop is called, as a client that tries again. It returns how often that worked.
+// startWorkload writes and reads objects through r, with retries, until stop is called. stop
+// returns the number of successful round trips.
 func busy(t *testing.T, r *servertest.Server) (stop func() int64) {
 	client, err := minio.New(r.Address, &minio.Options{
 		Creds: credentials.NewStaticV4("tester", "tester-password", ""), Secure: true, Transport: r.HTTP.Transport, Region: "us-east-1", MaxRetries: 20,
@@ -127,9 +129,10 @@ func busy(t *testing.T, r *servertest.Server) (stop func() int64) {
 	return sync.OnceValue(func() int64 { close(ended); wg.Wait(); return done.Load() })
 }
 
-// belongings are what clients have before the secret changes, and want to use afterwards.
+// clientResources holds data and credentials that are created before a secret rotation and must
+// still work after it.
 type belongings struct {
-	sealed    []byte // an object under SSE-S3
+	sealed    []byte // contents of an SSE-S3 object
 	user      sigv4.Credentials
 	session   sigv4.Credentials
 	presigned string // path and query
@@ -158,14 +161,15 @@ func furnish(t *testing.T, r *servertest.Server) (b belongings) {
 	return b
 }
 
-// callersAccount asks for the account that root belongs to.
+// rootAccountID returns the ID of the root user's account.
 func callersAccount(t *testing.T, r *servertest.Server) string {
 	t.Helper()
 	_, text := r.Ask(t, servertest.Root, "sts", "POST", "/", "Action=GetCallerIdentity&Version=2011-06-15", "Content-Type", "application/x-www-form-urlencoded")
 	return servertest.Element(text, "Account")
 }
 
-// checkBelongings checks that all of it still works.
+// checkClientResources checks that the object is readable with every credential in b, and that the
+// account ID is unchanged.
 func checkBelongings(t *testing.T, r *servertest.Server, b belongings) {
 	t.Helper()
 	r.Wants(t, "sealed", b.sealed, nil)
@@ -186,8 +190,9 @@ func checkBelongings(t *testing.T, r *servertest.Server, b belongings) {
 	}
 }
 
-// secrets runs "secret status" until it reaches all nodes and ends with the exit status want, and returns its last output. Gossip takes a
-// moment to find a node that has just started.
+// waitForSecretStatus runs "secret status" until it reaches every node and exits with status want,
+// and returns the last result. Retries are needed because gossip takes a moment to discover a
+// restarted node.
 func secrets(t *testing.T, want int) (s operate.SecretStatus) {
 	t.Helper()
 	servertest.Eventually(t, fmt.Sprintf("the exit status %d of secret status", want), func() bool {
@@ -199,8 +204,9 @@ func secrets(t *testing.T, want int) (s operate.SecretStatus) {
 	return s
 }
 
-// TestClusterSecretChangesUnderLoad: one node is down when it begins, and comes back with the old secret. The front is started with
-// the new one while all others have the old one.
+// TestClusterSecretRotationUnderLoad rotates the secret while a client reads and writes. One node
+// is down when the rotation starts, and returns with the old secret. The front node switches to the
+// new secret before all other nodes.
 func TestClusterSecretChangesUnderLoad(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -229,7 +235,7 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all[2].boot(t) // it has heard of nothing
+	all[2].boot(t) // this node missed the start of the rotation
 	all[2].ready(t)
 	if s := secrets(t, int(exitRestart)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operate.SecretNode) bool { return n.Secret != operate.SecretOld }) {
 		t.Errorf("with all nodes on the old secret: %+v", s)
@@ -257,7 +263,7 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 		t.Errorf("after the end: %+v", s)
 	}
 
-	for _, m := range []*member{all[1], all[3]} { // one that has a copy of the record, and one that has none
+	for _, m := range []*member{all[1], all[3]} { // a storage node stores the keyring; a front node does not
 		if m == all[3] {
 			if n := stop(); n == 0 {
 				t.Error("nothing was read and written")
@@ -280,7 +286,8 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 	nowhere(t, all, told, filepath.Join(all[0].Dir, "cluster.secret"), file)
 }
 
-// nowhere looks for secrets, by their files, in logs, data directories and what was printed.
+// checkSecretsNotLeaked checks that the secrets in files do not appear in the nodes' logs, their
+// data directories or the printed output.
 func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 	t.Helper()
 	var forms []string
@@ -316,7 +323,9 @@ func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 	}
 }
 
-// TestNodeThatMissedTheEndOfAChangeComesBack: its copy of the record still has both secrets, and the others have none but the new one.
+// TestNodeRejoinsAfterMissingSecretFinish checks that a node can rejoin if it was down when the
+// rotation finished. Its keyring still lists both secrets, while the other nodes accept only the
+// new one.
 func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -342,7 +351,7 @@ func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 	if err := all[2].stop(); err != nil {
 		t.Fatal(err)
 	}
-	unanswered := false // a request without an answer may have taken effect
+	unanswered := false // a request that timed out may have taken effect
 	servertest.Eventually(t, "the change is finished", func() bool {
 		code, _, errs := tool(t, "secret", "finish", "--force")
 		switch {
@@ -354,16 +363,17 @@ func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 		unanswered = true
 		return false
 	})
-	for _, m := range all[:2] { // they forget the former key of the gossip
+	for _, m := range all[:2] { // a restart discards the old gossip key
 		if err := m.stop(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	all[0].boot(t)
-	all[2].boot(t) // a majority is these two
+	all[2].boot(t) // these two nodes form a quorum
 	all[0].ready(t)
 	all[2].ready(t)
-	servertest.Eventually(t, "the node has heard of the end", func() bool { // node2 is down, so secrets would wait for it
+	// waitForSecretStatus would block on node2
+	servertest.Eventually(t, "the node has heard of the end", func() bool {
 		code, out, _ := tool(t, "secret", "status", "--json")
 		var s operate.SecretStatus
 		return code == 0 && json.Unmarshal([]byte(out), &s) == nil && s.Nodes[2].Secret == operate.SecretNew

@@ -14,7 +14,7 @@ import (
 	"holdfast/server"
 )
 
-// serverFlags are those of `holdfast server` alone.
+// serverFlags holds the flags of "holdfast server".
 type serverFlags struct {
 	settings
 	networkFlags
@@ -80,7 +80,8 @@ func (f *serverFlags) serve(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGHUP) // tools that renew certificates send it; the server reads the files again by itself
+	// Certificate renewal tools send SIGHUP, but the server reloads the files automatically.
+	signal.Ignore(syscall.SIGHUP)
 	return server.Run(cmd.Context(), cfg, nil)
 }
 
@@ -89,7 +90,7 @@ func (f *serverFlags) config() (server.Config, error) {
 	if err != nil {
 		return server.Config{}, err
 	}
-	if len(f.data) == 0 && (len(network.Join) == 0 || network.Expect > 0) { // else it is a front
+	if len(f.data) == 0 && (len(network.Join) == 0 || network.Expect > 0) { // only a front node has no drives
 		return server.Config{}, noData(f.configFile)
 	}
 	if (f.tlsCert == "") != (f.tlsKey == "") {
@@ -112,7 +113,8 @@ func (f *serverFlags) config() (server.Config, error) {
 	return cfg, err
 }
 
-// noData names the place where this server has its other settings.
+// missingDataDirError returns the error for a storage node without --data. It refers to the
+// configuration file if one is in use.
 func noData(configFile string) error {
 	if configFile != "" {
 		return fmt.Errorf("no data directory is set: set \"data\" in %s, one directory per drive", configFile)
@@ -120,7 +122,8 @@ func noData(configFile string) error {
 	return errors.New("no data directory is set: use --data DIR, once per drive, or HOLDFAST_DATA; for a test server, run \"holdfast dev\"")
 }
 
-// rootCredentials come from a file, or from the environment.
+// loadRootCredentials reads the root credentials from file, or from the environment if file is
+// empty.
 func rootCredentials(file string) (secret.Root, error) {
 	if file != "" {
 		return secret.LoadRoot(file)
@@ -134,12 +137,14 @@ or use --credentials-file with a file that has both as lines NAME=VALUE, mode 06
 	return secret.NewRoot(user, password)
 }
 
-// environmentCredentials are what the environment has as root's name and password. Secrets of Kubernetes often end with a line end.
+// credentialsFromEnv returns the root user name and password from the environment. It trims white
+// space, because Kubernetes secrets often end with a newline.
 func environmentCredentials() (user, password string) {
 	return unquote(os.Getenv(secret.EnvUser)), strings.TrimSpace(os.Getenv(secret.EnvPassword))
 }
 
-// envSecret holds the cluster secret itself.
+// envSecret is the environment variable that holds the cluster secret itself, rather than a file
+// name.
 const envSecret = envPrefix + "CLUSTER_SECRET"
 
 func clusterSecret(file string) (secret.Cluster, error) {

@@ -17,7 +17,7 @@ import (
 	"holdfast/server"
 )
 
-// settings are the flags that dev and server share, as the user wrote them.
+// settings holds the raw values of the flags that "holdfast dev" and "holdfast server" share.
 type settings struct {
 	address        string
 	scheme         string
@@ -45,10 +45,10 @@ type settings struct {
 	buckets        []string
 	console        bool
 	configFile     string
-	strange        []string // see strangeVariables
+	strange        []string // from envWarnings, logged once the logger exists
 }
 
-// configFlag names the file with the other flags.
+// configFlag is the name of the flag that specifies the configuration file.
 const configFlag = "config"
 
 func (s *settings) bind(f *pflag.FlagSet) {
@@ -74,12 +74,14 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
 	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "time between the stop signal and the end of service; /-/ready answers 503 meanwhile, so that load balancers notice")
-	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time for running requests to finish when the server stops") // Kubernetes kills after 30
+	// Kubernetes kills the process after 30 seconds by default.
+	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time for running requests to finish when the server stops")
 	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit of the Go heap, at least 64MiB (default: GOMEMLIMIT, or 512MiB and more under load, kept below the cgroup limit)")
 	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that /-/metrics asks of every client (default: no token, and only this machine can read metrics)")
 }
 
-// fromElsewhere sets the flags that were not given: from the environment, then from the file.
+// applyEnvAndFile fills in the flags that were not set on the command line, first from the
+// environment and then from the configuration file.
 func (s *settings) fromElsewhere(f *pflag.FlagSet) error {
 	if err := fromEnv(f); err != nil {
 		return err
@@ -88,10 +90,11 @@ func (s *settings) fromElsewhere(f *pflag.FlagSet) error {
 	return fromFile(f, s.configFile)
 }
 
-// defaultRegion is also what an empty --region means.
+// defaultRegion is used if --region is unset or empty.
 const defaultRegion = "us-east-1"
 
-// normalize spells names as the rest of the program knows them.
+// normalize converts the log settings, object ownership and region to their canonical form, and
+// validates the region.
 func (s *settings) normalize() error {
 	s.logFormat, s.logLevel = strings.ToLower(strings.TrimSpace(s.logFormat)), strings.ToLower(strings.TrimSpace(s.logLevel))
 	if s.logLevel == "warning" {
@@ -105,13 +108,13 @@ func (s *settings) normalize() error {
 	if s.region = strings.TrimSpace(s.region); s.region == "" {
 		s.region = defaultRegion
 	}
-	if strings.ContainsAny(s.region, "/,\"' ") { // it stands between slashes in a signature
+	if strings.ContainsAny(s.region, "/,\"' ") { // not valid in a signature's credential scope
 		return fmt.Errorf("--region %s: clients cannot sign requests for this name; use a name such as %s", s.region, defaultRegion)
 	}
 	return nil
 }
 
-// parseScheme takes --scheme, also with spaces.
+// parseScheme parses the value of --scheme, ignoring white space.
 func parseScheme(text string) (erasure.Scheme, error) {
 	text = strings.Join(strings.Fields(text), "")
 	if parity, ok := strings.CutPrefix(strings.ToUpper(text), "EC:"); ok {
@@ -124,10 +127,11 @@ func parseScheme(text string) (erasure.Scheme, error) {
 	return scheme, nil
 }
 
-// minMetricsToken is the fewest characters of a metrics token: fewer can be guessed.
+// minMetricsTokenLen is the minimum length of a metrics token. Shorter tokens could be guessed.
 const minMetricsToken = 16
 
-// common makes the part of the Config that dev and server share.
+// baseConfig builds the part of the server configuration that "holdfast dev" and "holdfast server"
+// share.
 func (s *settings) common() (cfg server.Config, err error) {
 	if err := s.normalize(); err != nil {
 		return server.Config{}, err
@@ -193,10 +197,12 @@ func (s *settings) common() (cfg server.Config, err error) {
 	return cfg, nil
 }
 
-// minMemoryLimit is the lowest --memory-limit in bytes: below it the garbage collector would run all the time.
+// minMemoryLimit is the smallest allowed --memory-limit, in bytes. With less, the garbage collector
+// would run constantly.
 const minMemoryLimit = 64 << 20
 
-// memoryLimit takes --memory-limit; "" is 0, the default.
+// parseMemoryLimit parses the value of --memory-limit. It returns 0, which selects the default, if
+// text is empty.
 func memoryLimit(text string) (int64, error) {
 	if text == "" {
 		return 0, nil

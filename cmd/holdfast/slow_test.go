@@ -13,11 +13,13 @@ import (
 
 func TestMain(m *testing.M) { slowtest.Main(m) }
 
-// reached are the flags by which the admin commands of parallel tests reach their servers, by the test's name. Other tests use variables of the
-// environment: some commands have flags of the same names.
+// adminFlagsByTest maps the name of a parallel test to the flags that connect admin commands to its
+// server. Other tests use environment variables instead, because some commands have their own flags
+// with the same names.
 var reached sync.Map
 
-// operateBeside is operateWith for a test that runs in parallel.
+// useServerInParallelTest points the test's admin commands at r. It does not set environment
+// variables, so it is safe in parallel tests.
 func operateBeside(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "root.env")

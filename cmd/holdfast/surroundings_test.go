@@ -17,8 +17,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// surroundings are what a server works with: another store, a receiver of events and an identity provider. The map has their
-// addresses, the bodies of requests about them, and files for commands.
+// startExternalServices starts a second S3 store, an event receiver and an identity provider. It
+// returns the placeholder values for adminRequests and adminCommands: addresses, request bodies and
+// paths of input files.
 func surroundings(t *testing.T, r *servertest.Server) map[string]string {
 	t.Helper()
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

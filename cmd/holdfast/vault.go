@@ -16,7 +16,7 @@ import (
 	"holdfast/server"
 )
 
-// vaultFlags say where the master keys of SSE-KMS are, if not in the cluster.
+// vaultFlags holds the flags for keeping SSE-KMS master keys in HashiCorp Vault or OpenBao.
 type vaultFlags struct {
 	address, mount, namespace, ca, key string
 	tokenFile, roleID, secretIDFile    string
@@ -33,7 +33,7 @@ func (v *vaultFlags) bind(f *pflag.FlagSet) {
 	pathVar(f, &v.ca, "vault-ca", "", "PEM `file` with CA certificates for --vault-address (default: the system's)")
 }
 
-// config is nil where the cluster keeps the keys.
+// config returns the validated Vault settings, or nil if Vault is not configured.
 func (v *vaultFlags) config() (*server.Vault, error) {
 	if v.address == "" {
 		if v.key != "" || v.tokenFile != "" || v.roleID != "" || v.secretIDFile != "" {
@@ -51,7 +51,7 @@ func (v *vaultFlags) config() (*server.Vault, error) {
 	if err := c.CheckFiles(); err != nil {
 		return nil, fmt.Errorf("read the Vault credentials: %w", err)
 	}
-	client, err := vault.New(c) // asks nothing, but looks at the settings
+	client, err := vault.New(c) // validates the settings but makes no requests
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,9 @@ import (
 	"holdfast/server/servertest"
 )
 
-// transit answers for one key of a Transit engine as its documentation says, and "encrypts" by base64. The client of
-// package vault is tested against more; this is about who asks it.
+// serveFakeTransit implements the documented Vault Transit API for a single key, using base64 in
+// place of encryption. It only serves to test the wiring, because package vault tests the client
+// itself.
 func transit(w http.ResponseWriter, r *http.Request) {
 	type fields struct {
 		Plaintext  []byte `json:"plaintext,omitempty"`
@@ -50,8 +51,9 @@ func transit(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]fields{"data": out})
 }
 
-// TestSSEKMSCanMoveToAVault: what the cluster's own keys sealed stays readable, and new objects need the Vault. A server
-// that knows none says so, and does not take them for damaged.
+// TestSSEKMSMigrationToVault checks that objects encrypted with the cluster's own keys stay
+// readable after Vault is configured, and that new objects use Vault. Without Vault, reading those
+// must report the missing configuration rather than corruption.
 func TestSSEKMSCanMoveToAVault(t *testing.T) {
 	f := servertest.New(t, 1, erasure.Scheme{})
 	r := f.Start(t)

@@ -1,8 +1,11 @@
 package main
 
-// spareClock has xxh3 do without AVX-512, whose multiplications make many a Xeon lower its clock for most of a
-// millisecond: with a block's checksum every now and then, MD5 and AES beside it took a quarter more time. AVX2 is as good
-// as free here. Call it before anything else runs.
+// spareClock disables AVX-512 in xxh3. It must be called before any other work starts.
 //
-// The library has no option for that, only a variable of its own. Assembly reaches it, and does not link should it go.
+// AVX-512 multiplications make many Xeon CPUs lower their clock speed for almost a millisecond.
+// Even occasional block checksums made MD5 and AES take 25% longer, whereas AVX2 costs almost
+// nothing extra.
+//
+// The library has no option for this, so the function is written in assembly to set an unexported
+// variable. Linking fails if that variable is removed.
 func spareClock()

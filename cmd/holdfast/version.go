@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/release"
 )
 
-// version is what the linker set, for those who name their builds themselves; see package release.
+// version can be set with a linker flag to override the version from package release.
 var version string
 
 func versionText() string { return cmp.Or(version, release.Text()) }
