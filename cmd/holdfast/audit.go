@@ -16,10 +16,10 @@ import (
 
 // errAuditVerifyFailed makes "holdfast audit verify" exit with status 1 after it has printed the
 // details.
-var errAltered = errors.New("the audit log is not whole")
+var errAltered = errors.New("the audit log is incomplete or has been modified")
 
 func newAudit() *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "Verify files of the audit log", Example: "  holdfast audit verify /var/log/holdfast", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "audit", Short: "Verify audit log files", Example: "  holdfast audit verify /var/log/holdfast", Args: cobra.NoArgs}
 	cmd.AddCommand(newAuditVerify())
 	return cmd
 }
@@ -28,14 +28,19 @@ func newAuditVerify() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
-		Short: "Find lines that are missing or were altered",
-		Long: `Reads files of one node or of several, or directories with them, and checks the numbers and the chain of hashes. It needs no server.
+		Short: "Check an audit log for missing or modified lines",
+		Long: `Verifies the sequence numbers and the hash chain of audit log files. Arguments can be files or
+directories, from one or more nodes. Files written by an audit target are also accepted, even if
+they mix lines from several nodes. No running server is required.
 
-The chain shows changes by people who do not recompute it. If others can write to the files, have the lines sent to another machine, too.
-Files that a receiver has written can be verified as well, with the lines of several nodes in one file. Lines that are missing behind the last
-one leave no trace: compare its number with that of the node. A log that does not start at line 1 is reported, but is not an error.
+The hash chain does not detect an attacker who recomputes it. If other users can write to the
+files, also send the log to another machine.
 
-Exit status: 0 if all lines are there as they were written; 1 if not, or if the node could not write some.`,
+Lines removed from the end of a log cannot be detected, so compare the last sequence number with
+the node's. A log that does not start at line 1 is reported, but is not an error.
+
+The exit status is 0 if the log is intact, and 1 if lines are missing, were modified, or could not
+be written by the node.`,
 		Example: `  holdfast audit verify /var/log/holdfast
   holdfast audit verify audit-*.log --json`,
 		Args: cobra.MinimumNArgs(1),
@@ -61,7 +66,7 @@ Exit status: 0 if all lines are there as they were written; 1 if not, or if the 
 			return err
 		},
 	}
-	boolVar(cmd.Flags(), &asJSON, "json", false, "print JSON")
+	boolVar(cmd.Flags(), &asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -89,7 +94,7 @@ func auditFiles(args []string) (files []string, err error) {
 			some = append(some, archived...)
 		}
 		if len(some) == 0 {
-			return nil, fmt.Errorf("%s has no files of an audit log", path)
+			return nil, fmt.Errorf("no audit log files found in %s", path)
 		}
 		files = append(files, some...)
 	}
@@ -102,25 +107,25 @@ func printReports(w io.Writer, reports []*audit.Report) error {
 		if r.Archive {
 			name += ", archive of " + r.ArchiveName()
 		}
-		fmt.Fprintf(w, "%s: %s, number %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
 		printStart(w, r)
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", printable(f.File), f.Line, printable(f.What))
 		}
 		if r.Lost > 0 {
-			fmt.Fprintf(w, "  The node could not write %s.\n", plural(int64(r.Lost), "line"))
+			fmt.Fprintf(w, "  The node failed to write %s.\n", plural(int64(r.Lost), "line"))
 		}
 		for _, t := range r.Crashes {
-			fmt.Fprintf(w, "  The node had not stopped in order before it started at %s: after a power cut, the last second before may be missing.\n", t.Local().Format(time.DateTime))
+			fmt.Fprintf(w, "  The node restarted at %s after an unclean shutdown. If it lost power, the last second of lines before the shutdown may be missing.\n", t.Local().Format(time.DateTime))
 		}
 		switch {
 		case len(r.Faults) > 0:
 		case r.Lost > 0 || len(r.Crashes) > 0:
-			fmt.Fprintln(w, "  All other lines are there, and none is altered.")
+			fmt.Fprintln(w, "  All other lines are present and unmodified.")
 		case r.First > 1:
-			fmt.Fprintf(w, "  From number %d on, no line is missing or altered.\n", r.First)
+			fmt.Fprintf(w, "  No lines are missing or modified from sequence number %d onward.\n", r.First)
 		default:
-			fmt.Fprintln(w, "  No line is missing or altered.")
+			fmt.Fprintln(w, "  No lines are missing or modified.")
 		}
 	}
 	return nil
@@ -132,12 +137,12 @@ func printStart(w io.Writer, r *audit.Report) {
 	if r.First <= 1 {
 		return
 	}
-	fmt.Fprintf(w, "  The log does not start at line 1: the %s before number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
+	fmt.Fprintf(w, "  The log does not start at line 1: the %s before sequence number %d cannot be verified.\n", plural(int64(r.First-1), "line"), r.First)
 	switch {
 	case r.Archive:
 	case r.TrimmedThrough >= r.First-1:
 		fmt.Fprintln(w, "  The node deleted them to free space.")
 	default:
-		fmt.Fprintf(w, "  These files have no record that the node deleted the numbers %d to %d.\n", r.TrimmedThrough+1, r.First-1)
+		fmt.Fprintf(w, "  These files contain no record that the node deleted lines %d to %d.\n", r.TrimmedThrough+1, r.First-1)
 	}
 }

@@ -21,11 +21,11 @@ type auditFlags struct {
 }
 
 func (a *auditFlags) bind(f *pflag.FlagSet) {
-	pathVar(f, &a.dir, "audit-log", "", "`directory` for the audit log, a JSON line per request and change (default: no audit log)")
-	f.StringVar(&a.size, "audit-log-size", "1GiB", "maximum `size` of the audit log of this node, at least 128MiB; the oldest lines are deleted, reads before changes")
-	durationVar(f, &a.coverage, "audit-log-min-coverage", 7*24*time.Hour, "time that the audit log should cover; the Prometheus rules alert if it covers less; 0 disables the alerts")
-	f.StringArrayVar(&a.targets, "audit-target", nil, "`name` of a target (holdfast admin target add) that gets each line of the audit log as well; repeatable")
-	boolVar(f, &a.required, "audit-log-required", false, "refuse changes while the audit log cannot be written")
+	pathVar(f, &a.dir, "audit-log", "", "`directory` for the audit log, which has one JSON line per request or change (default: no audit log)")
+	f.StringVar(&a.size, "audit-log-size", "1GiB", "maximum `size` of this node's audit log, at least 128MiB; the oldest lines are deleted first, and reads before changes")
+	durationVar(f, &a.coverage, "audit-log-min-coverage", 7*24*time.Hour, "minimum period that the audit log should cover; the Prometheus rules alert if it covers less; 0 disables the alerts")
+	f.StringArrayVar(&a.targets, "audit-target", nil, "`name` of a target (see holdfast admin target add) that also receives every audit log line; repeatable")
+	boolVar(f, &a.required, "audit-log-required", false, "reject changes while the audit log cannot be written")
 }
 
 // minAuditLogSize is the smallest allowed --audit-log-size, in bytes.
@@ -40,11 +40,11 @@ func (a *auditFlags) config() (audit.Config, error) {
 	case err != nil:
 		return audit.Config{}, fmt.Errorf("--audit-log-size: %w", err)
 	case a.size != "" && size < leastAudit:
-		return audit.Config{}, fmt.Errorf("--audit-log-size %s is too low: use at least %dMiB", a.size, leastAudit>>20)
+		return audit.Config{}, fmt.Errorf("--audit-log-size %s is too small: use at least %dMiB", a.size, leastAudit>>20)
 	case a.coverage < 0:
 		return audit.Config{}, fmt.Errorf("--audit-log-min-coverage must not be negative, got %s", a.coverage)
 	case a.dir == "" && (a.required || len(a.targets) > 0):
-		return audit.Config{}, errors.New("--audit-log-required and --audit-target need --audit-log DIRECTORY")
+		return audit.Config{}, errors.New("--audit-log-required and --audit-target require --audit-log DIRECTORY")
 	}
 	return audit.Config{Dir: a.dir, TotalBytes: size, MinCoverage: a.coverage, Required: a.required, Targets: listOf(a.targets...)}, nil
 }

@@ -12,10 +12,10 @@ func TestAuditVerifyReportsLateStart(t *testing.T) {
 		report audit.Report
 		want   string
 	}{
-		"complete":       {audit.Report{First: 1}, "No line is missing"},
+		"complete":       {audit.Report{First: 1}, "No lines are missing"},
 		"trimmed":        {audit.Report{First: 11, TrimmedThrough: 10}, "The node deleted them"},
-		"removed":        {audit.Report{First: 11}, "no record that the node deleted the numbers 1 to 10"},
-		"partly trimmed": {audit.Report{First: 11, TrimmedThrough: 4}, "no record that the node deleted the numbers 5 to 10"},
+		"removed":        {audit.Report{First: 11}, "no record that the node deleted lines 1 to 10"},
+		"partly trimmed": {audit.Report{First: 11, TrimmedThrough: 4}, "no record that the node deleted lines 5 to 10"},
 		"archive":        {audit.Report{First: 11, Archive: true, LogID: "ID-changes"}, "archive of changes"},
 	} {
 		var out strings.Builder

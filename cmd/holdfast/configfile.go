@@ -37,7 +37,7 @@ func fromFile(f *pflag.FlagSet, path string) error {
 		name := value.Name
 		flag := f.Lookup(name)
 		if flag == nil || name == configFlag {
-			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings are named like the flags, see \"holdfast server --help\"", path, value.Line, name, suggested(f, name))
+			return fmt.Errorf("--config %s, line %d: unknown setting %q%s; settings have the same names as the flags in \"holdfast server --help\"", path, value.Line, name, suggested(f, name))
 		}
 		if flag.Changed {
 			continue

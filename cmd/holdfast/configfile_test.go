@@ -66,7 +66,7 @@ func TestAWrongConfigFileIsRefusedByLine(t *testing.T) {
 		}
 	}
 	if _, err := settingsFrom(t, "", "--config", "/nowhere"); err == nil {
-		t.Error("a file that is not there was taken")
+		t.Error("a nonexistent config file was accepted")
 	}
 }
 
@@ -98,7 +98,7 @@ func TestJoinAddressesGetTheirPort(t *testing.T) {
 		t.Errorf("%q, want %q", n.Join, want)
 	}
 	if n.ReadCache != 256<<20 {
-		t.Errorf("a read cache of %d bytes", n.ReadCache)
+		t.Errorf("got a read cache of %d bytes, want 256 MiB", n.ReadCache)
 	}
 	for _, wrong := range [][]string{
 		{"--expect", "4"}, {"--expect", "-1"}, {"--join", "a:b"}, {"--join", "a:0"}, {"--repair-after", "0s"},
@@ -109,7 +109,7 @@ func TestJoinAddressesGetTheirPort(t *testing.T) {
 			_, err = f.network()
 		}
 		if err == nil {
-			t.Errorf("%q was taken", wrong)
+			t.Errorf("%q was accepted", wrong)
 		}
 	}
 }

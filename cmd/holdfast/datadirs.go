@@ -27,14 +27,14 @@ func dataDirectories(given []string) ([]string, error) {
 			return nil, fmt.Errorf("--data %w", err)
 		}
 		if d == "" || !there(d) && server.SeveralPaths(filepath.Clean(d), first) {
-			return nil, fmt.Errorf("--data %q is no directory: give --data once for each drive, or separate them by commas in HOLDFAST_DATA; if it is the name of one directory, make that first", d)
+			return nil, fmt.Errorf("--data %q is not a directory: repeat --data for each drive, or separate the paths with commas in HOLDFAST_DATA; if this is really one directory, create it first", d)
 		}
 		path, err := filepath.Abs(d) // The cluster stores this path, so it must not depend on the working directory.
 		if err != nil {
 			return nil, err
 		}
 		if slices.Contains(all, path) {
-			return nil, fmt.Errorf("--data %s is given twice", d)
+			return nil, fmt.Errorf("--data %s is specified twice", d)
 		}
 		all = append(all, path)
 	}
@@ -61,7 +61,7 @@ func withoutRanges(given []string) (all []string, err error) {
 func warnOfOneForSeveral(dirs []string, log *slog.Logger) {
 	for _, d := range dirs {
 		if regexp.MustCompile(`[\s,;:]+[/~]`).MatchString(d) {
-			log.Warn("one drive has a name that looks like several directories, and no redundancy; make a new cluster with --data once for each drive, and copy the data", "path", d)
+			log.Warn("drive path looks like several directories but is one drive without redundancy; create a new cluster with one --data flag per drive and copy the data to it", "path", d)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"/a /b /c", "a b c", "a\nb", "/a,/b", "/a;/b", "/a:/b", "/mnt/disk{1,2}", "/mnt/*", `"/a"`, "http://n1/a", "my disk", ""} {
-		if dirs, err := dataDirectories([]string{name}); err == nil || !strings.Contains(err.Error(), "give --data once for each drive") {
+		if dirs, err := dataDirectories([]string{name}); err == nil || !strings.Contains(err.Error(), "repeat --data for each drive") {
 			t.Errorf("%q became %q, %v", name, dirs, err)
 		}
 		if name == "" {
@@ -24,7 +24,7 @@ func TestSeveralDrivesInOneNameAreRefused(t *testing.T) {
 		}
 		here, _ := filepath.Abs(strings.TrimPrefix(name, "/"))
 		if dirs, err := dataDirectories([]string{strings.TrimPrefix(name, "/")}); err != nil || !slices.Equal(dirs, []string{here}) {
-			t.Errorf("%q is there, and became %q, %v", name, dirs, err)
+			t.Errorf("existing directory %q resolved to %q, %v", name, dirs, err)
 		}
 		if dirs, err := dataDirectories([]string{here + "/new"}); err != nil || len(dirs) != 1 {
 			t.Errorf("a directory below %q became %q, %v", name, dirs, err)
@@ -47,7 +47,7 @@ func TestAMissingDriveWithASpaceIsPassedOver(t *testing.T) {
 		t.Errorf("%q, %v", dirs, err)
 	}
 	if dirs, err := dataDirectories([]string{formatted, filepath.Join(dir, "b") + " " + filepath.Join(dir, "c")}); err == nil {
-		t.Errorf("two drives became %q", dirs)
+		t.Errorf("two joined paths were accepted: %q", dirs)
 	}
 }
 

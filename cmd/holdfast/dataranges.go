@@ -32,7 +32,7 @@ func expandRanges(path string) ([]string, error) {
 		return nil, err
 	}
 	if len(names)*len(ends) > maxRange {
-		return nil, fmt.Errorf("%q stands for more than %d directories", path, maxRange)
+		return nil, fmt.Errorf("%q expands to more than %d directories", path, maxRange)
 	}
 	var all []string
 	for _, name := range names {
@@ -49,7 +49,7 @@ func rangeOf(from, to string) (names []string, err error) {
 	high, err2 := strconv.ParseUint(to, 10, 31)
 	if err == nil && err2 == nil {
 		if low > high || high-low >= maxRange {
-			return nil, fmt.Errorf("write a range of at most %d numbers, such as 1...4", maxRange)
+			return nil, fmt.Errorf("a range must be ascending and contain at most %d numbers, such as 1...4", maxRange)
 		}
 		width := 0
 		if from[0] == '0' {
@@ -61,7 +61,7 @@ func rangeOf(from, to string) (names []string, err error) {
 		return names, nil
 	}
 	if len(from) != 1 || len(to) != 1 || from > to || !sameAlphabet(from[0], to[0]) {
-		return nil, fmt.Errorf("write a range of numbers such as 1...4, or of letters such as a...f")
+		return nil, fmt.Errorf("invalid range: use numbers such as 1...4, or letters such as a...f")
 	}
 	for c := from[0]; c <= to[0]; c++ {
 		names = append(names, string(rune(c)))

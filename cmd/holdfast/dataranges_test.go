@@ -19,12 +19,12 @@ func TestRangesOfDirectories(t *testing.T) {
 		{"/mnt/{1...3", "/mnt/{1...3"},
 	} {
 		if got, err := expandRanges(c.path); err != nil || strings.Join(got, " ") != c.want {
-			t.Errorf("%s is %q, %v", c.path, got, err)
+			t.Errorf("expandRanges(%s) = %q, %v", c.path, got, err)
 		}
 	}
 	for _, bad := range []string{"/d{4...1}", "/d{1...}", "/d{...}", "/d{a...F}", "/d{1...a}", "/d{1...2000}", "/d{1...100}{1...100}", "/d{1...4294967297}", "/d{aa...ab}"} {
 		if got, err := expandRanges(bad); err == nil {
-			t.Errorf("%s is %d directories", bad, len(got))
+			t.Errorf("invalid range %s expanded to %d directories", bad, len(got))
 		}
 	}
 }

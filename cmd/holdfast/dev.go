@@ -36,12 +36,13 @@ func newDev() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a test server that needs no setup",
-		Long: `Creates a directory with drives, a cluster secret, root credentials and a certificate, and starts a
-server on it. Prints commands for the AWS CLI, mc and boto3. Press Ctrl-C to stop the server; the
-next start uses the same data. On a terminal, it asks before it creates a directory that looks mistyped.
+		Long: `Creates a directory with drives, a cluster secret, root credentials and a certificate, starts a
+server, and prints example commands for the AWS CLI, mc and boto3. Press Ctrl-C to stop the server.
+The data is kept for the next start. If --dir looks mistyped and the command is run in a terminal,
+it asks for confirmation before creating the directory.
 
-All drives are directories on one disk: if it fails, the data is lost. Use "holdfast server" for
-production.`,
+All drives are directories on the same disk, so the data is lost if that disk fails. Use
+"holdfast server" in production.`,
 		Example: `  holdfast dev
   holdfast dev --drives 4 --scheme 2+2 --dir /tmp/try --address 127.0.0.1:9100
   HOLDFAST_ROOT_USER=me HOLDFAST_ROOT_PASSWORD=mysecret holdfast dev`,
@@ -63,7 +64,7 @@ production.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; fixed at the first start")
+	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; cannot be changed after the first start")
 	pathVar(flags, &f.dir, "dir", "holdfast-data", "`directory` for data, credentials and certificates")
 	addressVar(flags, &f.address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
 	f.console = true // on by default for dev only
@@ -116,9 +117,9 @@ func (f *devFlags) remember(asked bool) error {
 	n, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	switch {
 	case err != nil || n < 1 || n > maxDevDrives:
-		return fmt.Errorf("%s is damaged: it must contain the number of drives, 1 to %d; correct it, or use another --dir", path, maxDevDrives)
+		return fmt.Errorf("%s is corrupt: it must contain the number of drives (1 to %d); fix the file, or use a different --dir", path, maxDevDrives)
 	case asked && n != f.drives:
-		return fmt.Errorf("%s was created with %d drives, so --drives %d has no effect; leave out --drives, or use another --dir", f.dir, n, f.drives)
+		return fmt.Errorf("%s was created with %d drives and cannot be started with --drives %d; omit --drives, or use a different --dir", f.dir, n, f.drives)
 	}
 	f.drives = n
 	return nil

@@ -28,10 +28,10 @@ func (f *devFlags) checkDir(ctx context.Context, people asker) error {
 	if !people.there() {
 		return nil
 	}
-	if yes, err := people.yes(ctx, "Create it, with a new, empty server?"); err != nil {
+	if yes, err := people.yes(ctx, "Create it and start a new, empty server?"); err != nil {
 		return err
 	} else if !yes {
-		return errors.New("nothing was created: name the directory with --dir")
+		return errors.New("canceled; use --dir to specify the directory")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func TestDevAsksAboutMistypedDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := f.checkDir(t.Context(), asker{screen, screen}); (err != nil) != (doubt != "") {
-			t.Errorf("%s: after the answer no: %v", dir, err)
+			t.Errorf("%s: after answering no: %v", dir, err)
 		}
 	}
 }

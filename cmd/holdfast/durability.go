@@ -23,14 +23,16 @@ func newDurability() *cobra.Command {
 	c := durability.Cluster{}
 	cmd := &cobra.Command{
 		Use:   "durability",
-		Short: "Estimate the yearly risk of data loss for each scheme",
-		Long: `Computes the probability that more drives fail than a scheme tolerates before the lost data is rebuilt: for one given
-object, and for any object.
+		Short: "Estimate the annual risk of data loss for each scheme",
+		Long: `Estimates the probability that more drives fail than a scheme tolerates before their data is
+rebuilt. It prints the risk of losing a given object and the risk of losing any object.
 
-The model assumes independent failures of drives and, with --node-afr, of whole nodes. It leaves out human error,
-software bugs and site failures, which are more likely than most of these figures. Drives in data centres fail at
-1 to 2 % per year. For --repair-time, add the server's --repair-after (15m) to the time that the other nodes need to
-rebuild one drive.`,
+The model assumes that drives fail independently, as do whole nodes if --node-afr is set. It does
+not cover human error, software bugs or site failures, which are more likely than most of the
+results. Drives in data centers fail at a rate of 1 to 2% per year.
+
+Set --repair-time to the server's --repair-after (default 15m) plus the time that the cluster needs
+to rebuild one drive.`,
 		Example: `  holdfast durability --scheme 8+4 --drives 48 --nodes 8
   holdfast durability --drives 16 --nodes 4 --node-afr 0.5 --repair-time 6h
   holdfast durability --scheme 4+2 --drives 6 --afr 5 --repair-time 48h`,
@@ -42,11 +44,11 @@ rebuild one drive.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&schemes, "scheme", usualSchemes, "data and parity shards, for example 8+4; comma-separated")
+	f.StringVar(&schemes, "scheme", usualSchemes, "comma-separated list of schemes (data+parity shards), for example 8+4")
 	f.IntVar(&c.Drives, "drives", 24, "`number` of drives in the cluster")
 	f.IntVar(&c.Nodes, "nodes", 0, "`number` of nodes (default: one per drive)")
 	f.Float64Var(&afr, "afr", 1.5, "annual failure rate of drives, in `percent`")
-	f.Float64Var(&nodeAFR, "node-afr", 0, "annual rate of nodes lost with all their drives, in `percent`")
+	f.Float64Var(&nodeAFR, "node-afr", 0, "annual rate at which nodes are lost with all their drives, in `percent`")
 	durationVar(f, &c.Repair, "repair-time", 12*time.Hour, "time from a failure until redundancy is restored")
 	f.Float64Var(&c.Objects, "objects", 1e8, "`number` of objects larger than 8 KiB")
 	return cmd
@@ -71,16 +73,16 @@ func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
 			fmt.Sprintf("%.1e", e.Object), fmt.Sprintf("%.0f", math.Floor(-math.Log10(e.Object))), fmt.Sprintf("%.1e", e.Any))
 	}
 	if len(t.rows) == 0 {
-		return errors.New("too few drives for the common schemes: choose one with --scheme")
+		return errors.New("too few drives for the default schemes; specify one with --scheme")
 	}
 	if err := t.write(w); err != nil {
 		return err
 	}
 	nodes := ""
 	if c.NodeAFR > 0 {
-		nodes = fmt.Sprintf(", of nodes %.3g %%", 100*c.NodeAFR)
+		nodes = fmt.Sprintf(", of nodes %.3g%%", 100*c.NodeAFR)
 	}
-	_, err := fmt.Fprintf(w, "\n%s on %s, %.0e objects; annual failure rate of drives %.3g %%%s; repair time %s.\n",
+	_, err := fmt.Fprintf(w, "\nAssumptions: %s on %s, %.0e objects; annual failure rate of drives %.3g%%%s; repair time %s.\n",
 		plural(c.Drives, "drive"), plural(c.Nodes, "node"), c.Objects, 100*c.AFR, nodes, c.Repair)
 	return err
 }

@@ -18,6 +18,6 @@ func TestDurabilityIsPrintedForSchemesThatFit(t *testing.T) {
 		t.Error(text)
 	}
 	if err := printDurability(&out, c, "8+4"); err == nil {
-		t.Error("a scheme of twelve shards was estimated on six drives")
+		t.Error("scheme 8+4 was accepted for six drives")
 	}
 }

@@ -85,7 +85,7 @@ func strangeVariables(environ []string, likely bool) []string {
 	for _, v := range environ {
 		name, value, _ := strings.Cut(v, "=")
 		if name == secret.EnvPassword && unquote(value) != strings.TrimSpace(value) {
-			all = append(all, name+" is in quotes, and they count as part of the password; remove them (\"docker run --env-file\" does not)")
+			all = append(all, name+" is in quotes, which become part of the password; remove them (\"docker run --env-file\" does not strip quotes)")
 		}
 		service := strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://") // also injected by Kubernetes
 		if !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || service || kubernetes.MatchString(name) {

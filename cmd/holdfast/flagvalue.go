@@ -95,7 +95,7 @@ func parseBool(text string) (bool, error) {
 	case "false", "no", "n", "off":
 		return false, nil
 	}
-	return false, fmt.Errorf("%q is neither true nor false", text)
+	return false, fmt.Errorf("invalid boolean %q: use true or false", text)
 }
 
 // pathFlag is a flag that holds a file or directory path. Relative paths are made absolute, so that

@@ -58,7 +58,7 @@ func TestBooleansAsPeopleWriteThem(t *testing.T) {
 		text := rapid.StringMatching(`[a-zA-Z0-9 ]{0,6}`).Draw(t, "text")
 		v, err := parseBool(text)
 		if want, goErr := strconv.ParseBool(text); goErr == nil && (err != nil || v != want) {
-			t.Fatalf("%q is %v, %v", text, v, err)
+			t.Fatalf("parseBool(%q) = %v, %v", text, v, err)
 		}
 	})
 }
@@ -72,10 +72,10 @@ func FuzzBool(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := parseBool(text)
 		if want, goErr := strconv.ParseBool(text); goErr == nil && (err != nil || v != want) {
-			t.Errorf("%q is %v, %v", text, v, err)
+			t.Errorf("parseBool(%q) = %v, %v", text, v, err)
 		}
 		if err != nil && v {
-			t.Errorf("%q is refused and true", text)
+			t.Errorf("parseBool(%q) returned true with an error", text)
 		}
 	})
 }

@@ -83,9 +83,9 @@ func (g *grown) print(w io.Writer) error {
 	if g == nil {
 		return nil
 	}
-	text := fmt.Sprintf("\nSince %s: %s, %s a day.", g.Since.Local().Format(time.DateOnly), grownText(&g.Bytes), grownText(&g.PerDay))
+	text := fmt.Sprintf("\nGrowth since %s: %s, %s per day.", g.Since.Local().Format(time.DateOnly), grownText(&g.Bytes), grownText(&g.PerDay))
 	if g.Full != nil {
-		text += fmt.Sprintf(" At that rate, the cluster is full around %s.", g.Full.Local().Format(time.DateOnly))
+		text += fmt.Sprintf(" At this rate, the cluster will be full around %s.", g.Full.Local().Format(time.DateOnly))
 	}
 	_, err := fmt.Fprintln(w, text)
 	return err

@@ -34,18 +34,18 @@ type guide struct {
 func (g guide) RawKey() string { return strings.TrimRight(g.Key, "=") }
 
 const guideText = `
-Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in {{.Dir}}, scheme {{.Scheme}} ({{if .Parity}}any {{.Parity}}{{else}}no drive{{end}} can fail). Press Ctrl-C to stop the server; the next start uses the same data.
+Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in {{.Dir}}, scheme {{.Scheme}} ({{if .Parity}}any {{.Parity}}{{else}}no drive{{end}} can fail). Press Ctrl-C to stop the server; the data is kept for the next start.
 
   endpoint     {{.Endpoint}}      (HTTP works on the same port, but not for SSE-C)
 {{- if .Console}}
   console      {{.Endpoint}}/-/console/
 {{- end}}
 {{- if .FromEnvironment}}
-  credentials  {{if .InFile}}in {{.CredentialsFile}} (mode 0600). For the commands below: set -a; . '{{.CredentialsFile}}'; set +a{{else}}from HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD{{end}}
+  credentials  {{if .InFile}}in {{.CredentialsFile}} (mode 0600). To load them: set -a; . '{{.CredentialsFile}}'; set +a{{else}}from HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD{{end}}
 {{- else}}
   access key   {{.Access}}
   secret key   {{.Secret}}
-               both in {{.CredentialsFile}} (mode 0600)
+               both saved in {{.CredentialsFile}} (mode 0600)
 {{- end}}
   CA           {{.CA}}
 
@@ -75,7 +75,7 @@ mc
 boto3 (python3)
   import base64, boto3, botocore.config{{if .FromEnvironment}}, os{{end}}
   s3 = boto3.client("s3", endpoint_url="{{.Endpoint}}", verify="{{.CA}}", region_name="{{.Region}}",
-                    config=botocore.config.Config(signature_version="s3v4"),  # else boto3 presigns with Signature Version 2
+                    config=botocore.config.Config(signature_version="s3v4"),  # otherwise boto3 presigns with Signature Version 2
 {{- if .FromEnvironment}}
                     aws_access_key_id=os.environ["HOLDFAST_ROOT_USER"], aws_secret_access_key=os.environ["HOLDFAST_ROOT_PASSWORD"])
 {{- else}}
@@ -85,7 +85,7 @@ boto3 (python3)
   s3.put_object(Bucket="demo", Key="hello-boto3", Body=b"hello\n", **key)
   print(s3.get_object(Bucket="demo", Key="hello-boto3", **key)["Body"].read())
 
-The SSE-C key above is an example, new at each start. Holdfast does not store it. To create your own, run "holdfast key new".
+The example SSE-C key above changes on every start, and Holdfast does not store it. To create your own, run "holdfast key new".
 
 `
 

@@ -25,12 +25,13 @@ func newHealth() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "health live|ready",
-		Short: "Check whether the server on this machine is live or ready",
-		Long: `Queries /-/live or /-/ready of the server on this machine. The exit status is 0 if the check succeeds. It needs no
-credentials.
+		Short: "Check whether the local server is live or ready",
+		Long: `Queries /-/live or /-/ready on the local server, and exits with status 0 if the check passes. No
+credentials are required.
 
-live   The process responds. If this fails, restart the server.
-ready  The server accepts requests. If only this fails, do not restart it: it may be waiting for other nodes.`,
+  live   The process is responding. If this check fails, restart the server.
+  ready  The server is accepting requests. If only this check fails, do not restart the server:
+         it may be waiting for other nodes.`,
 		Example: `  holdfast health ready
   holdfast health live --address :9100`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
@@ -44,7 +45,7 @@ ready  The server accepts requests. If only this fails, do not restart it: it ma
 			return checkHealth(cmd.Context(), address, args[0])
 		},
 	}
-	addressVar(cmd.Flags(), &address, "address", ":9000", "listen `address` of the server, the same as its --address")
+	addressVar(cmd.Flags(), &address, "address", ":9000", "listen `address` of the server, as set by its --address flag")
 	return cmd
 }
 
@@ -62,7 +63,7 @@ func checkHealth(ctx context.Context, address, what string) error {
 	client := http.Client{Transport: &http.Transport{DialContext: (&net.Dialer{}).DialContext, DisableKeepAlives: true}}
 	resp, err := client.Do(r)
 	if err != nil {
-		return fmt.Errorf("the server does not respond: %w", err)
+		return fmt.Errorf("the server is not responding: %w", err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {

@@ -52,11 +52,11 @@ func TestHealthExitsByTheAnswer(t *testing.T) {
 			}
 		}
 		srv.Close()
-		if code, errs := health(t, c.what); code != 1 || !strings.Contains(errs, "the server does not respond") {
+		if code, errs := health(t, c.what); code != 1 || !strings.Contains(errs, "the server is not responding") {
 			t.Errorf("no server: %d %q", code, errs)
 		}
 	}
 	if code, errs := health(t, "well"); code != 1 || !strings.Contains(errs, `"well"`) {
-		t.Errorf("nonsense: %d %q", code, errs)
+		t.Errorf("unknown probe: %d %q", code, errs)
 	}
 }

@@ -81,7 +81,7 @@ func (a *addressFlag) Set(text string) error {
 	host, port, err := net.SplitHostPort(text)
 	switch {
 	case strings.Contains(text, "/"):
-		return errors.New("use HOST:PORT, without https:// and without a path")
+		return errors.New("use HOST:PORT, without https:// or a path")
 	case text == "":
 		*a.address = ""
 		return nil

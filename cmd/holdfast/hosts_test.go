@@ -30,7 +30,7 @@ func TestHostListsTakeCommasAndSpaces(t *testing.T) {
 		}
 	}
 	for _, given := range []string{"https://s3.test", "s3.test:9000", "*", "a.*.test"} {
-		if got, err := domainNames([]string{given}); err == nil || !strings.Contains(err.Error(), "write the name alone") {
+		if got, err := domainNames([]string{given}); err == nil || !strings.Contains(err.Error(), "omit the scheme, port and path") {
 			t.Errorf("%q: %q, %v", given, got, err)
 		}
 	}

@@ -32,7 +32,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-var listed = flag.String("release", "", "write the lists of interfaces as those of this release")
+var listed = flag.String("release", "", "record the current interfaces as those of the given release")
 
 // checkReleasedInterfaces checks that lines contains every entry of the named interface list of
 // every release. An entry may be removed from a release's list only if it recorded incorrect
@@ -58,7 +58,7 @@ func stay(t *testing.T, name string, lines []string) {
 		}
 		for line := range strings.Lines(string(text)) {
 			if line = strings.TrimSpace(line); !slices.Contains(lines, line) {
-				t.Errorf("%s: this version lacks or has changed: %s", file, line)
+				t.Errorf("%s: released interface was removed or changed: %s", file, line)
 			}
 		}
 	}

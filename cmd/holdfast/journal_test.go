@@ -39,7 +39,7 @@ func TestJournalKnowsPriorities(t *testing.T) {
 		log.Warn("elsewhere")
 	}
 	if !strings.HasPrefix(out.String(), "time=") {
-		t.Errorf("a terminal gets %q", out.String())
+		t.Errorf("output outside the journal is %q, want no prefix", out.String())
 	}
 }
 
@@ -62,6 +62,6 @@ func TestJournalIsRecognised(t *testing.T) {
 	}
 	stream := fmt.Sprintf("%d:%d", at.Dev, at.Ino)
 	if !inJournal(f, stream) || inJournal(f, "") || inJournal(f, "1:2") {
-		t.Errorf("%s is not told apart", stream)
+		t.Errorf("journal stream %s was not identified correctly", stream)
 	}
 }

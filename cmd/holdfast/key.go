@@ -24,20 +24,20 @@ func newCustomerKey() (key, sum string) {
 func newKey() *cobra.Command {
 	key := &cobra.Command{
 		Use:     "key",
-		Short:   "Create keys for SSE-C",
+		Short:   "Generate SSE-C keys",
 		Example: "  holdfast key new",
 		Args:    cobra.NoArgs,
 	}
 	key.AddCommand(&cobra.Command{
 		Use:   "new",
-		Short: "Create an SSE-C key and print it with its MD5",
-		Long: `Prints a random 256-bit key and its MD5 checksum in base64, the format of these S3 headers:
+		Short: "Generate an SSE-C key and print it with its MD5 digest",
+		Long: `Prints a random 256-bit key and its MD5 digest, base64-encoded for use in these S3 headers:
 
   x-amz-server-side-encryption-customer-algorithm: AES256
   x-amz-server-side-encryption-customer-key:       the key
-  x-amz-server-side-encryption-customer-key-MD5:   its MD5
+  x-amz-server-side-encryption-customer-key-MD5:   the MD5 digest
 
-Holdfast does not store the key. If you lose it, you cannot read the objects any more.`,
+Holdfast does not store the key. If you lose it, objects encrypted with it cannot be recovered.`,
 		Example: `  holdfast key new
   holdfast key new | awk '/^key/ {print $2}' | base64 -d > my.key      # 32 raw bytes, for aws s3 cp --sse-c-key fileb://my.key`,
 		Args: cobra.NoArgs,

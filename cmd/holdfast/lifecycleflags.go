@@ -18,7 +18,7 @@ func (l *lifecycleFlags) bind(f *pflag.FlagSet) {
 	durationVar(f, &l.interval, "lifecycle-interval", rules.Day,
 		"interval at which lifecycle rules are applied, counted from midnight UTC; 0 disables them")
 	durationVar(f, &l.debug, "lifecycle-debug-interval", 0,
-		"for tests only: length of a \"day\" in lifecycle rules, and the interval between runs; objects expire far too early")
+		"for testing only: sets the length of a \"day\" in lifecycle rules and the interval between runs, so objects expire early")
 }
 
 // minLifecycleInterval is the minimum time between lifecycle runs, each of which lists every

@@ -65,10 +65,10 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "holdfast",
 		Short: "Run and administer an S3-compatible object store",
-		Long: `Holdfast stores objects on several drives, with erasure coding, and serves them over the S3 API.
-Clients can send their own encryption key with each request (SSE-C). Holdfast never stores it.`,
-		Example: `  holdfast dev                        # start a test server; it needs no setup
-  holdfast key new                    # create an SSE-C key
+		Long: `Holdfast is an S3-compatible object store that protects data with erasure coding across drives.
+Clients can supply their own encryption key with each request (SSE-C), which Holdfast never stores.`,
+		Example: `  holdfast dev                        # start a test server with no setup
+  holdfast key new                    # generate an SSE-C key
   holdfast secret new > cluster.secret
   holdfast server --data /mnt/a --data /mnt/b --data /mnt/c --cluster-secret-file cluster.secret`,
 		SilenceUsage:      true, // the usage text would bury the error message

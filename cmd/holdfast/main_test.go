@@ -108,21 +108,21 @@ func TestAttack_A13_TheServerRefusesToStartWithoutWhatItNeeds(t *testing.T) {
 	}{
 		{"no drives", "admin", "password1", nil, []string{"--data", "holdfast dev"}},
 		{"no credentials", "", "", []string{data}, []string{"HOLDFAST_ROOT_USER", "HOLDFAST_ROOT_PASSWORD", "openssl rand"}},
-		{"half the credentials", "admin", "", []string{data}, []string{"HOLDFAST_ROOT_PASSWORD"}},
+		{"user without password", "admin", "", []string{data}, []string{"HOLDFAST_ROOT_PASSWORD"}},
 		{"no secret", "admin", "password1", []string{data}, []string{"holdfast secret new", "--cluster-secret-file"}},
-		{"half a certificate", "admin", "password1", []string{data, "--cluster-secret-file", path, "--tls-cert", "x"}, []string{"--tls-key"}},
-		{"a proxy that is none", "admin", "password1", []string{data, "--cluster-secret-file", path, "--trusted-proxy", "proxy"}, []string{`"proxy"`}},
-		{"no such scheme", "admin", "password1", []string{data, "--cluster-secret-file", path, "--scheme", "4-2"}, []string{"--scheme"}},
-		{"a drive twice", "admin", "password1", []string{data, data, "--cluster-secret-file", path}, []string{"twice"}},
-		{"no such level", "admin", "password1", []string{data, "--cluster-secret-file", path, "--log-level", "loud"}, []string{"loud"}},
-		{"no time to drain", "admin", "password1", []string{data, "--cluster-secret-file", path, "--drain-timeout", "0s"}, []string{"--drain-timeout"}},
-		{"an argument", "admin", "password1", []string{"x"}, []string{`"x"`}},
+		{"certificate without key", "admin", "password1", []string{data, "--cluster-secret-file", path, "--tls-cert", "x"}, []string{"--tls-key"}},
+		{"invalid proxy", "admin", "password1", []string{data, "--cluster-secret-file", path, "--trusted-proxy", "proxy"}, []string{`"proxy"`}},
+		{"invalid scheme", "admin", "password1", []string{data, "--cluster-secret-file", path, "--scheme", "4-2"}, []string{"--scheme"}},
+		{"duplicate drive", "admin", "password1", []string{data, data, "--cluster-secret-file", path}, []string{"twice"}},
+		{"invalid log level", "admin", "password1", []string{data, "--cluster-secret-file", path, "--log-level", "loud"}, []string{"loud"}},
+		{"zero drain timeout", "admin", "password1", []string{data, "--cluster-secret-file", path, "--drain-timeout", "0s"}, []string{"--drain-timeout"}},
+		{"unexpected argument", "admin", "password1", []string{"x"}, []string{`"x"`}},
 	} {
 		t.Setenv(secret.EnvUser, c.user)
 		t.Setenv(secret.EnvPassword, c.password)
 		code, _, errs := command(t, append([]string{"server"}, c.args...)...)
 		if code == 0 {
-			t.Errorf("%s: it started", c.name)
+			t.Errorf("%s: the server started", c.name)
 		}
 		for _, w := range c.want {
 			if !strings.Contains(errs, w) {
@@ -131,7 +131,7 @@ func TestAttack_A13_TheServerRefusesToStartWithoutWhatItNeeds(t *testing.T) {
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "d*")); len(left) > 0 {
-		t.Errorf("a refused start left %v", left)
+		t.Errorf("a failed start left %v behind", left)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestEveryCommandIsExplained(t *testing.T) {
 		}
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			if f.Usage == "" {
-				t.Errorf("%s --%s is not explained", c.CommandPath(), f.Name)
+				t.Errorf("%s --%s has no usage text", c.CommandPath(), f.Name)
 			}
 		})
 		for _, sub := range c.Commands() {
@@ -209,7 +209,7 @@ func TestTheGuideHidesAPasswordFromTheEnvironment(t *testing.T) {
 		}
 		for _, want := range []string{"https://127.0.0.1:9000", "/x/ca.pem", "--sse-c", "--enc-c", "SSECustomerKey", "any 2 can fail"} {
 			if !strings.Contains(text, want) {
-				t.Errorf("the guide does not mention %s", want)
+				t.Errorf("the banner does not mention %s", want)
 			}
 		}
 	}
@@ -242,7 +242,7 @@ func TestDevRemembersItsDrives(t *testing.T) {
 	}
 	f.drives = 5
 	if cfg, _, err := f.config(true); err != nil || len(cfg.Data) != 5 {
-		t.Errorf("it was never started, and has %d drives, %v", len(cfg.Data), err)
+		t.Errorf("before the first start: got %d drives, %v; want 5", len(cfg.Data), err)
 	}
 	f.drives = 4
 	cfg, _, err := f.config(true)
@@ -259,7 +259,7 @@ func TestDevRemembersItsDrives(t *testing.T) {
 	}
 	f.drives = 6
 	if _, _, err := f.config(true); err == nil {
-		t.Error("--drives 6 was taken for a directory made with 4")
+		t.Error("--drives 6 was accepted for a directory created with 4")
 	}
 	if info, err := os.Stat(filepath.Join(dir, "credentials")); err != nil || info.Mode() != 0o600 {
 		t.Errorf("credentials: %v, %v", info, err)
@@ -270,10 +270,10 @@ func TestDevRemembersItsDrives(t *testing.T) {
 // created.
 func TestFlagsThatCannotBeMeantAreRefused(t *testing.T) {
 	for want, args := range map[string][]string{
-		"give --data once for each drive": {"--data", "/mnt/a,/mnt/b"},
-		`--data "" is no directory`:       {"--data", ""},
-		"is given twice":                  {"--data", "/mnt/a", "--data", "/mnt/a/"},
-		"a host without a port":           {"--data", "/mnt/a", "--join", "n1", "--advertise", "n2:9001"},
+		"repeat --data for each drive": {"--data", "/mnt/a,/mnt/b"},
+		`--data "" is not a directory`: {"--data", ""},
+		"is specified twice":           {"--data", "/mnt/a", "--data", "/mnt/a/"},
+		"a host without a port":        {"--data", "/mnt/a", "--join", "n1", "--advertise", "n2:9001"},
 	} {
 		cmd := newServer()
 		cmd.SetArgs(args)
@@ -295,10 +295,10 @@ func TestAMachineWithSeveralAddressesIsReachedByTheOneTowardsTheOthers(t *testin
 		t.Errorf("%q, %v", got, err)
 	}
 	if got, err := ownAddress(own, []string{"n1:9001", "n2:9001"}, source); err == nil || !strings.Contains(err.Error(), "--advertise") {
-		t.Errorf("nobody says which it is, and it is %q (%v)", got, err)
+		t.Errorf("without a route to a peer: got %q, %v; want an error that mentions --advertise", got, err)
 	}
 	if got := sourceTowards("127.0.0.1:9001"); !got.IsLoopback() {
-		t.Errorf("the way to this machine begins at %s", got)
+		t.Errorf("source address for loopback is %s", got)
 	}
 }
 
@@ -315,7 +315,7 @@ func TestAHangUpDoesNotEndTheServer(t *testing.T) {
 		t.Fatalf("exit %d: %s", code, errs)
 	}
 	if !signal.Ignored(syscall.SIGHUP) {
-		t.Error("a hang-up ends the server at once, requests and all")
+		t.Error("SIGHUP is not ignored and would kill the server")
 	}
 }
 

@@ -38,5 +38,5 @@ func moment(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is no time: write 2026-12-24, 2026-12-24 18:00, 2026-12-24T18:00:00Z, yesterday, or 2d for two days ago", text)
+	return time.Time{}, fmt.Errorf("invalid time %q: use a format such as 2026-12-24, 2026-12-24 18:00, 2026-12-24T18:00:00Z, yesterday, or 2d (two days ago)", text)
 }

@@ -16,12 +16,12 @@ func TestMomentsAsPeopleWriteThem(t *testing.T) {
 	} {
 		got, err := moment(text, now)
 		if err != nil || got.Format(time.RFC3339) != want {
-			t.Errorf("%q is %s, %v, want %s", text, got.Format(time.RFC3339), err, want)
+			t.Errorf("%q: got %s, %v; want %s", text, got.Format(time.RFC3339), err, want)
 		}
 	}
 	for _, text := range []string{"", "12/01/2026", "soon", "-2d", "2026-13-01"} {
 		if got, err := moment(text, now); err == nil {
-			t.Errorf("%q was taken for %s", text, got)
+			t.Errorf("invalid time %q was parsed as %s", text, got)
 		}
 	}
 }

@@ -34,6 +34,6 @@ func documentedMetrics(t *testing.T, lines []string) {
 		}
 	}
 	if len(asked) == 0 {
-		t.Error("no alert asks for a metric")
+		t.Error("the alert rules reference no metrics")
 	}
 }

@@ -33,16 +33,16 @@ type networkFlags struct {
 }
 
 func (n *networkFlags) bind(f *pflag.FlagSet) {
-	f.StringArrayVar(&n.join, "join", nil, "peer address of other nodes, `HOST[:PORT]`; repeatable or comma-separated")
-	f.IntVar(&n.expect, "expect", 0, "`number` of nodes with drives that form a new cluster together; no effect once it exists")
-	f.StringVar(&n.zone, "zone", "", "failure domain of this node, for example its rack; data is spread over zones")
+	f.StringArrayVar(&n.join, "join", nil, "peer address of another node, `HOST[:PORT]`; repeatable or comma-separated")
+	f.IntVar(&n.expect, "expect", 0, "`number` of storage nodes that form a new cluster; ignored once the cluster exists")
+	f.StringVar(&n.zone, "zone", "", "failure domain of this node, for example its rack; data is spread across zones")
 	f.StringVar(&n.name, "node-name", "", "display name of this node (default: the host name)")
-	addressVar(f, &n.peer, "peer-address", ":"+peerPort, "listen `address` for other nodes: requests, shards and metadata; used only with --join or --expect")
+	addressVar(f, &n.peer, "peer-address", ":"+peerPort, "listen `address` for requests, shards and metadata from other nodes; used only with --join or --expect")
 	addressVar(f, &n.gossip, "gossip-address", ":"+gossipPort, "listen `address` for gossip, TCP and UDP; used only with --join or --expect")
 	f.StringVar(&n.advertise, "advertise", "", "`host` name or IP address that other nodes use to reach this one (default: host of --peer-address, or this machine's address)")
-	f.StringVar(&n.readCache, "read-cache", "256MiB", "maximum `size` of the memory cache for data that is read repeatedly from other nodes; 0 disables it. The default shrinks to an eighth of a cgroup limit")
+	f.StringVar(&n.readCache, "read-cache", "256MiB", "maximum `size` of the in-memory cache for data that is read repeatedly from other nodes; 0 disables it. The default is capped at one eighth of the cgroup memory limit")
 	n.readCacheFlag = f.Lookup("read-cache")
-	durationVar(f, &n.repairAfter, "repair-after", 15*time.Minute, "time that a drive can be unreachable before its data is rebuilt on other drives")
+	durationVar(f, &n.repairAfter, "repair-after", 15*time.Minute, "how long a drive can be unreachable before its data is rebuilt on other drives")
 }
 
 // maxExpect is the largest allowed --expect. A larger value is almost certainly a typo.
@@ -61,9 +61,9 @@ func (n *networkFlags) network() (server.Network, error) {
 	case n.expect < 0 || n.expect > maxExpect:
 		return server.Network{}, fmt.Errorf("--expect %d is out of range: use 1 to %d", n.expect, maxExpect)
 	case n.expect > 1 && len(out.Join) == 0:
-		return server.Network{}, errors.New("--join is missing: --expect needs the addresses of the other nodes")
+		return server.Network{}, errors.New("--expect requires --join with the addresses of the other nodes")
 	case n.repairAfter <= 0:
-		return server.Network{}, errors.New("--repair-after must be positive: a node is unreachable for a moment whenever it restarts")
+		return server.Network{}, errors.New("--repair-after must be positive, because a node is briefly unreachable whenever it restarts")
 	}
 	if !out.Enabled() {
 		return out, nil
@@ -86,7 +86,7 @@ func (n *networkFlags) network() (server.Network, error) {
 // withDefaultPort validates a HOST or HOST:PORT value, and appends port if it has none.
 func withPort(text, port string) (string, error) {
 	if strings.Contains(text, "/") || isPort(text) {
-		return "", errors.New("use HOST or HOST:PORT of the peer address, without https://")
+		return "", errors.New("specify the peer address as HOST or HOST:PORT, without https://")
 	}
 	host, given, err := net.SplitHostPort(text)
 	if err != nil {
@@ -117,7 +117,7 @@ func advertised(given, listen string, others []string) (string, error) {
 	}
 	addresses, err := net.InterfaceAddrs()
 	if err != nil {
-		return "", fmt.Errorf("find an address of this machine: %w", err)
+		return "", fmt.Errorf("list local network addresses: %w", err)
 	}
 	var own []string
 	for _, a := range addresses {

@@ -16,12 +16,12 @@ type oidcFlags struct {
 }
 
 func (o *oidcFlags) bind(f *pflag.FlagSet) {
-	f.StringVar(&o.signIn.Issuer, "oidc-issuer", "", "`URL` of the OpenID Connect provider that people sign in with (default: none)")
-	f.StringVar(&o.signIn.ClientID, "oidc-client-id", "", "client ID that the provider has for Holdfast; required with --oidc-issuer")
-	f.StringVar(&o.signIn.Role, "oidc-role", "", "`ARN` of the role that people assume when they sign in to the console")
-	f.StringArrayVar(&o.signIn.Scopes, "oidc-scope", nil, "`scope` that the console requests besides openid, for example groups; repeatable")
-	f.StringVar(&o.signIn.PolicyClaim, "oidc-policy-claim", "", "`claim` in tokens of --oidc-issuer that lists the policies of a person, as on MinIO (default: people need a role)")
-	pathVar(f, &o.ca, "oidc-ca", "", "PEM `file` with CA certificates that are trusted for identity providers, besides the system's")
+	f.StringVar(&o.signIn.Issuer, "oidc-issuer", "", "`URL` of the OpenID Connect provider that users sign in with (default: none)")
+	f.StringVar(&o.signIn.ClientID, "oidc-client-id", "", "client ID of Holdfast at the provider; required with --oidc-issuer")
+	f.StringVar(&o.signIn.Role, "oidc-role", "", "`ARN` of the role that users assume when they sign in to the console")
+	f.StringArrayVar(&o.signIn.Scopes, "oidc-scope", nil, "`scope` that the console requests in addition to openid, for example groups; repeatable")
+	f.StringVar(&o.signIn.PolicyClaim, "oidc-policy-claim", "", "token `claim` from --oidc-issuer that lists a user's policies, as in MinIO (default: users must assume a role)")
+	pathVar(f, &o.ca, "oidc-ca", "", "PEM `file` with CA certificates to trust for identity providers, in addition to the system roots")
 }
 
 // config returns the validated sign-in settings, or the zero value if OpenID Connect is not

@@ -48,7 +48,7 @@ func checkJSON(text []byte) error {
 		}
 		return fmt.Errorf("%s: invalid JSON: %w%s", plaintext.Position(text, at), err, hint)
 	case err != nil || document == nil:
-		return errors.New("the file is not a JSON object { … }")
+		return errors.New("the file is not a JSON object")
 	}
 	return nil
 }

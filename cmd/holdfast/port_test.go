@@ -37,13 +37,13 @@ func TestAttack_A13_NoFileHasASecretThatWorks(t *testing.T) {
 				}
 				_, root := secret.NewRoot("admin", value)
 				if _, shared := secret.Parse(value); root == nil || shared == nil {
-					t.Errorf("%s has a %s that works", file, m[1])
+					t.Errorf("%s contains a usable %s", file, m[1])
 				}
 			}
 		}
 	}
 	if seen < 5 {
-		t.Errorf("only %d places were found", seen)
+		t.Errorf("found only %d secret assignments, want at least 5", seen)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 	check := func(what, text string) {
 		for _, c := range canaries {
 			if strings.Contains(text, c) {
-				t.Errorf("%s tells a secret", what)
+				t.Errorf("%s leaks a secret", what)
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func TestAttack_A12_WhatThePortHasIsKnownAndClosed(t *testing.T) {
 		}
 	}
 	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequest("GET", "/debug/pprof/", nil)); pattern != "" {
-		t.Errorf("the process has the profiler at %s", pattern)
+		t.Errorf("the profiler is registered at %s", pattern)
 	}
 	golden(t, "port", strings.Join(routes, "\n")+"\n")
 }
@@ -124,7 +124,7 @@ func adminCalls(t *testing.T) []string {
 	}
 	slices.Sort(all)
 	if len(all) < 20 {
-		t.Fatalf("only %d calls were found", len(all))
+		t.Fatalf("found only %d admin routes, want at least 20", len(all))
 	}
 	return all
 }

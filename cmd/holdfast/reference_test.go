@@ -141,7 +141,7 @@ func constantIn(t *testing.T, file, name string) int64 {
 				}
 				n, exact := constant.Int64Val(value.Value)
 				if !exact {
-					t.Fatalf("%s is no whole number", name)
+					t.Fatalf("%s is not an integer", name)
 				}
 				return n
 			}
@@ -174,7 +174,7 @@ func refusalRows(t *testing.T) (rows []refusalRow) {
 		_, meaning, said := strings.Cut(strings.Join(strings.Fields(v.Doc.Text()), " "), ": ")
 		code, err := strconv.Unquote(v.Values[0].(*ast.BasicLit).Value)
 		if !said || err != nil {
-			t.Fatalf("%s has no comment of its own that begins with its name and a colon", v.Names[0].Name)
+			t.Fatalf("%s must have a doc comment that starts with its name and a colon", v.Names[0].Name)
 		}
 		f.refuse = &operate.Refused{Code: code, Why: "no"}
 		var told apiError

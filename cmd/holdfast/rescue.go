@@ -40,32 +40,36 @@ func newRescue() *cobra.Command {
 	r := &rescueFlags{}
 	cmd := &cobra.Command{
 		Use:   "rescue DRIVE-DIR...",
-		Short: "Read objects from drives without a server",
-		Long: `Reads the data directories of a cluster that cannot run any more, and saves every version whose record and enough shards are left.
-It needs no server and no majority. Give all data directories that there are, also those of other machines, or copies of them. Stop
-the servers first. Nothing is written to the drives.
+		Short: "Recover objects from drives without a running server",
+		Long: `Reads the data directories of a cluster that can no longer start, and saves every object version
+that still has its metadata and enough shards. No running server or quorum is required, and nothing
+is written to the drives. Stop the servers first, then pass all remaining data directories from all
+machines, or copies of them.
 
-  --to DIR       the newest version of each object is DIR/BUCKET/KEY; others are in DIR/_rescue
-  --to s3://     send all versions to the buckets of the same names in another store
-  without --to   read the metadata only, and say what can be saved
+  --to DIR       save the latest version of each object as DIR/BUCKET/KEY, others in DIR/_rescue
+  --to s3://     upload all versions to buckets with the same names in another S3 store
+  without --to   read only the metadata, and report what can be saved
 
-Later, "holdfast rescue DIR --to s3://" sends what was saved in DIR.
+To upload a saved directory later, run "holdfast rescue DIR --to s3://".
 
-All bytes are checked. If the command is interrupted, run it again: what came stays. The list of all versions, with their metadata,
-tags and locks, is DIR/_rescue/versions.jsonl.
+All data is verified. If the command is interrupted, run it again to resume. The file
+DIR/_rescue/versions.jsonl lists all versions with their metadata, tags and locks.
 
-What the cluster's own keys encrypted (SSE-S3, SSE-KMS) needs the cluster secret, by --cluster-secret-file or ` + envSecret + `.
-Objects under SSE-C need their keys, and are saved encrypted without them.
+Objects encrypted with the cluster's own keys (SSE-S3, SSE-KMS) require the cluster secret. Use
+--cluster-secret-file or set ` + envSecret + `.
+SSE-C objects require their keys (--sse-c-key), and are otherwise saved in encrypted form.
 
-For s3://, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and if needed AWS_REGION and AWS_CA_BUNDLE.
+For s3://, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_REGION and
+AWS_CA_BUNDLE are optional.
 
-The exit status is 0 if everything was saved, 1 if something was not, and 2 if the command could not start or finish.`,
+The exit status is 0 if everything was saved, 1 if some versions were not, and 2 if the command
+could not start or finish.`,
 		Example: `  holdfast rescue /mnt/a /mnt/b /mnt/c --cluster-secret-file cluster.secret
   holdfast rescue /mnt/a /mnt/b /mnt/c --cluster-secret-file cluster.secret --to /backup
   holdfast rescue /mnt/a /mnt/b /mnt/c --to /backup --sse-c-key my.key --bucket photos`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return failed(cmd, errors.New("name the data directories: holdfast rescue DRIVE-DIR"))
+				return failed(cmd, errors.New("at least one data directory is required: holdfast rescue DRIVE-DIR..."))
 			}
 			return nil
 		},
@@ -90,13 +94,13 @@ The exit status is 0 if everything was saved, 1 if something was not, and 2 if t
 	}
 	cmd.SetFlagErrorFunc(failed)
 	f := cmd.Flags()
-	f.StringVar(&r.to, "to", "", "`target`: a directory, s3://, or s3://BUCKET to put all buckets into one")
+	f.StringVar(&r.to, "to", "", "`target` for the objects: a directory, s3://, or s3://BUCKET to combine all buckets into one")
 	pathVar(f, &r.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
 	pathVar(f, &r.rootFile, "root-key-file", "", "`file` with the root key, instead of the cluster secret; see \"holdfast secret root-key\"")
-	f.StringSliceVar(&r.keys, "sse-c-key", nil, "`file` with an SSE-C key: 32 bytes, their base64, or the output of holdfast key new; mode 0600; repeatable")
+	f.StringSliceVar(&r.keys, "sse-c-key", nil, "`file` with an SSE-C key (32 raw bytes, base64, or the output of holdfast key new), mode 0600; repeatable")
 	f.StringSliceVar(&r.buckets, "bucket", nil, "`name` of a bucket to save; repeatable (default: all)")
-	pathVar(f, &r.list, "list", "", "`directory` for the list of versions, with s3:// (default: holdfast-rescue)")
-	f.IntVar(&r.parallel, "parallel", 4, "`number` of objects to save at the same time")
+	pathVar(f, &r.list, "list", "", "`directory` for the list of versions when --to is s3:// (default: holdfast-rescue)")
+	f.IntVar(&r.parallel, "parallel", 4, "`number` of objects to save in parallel")
 	boolVar(f, &r.json, "json", false, "print the result as JSON")
 	r.vault.bind(f)
 	_ = f.MarkHidden("vault-key") // only needed to encrypt new objects
@@ -111,7 +115,7 @@ func failed(cmd *cobra.Command, err error) error {
 
 func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) (*rescue.Report, error) {
 	if r.parallel < 1 {
-		return nil, errors.New("--parallel is at least 1")
+		return nil, errors.New("--parallel must be at least 1")
 	}
 	cfg := rescue.Config{Drives: drives, Buckets: r.buckets, Parallel: r.parallel}
 	var err error
@@ -151,11 +155,11 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *screen) 
 	}
 	shown := time.Now()
 	cfg.Progress = func(p rescue.Progress) { showProgress(screen, p, &shown) }
-	fmt.Fprintln(screen, "Reading the metadata. This takes a while if there are many objects.")
+	fmt.Fprintln(screen, "Reading metadata. This can take a while if there are many objects.")
 	var report *rescue.Report
 	if len(drives) == 1 && rescue.IsSaved(drives[0]) {
 		if cfg.Target == nil {
-			return nil, fmt.Errorf("%s has saved objects: say where to send them by --to", drives[0])
+			return nil, fmt.Errorf("%s contains previously rescued objects; use --to to specify where to send them", drives[0])
 		}
 		report, err = rescue.Resend(ctx, drives[0], cfg)
 	} else {
@@ -230,7 +234,7 @@ func storeFromEnv() (*client.Client, string, error) {
 		AccessKey: first("AWS_ACCESS_KEY_ID"), SecretKey: first("AWS_SECRET_ACCESS_KEY"), SessionToken: first("AWS_SESSION_TOKEN"),
 	}
 	if credentials.AccessKey == "" || credentials.SecretKey == "" {
-		return nil, "", errors.New("--to s3:// needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for a store that is not AWS")
+		return nil, "", errors.New("--to s3:// requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL")
 	}
 	ca := ""
 	if path := first("AWS_CA_BUNDLE"); path != "" {

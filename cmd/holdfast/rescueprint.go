@@ -43,7 +43,7 @@ func loadCustomerKey(path string) (*seal.CustomerKey, error) {
 			n, err = hex.Decode(decoded, text)
 		}
 		if key = decoded[:n]; err != nil || n != keyBytes {
-			return nil, fmt.Errorf("%s is not an SSE-C key: it must contain 32 bytes, their base64 or hexadecimal text, or the output of holdfast key new", path)
+			return nil, fmt.Errorf("%s is not an SSE-C key: it must contain 32 bytes (raw, base64 or hexadecimal) or the output of \"holdfast key new\"", path)
 		}
 	}
 	sum := md5.Sum(key)
@@ -73,15 +73,15 @@ func showProgress(s *screen, p rescue.Progress, shown *time.Time) {
 
 // stateDescriptions returns each rescue state with its description, in display order.
 func (r *rescueFlags) states() [][2]string {
-	came, sealed := "saved", "saved encrypted: the key is missing"
+	came, sealed := "saved", "saved in encrypted form: the key is missing"
 	if r.to == "" {
 		came, sealed = "can be saved", "encrypted: the key is missing"
 	}
 	return [][2]string{
 		{string(rescue.Came), came}, {string(rescue.Sealed), sealed},
-		{string(rescue.Damaged), "damaged: too few right shards"}, {string(rescue.Lost), "lost: too few shards"},
-		{string(rescue.Elsewhere), "still at an import source"}, {string(rescue.Refused), "refused by the target"},
-		{string(rescue.Deleted), "deleted before"},
+		{string(rescue.Damaged), "corrupt: too few intact shards"}, {string(rescue.Lost), "lost: too few shards"},
+		{string(rescue.Elsewhere), "not yet imported from its source"}, {string(rescue.Refused), "rejected by the target"},
+		{string(rescue.Deleted), "already deleted"},
 	}
 }
 
@@ -103,40 +103,40 @@ func (r *rescueFlags) print(w io.Writer, report *rescue.Report, done bool) error
 		return err
 	}
 	if report.Before.Versions > 0 {
-		fmt.Fprintf(w, "\n%s of them were saved before.\n", plural(report.Before.Versions, "version"))
+		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", plural(report.Before.Versions, "version"))
 	}
 	var problems []string
 	for i, e := range report.Problems {
 		if i == maxShown {
-			problems = append(problems, "more are in the list")
+			problems = append(problems, "see versions.jsonl for the rest")
 			break
 		}
 		problems = append(problems, fmt.Sprintf("%s %s/%s version %s: %s", e.State, e.Bucket, e.Key, e.Version, e.Reason))
 	}
-	list(w, "Not saved, or not whole:", problems)
+	list(w, "Not saved, or saved incompletely:", problems)
 	var drives []string
 	for _, d := range report.Drives {
 		if d.Node != "" {
-			d.Path += " of " + d.Node
+			d.Path += " on " + d.Node
 		}
 		drives = append(drives, d.Path)
 	}
-	list(w, "Drives of the cluster that were not given; with them, more may be saved:", drives)
-	list(w, "Damage on the drives:", report.Notes)
+	list(w, "Missing drives (including them may recover more objects):", drives)
+	list(w, "Problems found on the drives:", report.Notes)
 	if len(report.Groups) > 0 {
-		fmt.Fprintf(w, "\n%s left no record on these drives. The names of their objects are lost, and %s with them.\n",
+		fmt.Fprintf(w, "\nThese drives have no replica of %s. The affected object names are lost, along with %s.\n",
 			plural(len(report.Groups), "metadata group"), plural(report.Unnamed, "piece")+" of data")
 	}
 	if len(report.Unsure) > 0 {
-		fmt.Fprintf(w, "\nThe records of %s are damaged on all of these drives. Objects may be missing here that are not in the list.\n",
+		fmt.Fprintf(w, "\nAll available replicas of %s are corrupt. Some objects may be lost without appearing in the list of versions.\n",
 			plural(len(report.Unsure), "metadata group"))
 	}
 	if len(report.Few) > 0 {
-		fmt.Fprintf(w, "\nOf %s, these drives have only a minority of the replicas. The last changes before the end may be missing.\n",
+		fmt.Fprintf(w, "\nThese drives hold only a minority of the replicas of %s. The most recent changes may be missing.\n",
 			plural(len(report.Few), "metadata group"))
 	}
 	if report.Unlocked > 0 {
-		fmt.Fprintf(w, "\n%s came without retention or legal hold, because the bucket there has no object lock.\n", plural(report.Unlocked, "version"))
+		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", plural(report.Unlocked, "version"))
 	}
 	if done && r.to == "" {
 		fmt.Fprintln(w, "\nNothing was written. To save the objects, use --to.")

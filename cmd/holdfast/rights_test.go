@@ -56,7 +56,7 @@ func TestRightsPageMatchesTheServer(t *testing.T) {
 func tablesOfRights(t *testing.T, rows []rights.Row) (tables []rightsOfAPI) {
 	for _, row := range rows {
 		if row.API == "" || row.Route == "" || row.Right == "" || row.On == "" {
-			t.Errorf("a route has no right, or a right no resource: %+v", row)
+			t.Errorf("route is missing its permission or resource: %+v", row)
 		}
 		if len(row.With) > 0 {
 			row.Right += " for `" + strings.ToLower(strings.Join(row.With, "`, `")) + "`"
@@ -95,7 +95,7 @@ func strangersAreRefused(t *testing.T, r *servertest.Server) {
 		method, target, _ := strings.Cut(row.Route, " ")
 		for _, key := range []sigv4.Credentials{user, {}} {
 			if code, text := r.Ask(t, key, "s3", method, strings.Replace(target, "BUCKET", "bucket", 1), ""); code != http.StatusForbidden {
-				t.Errorf("%s %s by a stranger: %d %s", row.API, row.Route, code, text)
+				t.Errorf("%s %s by a non-operator: %d %s", row.API, row.Route, code, text)
 			}
 		}
 	}

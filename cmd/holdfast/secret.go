@@ -18,26 +18,26 @@ import (
 func newSecret() *cobra.Command {
 	root := &cobra.Command{
 		Use:     "secret",
-		Short:   "Create the cluster secret",
+		Short:   "Generate a cluster secret or export the root key",
 		Example: "  holdfast secret new > cluster.secret",
 		Args:    cobra.NoArgs,
 	}
 	var file string
 	create := &cobra.Command{
 		Use:   "new",
-		Short: "Create a cluster secret, and print it or write it to a file",
-		Long: `Creates the secret that all nodes of a cluster share: 32 random bytes in base64. It protects the
-traffic between nodes and the keys on their drives. Anyone who has it can join the cluster. Keep a
-copy in a safe place: without it, the data is lost.
+		Short: "Generate a cluster secret and print it or write it to a file",
+		Long: `Generates the secret that all nodes of a cluster share: 32 random bytes, base64-encoded. It protects
+the traffic between nodes and the keys stored on their drives. Anyone who has it can join the
+cluster. Keep a copy in a safe place, because the data is lost without it.
 
-If the output goes to a file, the file gets mode 0600. The server requires that mode.`,
+If the output is redirected to a file, the file's mode is set to 0600, as the server requires.`,
 		Example: `  holdfast secret new > cluster.secret
   holdfast secret new --file cluster.secret      # never overwrites a file
   export HOLDFAST_CLUSTER_SECRET="$(holdfast secret new)"`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return makeSecret(cmd.OutOrStdout(), file) },
 	}
-	pathVar(create.Flags(), &file, "file", "", "new `file` for the secret, created with mode 0600 (default: print it)")
+	pathVar(create.Flags(), &file, "file", "", "write the secret to this new `file`, with mode 0600 (default: print it)")
 	root.AddCommand(create, newRootKey())
 	return root
 }
@@ -46,10 +46,13 @@ func newRootKey() *cobra.Command {
 	var file, secretFile string
 	cmd := &cobra.Command{
 		Use:   "root-key DRIVE-DIR...",
-		Short: "Print the root key of a cluster, or write it to a file",
-		Long: `Opens the root key that is stored encrypted in each data directory. "holdfast rescue" can use it instead of the cluster secret. It
-stays the same when the secret is changed, so one copy in a safe place is enough for good. Anyone who has it and the drives can
-read what the cluster's own keys encrypted. The servers can run meanwhile.`,
+		Short: "Print the root key of a cluster or write it to a file",
+		Long: `Decrypts the root key, which is stored in every data directory. "holdfast rescue" accepts it in
+place of the cluster secret. The root key does not change when the secret is rotated, so it only
+needs to be backed up once.
+
+Anyone who has the root key and the drives can read all data encrypted with the cluster's own keys.
+It is safe to run this command while the servers are running.`,
 		Example: "  holdfast secret root-key /mnt/a --cluster-secret-file cluster.secret --file root.key",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,7 +68,7 @@ read what the cluster's own keys encrypted. The servers can run meanwhile.`,
 		},
 	}
 	pathVar(cmd.Flags(), &secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
-	pathVar(cmd.Flags(), &file, "file", "", "new `file` for the key, created with mode 0600 (default: print it)")
+	pathVar(cmd.Flags(), &file, "file", "", "write the key to this new `file`, with mode 0600 (default: print it)")
 	return cmd
 }
 
@@ -80,7 +83,7 @@ func giveSecret(stdout io.Writer, text, file string) error {
 	if file != "" {
 		err := keyfile.Create(file, []byte(text), keyfile.Private)
 		if errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("%s already exists and was not changed, because a cluster may need it; choose another name", file)
+			return fmt.Errorf("%s already exists and was not changed, because a cluster may depend on it; choose a different name", file)
 		}
 		return err
 	}

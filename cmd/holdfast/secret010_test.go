@@ -88,7 +88,7 @@ func TestSecretOfFirstReleaseChanges(t *testing.T) {
 				t.Fatal(errs)
 			}
 			if code, text := r.Ask(t, things.session, "s3", "GET", "/bucket/sealed", "", "X-Amz-Security-Token", things.session.SessionToken); code == http.StatusOK || !strings.Contains(text, "InvalidToken") {
-				t.Errorf("a session that was ended: %d", code)
+				t.Errorf("revoked session: got status %d, want InvalidToken", code)
 			}
 			things.session = things.user
 			if code, _, errs := tool(t, "secret", "finish"); code != 1 || !strings.Contains(errs, "(SecretNotChanging)") {
@@ -100,13 +100,13 @@ func TestSecretOfFirstReleaseChanges(t *testing.T) {
 			next := f.Config.Secret
 			if name == "alone" {
 				f.Config.Secret = former
-				f.Refused(t, "give it the right one by --cluster-secret-file")
+				f.Refused(t, "set the correct one with --cluster-secret-file")
 				f.Config.Secret = next
 			}
 			r = f.Start(t)
 			checkBelongings(t, r, things)
 			if again, err := os.ReadFile(r.CA); err != nil || string(again) != string(ca) {
-				t.Errorf("clients have to trust another authority: %v", err)
+				t.Errorf("the CA certificate changed: %v", err)
 			}
 		})
 	}

@@ -109,18 +109,18 @@ func busy(t *testing.T, r *servertest.Server) (stop func() int64) {
 			}
 			key, body := "busy/"+string(rune('a'+n%20)), servertest.Payload(1+(n%2)*200_000)
 			if _, err := client.PutObject(t.Context(), "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{}); err != nil {
-				t.Errorf("a write meanwhile: %v", err)
+				t.Errorf("background write: %v", err)
 				return
 			}
 			o, err := client.GetObject(t.Context(), "bucket", key, minio.GetObjectOptions{})
 			if err == nil {
 				var got []byte
 				if got, err = io.ReadAll(o); err == nil && !bytes.Equal(got, body) {
-					err = errors.New("other bytes")
+					err = errors.New("content mismatch")
 				}
 			}
 			if err != nil {
-				t.Errorf("a read meanwhile: %v", err)
+				t.Errorf("background read: %v", err)
 				return
 			}
 			done.Add(1)
@@ -179,14 +179,14 @@ func checkBelongings(t *testing.T, r *servertest.Server, b belongings) {
 			more = []string{"X-Amz-Security-Token", c.SessionToken}
 		}
 		if code, text := r.Ask(t, c, "s3", "GET", "/bucket/sealed", "", more...); code != http.StatusOK || text != string(b.sealed) {
-			t.Errorf("the %s reads %d with %d bytes", name, code, len(text))
+			t.Errorf("GET as %s: status %d, %d bytes", name, code, len(text))
 		}
 	}
 	if code, text := r.Fetch(t, b.presigned); code != http.StatusOK || text != string(b.sealed) {
-		t.Errorf("the presigned URL reads %d with %d bytes", code, len(text))
+		t.Errorf("GET with presigned URL: status %d, %d bytes", code, len(text))
 	}
 	if account := callersAccount(t, r); account != b.account || account == "" {
-		t.Errorf("the first account is %q, and was %q", account, b.account)
+		t.Errorf("account ID is %q, want %q", account, b.account)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 		t.Errorf("finish too early: %d %s", code, errs)
 	}
 	if n := stop(); n == 0 {
-		t.Error("nothing was read and written")
+		t.Error("the workload made no progress")
 	}
 	front = all[3].again(t, next)
 	stop = busy(t, front)
@@ -260,13 +260,13 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 		t.Fatalf("finish: %d %s%s", code, out, errs)
 	}
 	if s := secrets(t, 0); s.Changing || !s.Ready || s.Current != next.Fingerprint() {
-		t.Errorf("after the end: %+v", s)
+		t.Errorf("after finish: %+v", s)
 	}
 
 	for _, m := range []*member{all[1], all[3]} { // a storage node stores the keyring; a front node does not
 		if m == all[3] {
 			if n := stop(); n == 0 {
-				t.Error("nothing was read and written")
+				t.Error("the workload made no progress")
 			}
 		}
 		if err := m.stop(); err != nil {
@@ -274,9 +274,9 @@ func TestClusterSecretChangesUnderLoad(t *testing.T) {
 		}
 		m.Config.Secret = former
 		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
-		err := server.Run(ctx, m.Config, func(server.Ready) error { return errors.New("it was let in") })
-		if cancel(); !errors.Is(err, rpc.ErrReplaced) || !strings.Contains(err.Error(), "start it with the new secret, by --cluster-secret-file") {
-			t.Errorf("%s with the former secret: %v", m.Config.Network.Name, err)
+		err := server.Run(ctx, m.Config, func(server.Ready) error { return errors.New("the node was admitted") })
+		if cancel(); !errors.Is(err, rpc.ErrReplaced) || !strings.Contains(err.Error(), "start it with the new secret, using --cluster-secret-file") {
+			t.Errorf("%s with the old secret: %v", m.Config.Network.Name, err)
 		}
 		m.Config.Secret = next
 		m.boot(t)
@@ -309,7 +309,7 @@ func nowhere(t *testing.T, all []*member, printed string, files ...string) {
 			}
 		}
 	}
-	look("what was printed", printed)
+	look("the command output", printed)
 	for _, m := range all {
 		look("the log of "+m.Config.Network.Name, m.Log.String())
 		_ = filepath.WalkDir(m.Dir, func(path string, d fs.DirEntry, err error) error {
@@ -373,7 +373,7 @@ func TestNodeThatMissedTheEndOfAChangeComesBack(t *testing.T) {
 	all[0].ready(t)
 	all[2].ready(t)
 	// waitForSecretStatus would block on node2
-	servertest.Eventually(t, "the node has heard of the end", func() bool {
+	servertest.Eventually(t, "the node has learned that the rotation finished", func() bool {
 		code, out, _ := tool(t, "secret", "status", "--json")
 		var s operate.SecretStatus
 		return code == 0 && json.Unmarshal([]byte(out), &s) == nil && s.Nodes[2].Secret == operate.SecretNew

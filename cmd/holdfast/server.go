@@ -30,22 +30,23 @@ func newServer() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run a storage server",
-		Long: `Runs one node. It stores data in the --data directories, one per drive. Use 1 drive, or 3 or more.
+		Long: `Runs one node, which stores data in the --data directories, one per drive. Use either 1 drive or at
+least 3.
 
 If all directories are empty, the first start creates a new cluster. If only some are empty, they
-count as replaced drives, and their data is rebuilt from the other drives.
-
-With --join and without --data, the node is a front: it serves S3 requests and stores nothing.
+are treated as replaced drives, and their data is rebuilt from the other drives. With --join and no
+--data, the node runs as a front node, which serves S3 requests but stores no data.
 
 Required settings:
   root credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file
   cluster secret    HOLDFAST_CLUSTER_SECRET, or --cluster-secret-file
 
-HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server creates a certificate
-itself. Clients must then trust its CA, the file ca.pem in --certs-dir. The log line "ready" has the path.
+HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server generates its own
+certificate. Clients must then trust its CA, which is ca.pem in --certs-dir. The "ready" log message
+shows the path.
 
-Each flag is also an environment variable, for example HOLDFAST_LOG_LEVEL for --log-level.
-Separate several values with commas.
+Every flag can also be set with an environment variable, for example HOLDFAST_LOG_LEVEL for
+--log-level. Separate multiple values with commas.
 
 Sizes: 512MiB (KiB, MiB, GiB, TiB: powers of 1024) or 500GB (KB, MB, GB, TB: powers of 1000).
 Durations: 30s, 15m, 12h, 7d.`,
@@ -64,7 +65,7 @@ Durations: 30s, 15m, 12h, 7d.`,
 	addressVar(flags, &f.address, "address", ":9000", "listen `address` for S3 clients, HTTPS and HTTP")
 	pathVar(flags, &f.tlsCert, "tls-cert", "", "PEM `file` with the server's certificate chain; reloaded when it changes")
 	pathVar(flags, &f.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
-	pathVar(flags, &f.certsDir, "certs-dir", "", "`directory` for certificates that the server creates (default: certs beside the first --data directory, or below ~/.local/state/holdfast if this user cannot write there)")
+	pathVar(flags, &f.certsDir, "certs-dir", "", "`directory` for generated certificates (default: certs next to the first --data directory, or under ~/.local/state/holdfast if that is not writable)")
 	pathVar(flags, &f.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
 	pathVar(flags, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
 	f.settings.bind(flags)
@@ -130,9 +131,9 @@ func rootCredentials(file string) (secret.Root, error) {
 	}
 	user, password := environmentCredentials()
 	if user == "" && password == "" {
-		return secret.Root{}, fmt.Errorf(`the root credentials are missing. Set them, for example:
+		return secret.Root{}, fmt.Errorf(`the root credentials are missing. Set them in the environment, for example:
   export %s=admin %s="$(openssl rand -hex 20)"
-or use --credentials-file with a file that has both as lines NAME=VALUE, mode 0600`, secret.EnvUser, secret.EnvPassword)
+or use --credentials-file with a file (mode 0600) that contains both as NAME=VALUE lines`, secret.EnvUser, secret.EnvPassword)
 	}
 	return secret.NewRoot(user, password)
 }

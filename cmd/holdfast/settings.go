@@ -52,32 +52,32 @@ type settings struct {
 const configFlag = "config"
 
 func (s *settings) bind(f *pflag.FlagSet) {
-	pathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings, named like the flags; flags and environment variables override it")
-	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object, for example 4+2; fixed when the cluster forms (default: by the number of drives)")
+	pathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings that have the same names as the flags; flags and environment variables override it")
+	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object, for example 4+2; fixed when the cluster is created (default: depends on the number of drives)")
 	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-Proto header is trusted; repeatable")
-	boolVar(f, &s.plainSecrets, "secrets-over-http", false, "answer new secret keys (IAM, STS, accounts) over plain HTTP, too; clients on this machine need no flag")
+	boolVar(f, &s.plainSecrets, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
 	boolVar(f, &s.postV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
 	boolVar(f, &s.presignV2, "presign-signature-v2", true, "accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
-	f.StringVar(&s.region, "region", defaultRegion, "region in the signatures of requests")
+	f.StringVar(&s.region, "region", defaultRegion, "region that clients use to sign requests")
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced), "object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	boolVar(f, &s.blockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
-	f.StringArrayVar(&s.buckets, "buckets", nil, "`bucket` to create if it does not exist; repeatable")
-	pathVar(f, &s.bootstrap, "bootstrap", "", "YAML `file` with buckets, users and policies to create or update at each start; deletes nothing")
+	f.StringArrayVar(&s.buckets, "buckets", nil, "`bucket` to create at startup if it does not exist; repeatable")
+	pathVar(f, &s.bootstrap, "bootstrap", "", "YAML `file` with buckets, users and policies to create or update at startup; nothing is deleted")
 	boolVar(f, &s.console, "console", s.console, "serve the web console at /-/console/")
 	s.vault.bind(f)
 	s.oidc.bind(f)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
-	f.StringVar(&s.logLevel, "log-level", "info", "lowest level to log: debug (one line per request), detail (elections and data moves), info, warn or error")
+	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	durationVar(f, &s.reclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
 	durationVar(f, &s.scrubInterval, "scrub-interval", 7*24*time.Hour, "interval between scrubs, which read and verify every shard; 0 disables them")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
-	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "time between the stop signal and the end of service; /-/ready answers 503 meanwhile, so that load balancers notice")
+	durationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
 	// Kubernetes kills the process after 30 seconds by default.
-	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time for running requests to finish when the server stops")
-	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit of the Go heap, at least 64MiB (default: GOMEMLIMIT, or 512MiB and more under load, kept below the cgroup limit)")
-	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that /-/metrics asks of every client (default: no token, and only this machine can read metrics)")
+	durationVar(f, &s.drain, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
+	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit for the Go heap, at least 64MiB (default: GOMEMLIMIT if set; otherwise 512MiB, raised under load but kept below the cgroup limit)")
+	pathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that all clients must send to /-/metrics (default: no token, and only local clients can read metrics)")
 }
 
 // applyEnvAndFile fills in the flags that were not set on the command line, first from the
@@ -109,7 +109,7 @@ func (s *settings) normalize() error {
 		s.region = defaultRegion
 	}
 	if strings.ContainsAny(s.region, "/,\"' ") { // not valid in a signature's credential scope
-		return fmt.Errorf("--region %s: clients cannot sign requests for this name; use a name such as %s", s.region, defaultRegion)
+		return fmt.Errorf("--region %s is invalid, because clients cannot sign requests with it; use a name such as %s", s.region, defaultRegion)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (s *settings) common() (cfg server.Config, err error) {
 		return server.Config{}, err
 	}
 	if s.reclaimAfter <= 0 {
-		return server.Config{}, errors.New("--reclaim-after must be positive: running reads still need data that was just deleted")
+		return server.Config{}, errors.New("--reclaim-after must be positive, because reads in progress may still need deleted data")
 	}
 	if s.scrubInterval == 0 {
 		cfg.ScrubInterval = -1

@@ -23,21 +23,21 @@ type vaultFlags struct {
 }
 
 func (v *vaultFlags) bind(f *pflag.FlagSet) {
-	f.StringVar(&v.address, "vault-address", "", "`URL` of a HashiCorp Vault or OpenBao server whose Transit engine holds the SSE-KMS master keys (default: the cluster holds them)")
-	f.StringVar(&v.key, "vault-key", "", "master key for SSE-KMS requests without a key ID; required with --vault-address. If you change it, users need kms:Decrypt for the earlier key")
-	pathVar(f, &v.tokenFile, "vault-token-file", "", "`file` with a Vault token, mode 0600 or 0640; read again when Vault rejects the token")
-	f.StringVar(&v.roleID, "vault-role-id", "", "AppRole role ID, instead of a token; needs --vault-secret-id-file")
+	f.StringVar(&v.address, "vault-address", "", "`URL` of a HashiCorp Vault or OpenBao server whose Transit engine holds the SSE-KMS master keys (default: keys are stored in the cluster)")
+	f.StringVar(&v.key, "vault-key", "", "master key for SSE-KMS requests without a key ID; required with --vault-address. If you change it, users need kms:Decrypt on the previous key")
+	pathVar(f, &v.tokenFile, "vault-token-file", "", "`file` with a Vault token, mode 0600 or 0640; reloaded when Vault rejects the token")
+	f.StringVar(&v.roleID, "vault-role-id", "", "AppRole role ID, as an alternative to a token; requires --vault-secret-id-file")
 	pathVar(f, &v.secretIDFile, "vault-secret-id-file", "", "`file` with the AppRole secret ID, mode 0600 or 0640")
 	f.StringVar(&v.mount, "vault-mount", "transit", "mount path of the Transit engine")
-	f.StringVar(&v.namespace, "vault-namespace", "", "namespace of Vault Enterprise or OpenBao")
-	pathVar(f, &v.ca, "vault-ca", "", "PEM `file` with CA certificates for --vault-address (default: the system's)")
+	f.StringVar(&v.namespace, "vault-namespace", "", "Vault Enterprise or OpenBao namespace")
+	pathVar(f, &v.ca, "vault-ca", "", "PEM `file` with CA certificates for --vault-address (default: the system roots)")
 }
 
 // config returns the validated Vault settings, or nil if Vault is not configured.
 func (v *vaultFlags) config() (*server.Vault, error) {
 	if v.address == "" {
 		if v.key != "" || v.tokenFile != "" || v.roleID != "" || v.secretIDFile != "" {
-			return nil, errors.New("--vault-address is missing: the other --vault flags need it")
+			return nil, errors.New("--vault-address is missing: the other --vault-* flags require it")
 		}
 		return nil, nil
 	}

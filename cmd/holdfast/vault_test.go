@@ -93,7 +93,7 @@ func TestSSEKMSCanMoveToAVault(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := r.PutObject(t.Context(), "bucket", "refused", strings.NewReader("x"), 1, minio.PutObjectOptions{ServerSideEncryption: other}); err == nil {
-		t.Error("a key that the Vault refuses was used")
+		t.Error("PUT succeeded with a key that Vault denies")
 	}
 	if err := r.End(); err != nil {
 		t.Fatal(err)
