@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// adminFlags are those of all `holdfast admin` commands.
+// adminFlags holds the flags shared by all "holdfast admin" commands.
 type adminFlags struct {
 	endpoints       []string
 	ca              string
@@ -22,10 +22,10 @@ type adminFlags struct {
 	json            bool
 	interval        time.Duration
 	installed       installed
-	ofPackage       bool // the credentials are those of the installed server
+	ofPackage       bool // the credentials were read from the installed package
 }
 
-// minInterval keeps a watch from being a load.
+// minInterval is the shortest allowed --interval. It keeps polling from overloading the cluster.
 const minInterval = 200 * time.Millisecond
 
 func newAdmin() *cobra.Command {
@@ -69,7 +69,7 @@ To name a drive, use its ID, the first digits of the ID, or NODE:PATH. To name a
 	return cmd
 }
 
-// session is one run of an admin command.
+// session holds the state of a single admin command invocation.
 type session struct {
 	*adminFlags
 	client *adminClient
@@ -77,14 +77,16 @@ type session struct {
 	people asker
 }
 
-// run makes a command's RunE of what it does in a session.
+// withSession returns a cobra RunE function that sets up a session and calls fn with it.
 func (f *adminFlags) run(do func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		connection := cmd.InheritedFlags() // --force and the like are never taken from the environment
+		// Only the shared flags are read from the environment, never flags such as --force.
+		connection := cmd.InheritedFlags()
 		if err := fromEnv(connection); err != nil {
 			return err
 		}
-		for _, text := range strangeVariables(os.Environ(), true) { // a misspelt endpoint is another cluster
+		// A misspelled endpoint variable could send the command to the wrong cluster.
+		for _, text := range strangeVariables(os.Environ(), true) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "holdfast: warning:", text)
 		}
 		if f.interval < minInterval {
@@ -98,7 +100,7 @@ func (f *adminFlags) run(do func(ctx context.Context, s *session, args []string)
 		s := &session{adminFlags: f, client: client, out: newScreen(cmd.OutOrStdout()), people: asker{cmd.InOrStdin(), cmd.ErrOrStderr()}}
 		err = do(cmd.Context(), s, args)
 		var told *apiError
-		if f.json && errors.As(err, &told) { // programs read the code there
+		if f.json && errors.As(err, &told) { // Scripts read the error code from stdout.
 			if printed := s.printJSON(told); printed != nil {
 				return printed
 			}

@@ -30,7 +30,7 @@ import (
 
 var update = flag.Bool("update", false, "write what is printed to testdata")
 
-// golden compares what is printed with a file.
+// checkGolden compares got with testdata/<name>.golden. With -update, it rewrites the file first.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".golden")
@@ -47,7 +47,8 @@ func golden(t *testing.T, name, got string) {
 
 var clock = time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
 
-// healthyStatus is a cluster of four nodes of two drives, and a front.
+// healthyStatus returns the status of a healthy cluster with one front node and four storage nodes
+// of two drives each.
 func healthyStatus() *operate.Status {
 	s := &operate.Status{
 		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: clock, Asked: "node1",
@@ -87,7 +88,8 @@ func healthyStatus() *operate.Status {
 	return s
 }
 
-// troubledStatus is the same with a dead node, a drive that is drained, and more.
+// degradedStatus returns healthyStatus with several problems added, including an unreachable node
+// and draining drives.
 func troubledStatus() *operate.Status {
 	s := healthyStatus()
 	s.Redundancy = operate.Redundancy{Below: 1_234, AwayDrives: 2, AwayShards: 24_000, LostDrives: 1,
@@ -196,7 +198,7 @@ func TestTheToleranceIsToldInWords(t *testing.T) {
 	}
 }
 
-// fakeCluster is an Operator that answers what a test says.
+// fakeCluster is an admin.Operator that records calls and returns canned responses.
 type fakeCluster struct {
 	admin.Operator
 	mu     sync.Mutex
@@ -205,7 +207,7 @@ type fakeCluster struct {
 	status func(look int) *operate.Status
 	change operate.Change
 	refuse error
-	// allThere: every node begins a scrub.
+	// allNodesUp makes StartScrub succeed on every node.
 	allThere bool
 }
 
@@ -263,7 +265,8 @@ func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operate.Started,
 	return out, err
 }
 
-// office serves the admin API of a fakeCluster over TLS. The environment says where it is.
+// startFakeAdminServer serves the admin API for f over TLS, and sets the environment variables that
+// point admin commands to it.
 func office(t *testing.T, f *fakeCluster) *httptest.Server {
 	t.Helper()
 	if f.status == nil {
@@ -289,11 +292,12 @@ func office(t *testing.T, f *fakeCluster) *httptest.Server {
 	return srv
 }
 
-// tool runs an admin command.
+// runAdmin runs "holdfast admin" with args and returns its exit code and output.
 func tool(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // one that never ends is interrupted, which tests see
+	// Interrupt a hung command, so that the test fails instead of hanging.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	reach, _ := reached.Load(t.Name())
 	flags, _ := reach.([]string)
@@ -361,7 +365,7 @@ func TestStatusForPeopleAndForPrograms(t *testing.T) {
 	}
 }
 
-// TestDrivesAndNodesAreListed, as users try first; and a command that does not exist is no success.
+// TestListDrivesAndNodes checks "drive list" and "node list", and that an unknown subcommand fails.
 func TestDrivesAndNodesAreListed(t *testing.T) {
 	office(t, &fakeCluster{})
 	for what, n := range map[string]int{"drive": 8, "node": 5} {
@@ -480,7 +484,9 @@ func TestAStartingServerIsToldFromARefusal(t *testing.T) {
 	}
 }
 
-// emptying is a drive of which less is left at each look.
+// drainingStatusFunc returns a status function that simulates a drain. Each poll reports the next
+// value of shardsLeft, where a negative value means not counted yet. After the last value, the
+// drive is retired.
 func emptying(drive int, lefts ...int64) func(int) *operate.Status {
 	return func(look int) *operate.Status {
 		s := healthyStatus()
@@ -552,7 +558,8 @@ func TestWaitingEndsWhenTheDrainIsCalledOff(t *testing.T) {
 	}
 }
 
-// TestANodeThatHasNotHeardOfTheDrainYetIsAskedAgain: the one that was told has died, say.
+// TestDrainWaitToleratesStaleStatus checks that --wait keeps polling a node that has not seen the
+// drain yet, as can happen when the node that accepted the request crashes.
 func TestANodeThatHasNotHeardOfTheDrainYetIsAskedAgain(t *testing.T) {
 	f := &fakeCluster{status: func(look int) *operate.Status {
 		if look < 3 {
@@ -567,7 +574,8 @@ func TestANodeThatHasNotHeardOfTheDrainYetIsAskedAgain(t *testing.T) {
 	}
 }
 
-// TestAWatchOutlivesTheNodeThatWasAsked: the work is the cluster's.
+// TestDrainWaitFailsOverToNextEndpoint checks that --wait continues on another endpoint when the
+// first node crashes.
 func TestAWatchOutlivesTheNodeThatWasAsked(t *testing.T) {
 	f := &fakeCluster{status: emptying(1, 300, 200)}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
@@ -576,10 +584,10 @@ func TestAWatchOutlivesTheNodeThatWasAsked(t *testing.T) {
 	dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked++
 		if asked == 1 {
-			srv.Config.Handler.ServeHTTP(w, r) // the drain itself
+			srv.Config.Handler.ServeHTTP(w, r) // serve the drain request
 			return
 		}
-		panic(http.ErrAbortHandler) // dead
+		panic(http.ErrAbortHandler) // simulate a crashed node
 	}))
 	t.Cleanup(dying.Close)
 	code, out, errs := tool(t, "drive", "drain", "x", "--wait", "--endpoint", dying.URL, "--endpoint", srv.URL)
@@ -608,7 +616,8 @@ func TestAWatchWaitsForAServerThatIsAway(t *testing.T) {
 	}
 }
 
-// TestADrainedNodeIsNotEmptyWhileADriveOfItIsRebuilt: until then that may be needed.
+// TestNodeDrainWaitsForDriveRebuild checks that a node is not reported as empty while one of its
+// drives is being rebuilt, because the drive may still be needed.
 func TestADrainedNodeIsNotEmptyWhileADriveOfItIsRebuilt(t *testing.T) {
 	f := &fakeCluster{}
 	f.status = func(look int) *operate.Status {
@@ -626,7 +635,8 @@ func TestADrainedNodeIsNotEmptyWhileADriveOfItIsRebuilt(t *testing.T) {
 	}
 }
 
-// TestADriveIsNotAddedToWhateverNodeAnswers: its directory is on one of them.
+// TestDriveAddRequiresNodeWithMultipleEndpoints checks that a drive is not added to whichever node
+// happens to respond, because the directory is on a specific node.
 func TestADriveIsNotAddedToWhateverNodeAnswers(t *testing.T) {
 	f := &fakeCluster{}
 	srv := office(t, f)
@@ -639,7 +649,8 @@ func TestADriveIsNotAddedToWhateverNodeAnswers(t *testing.T) {
 	}
 }
 
-// TestAnInterruptedWaitFailsAndSaysThatTheWorkGoesOn: what a script does next is for a drive that is empty.
+// TestInterruptedWaitExitsNonZero checks that an interrupted --wait fails and reports that the
+// drain continues. A script must not proceed as if the drive were empty.
 func TestAnInterruptedWaitFailsAndSaysThatTheWorkGoesOn(t *testing.T) {
 	f := &fakeCluster{status: func(int) *operate.Status { return emptying(1, 100)(1) }}
 	f.change = operate.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
@@ -665,7 +676,8 @@ func TestAWatchGoesOnUntilItIsInterrupted(t *testing.T) {
 
 func TestAScrubIsWaitedFor(t *testing.T) {
 	slowtest.Integration(t)
-	restarted := func(s *operate.Status) { // a node is back, idle, and has completed none since its start
+	// The node is back up and idle, and has not completed a scrub since it restarted.
+	restarted := func(s *operate.Status) {
 		s.Scrub.Oldest, s.Scrub.Nodes[0].Last, s.Scrub.Nodes[0].Complete = time.Time{}, time.Time{}, 0
 	}
 	for name, c := range map[string]struct {
@@ -696,7 +708,8 @@ func TestAScrubIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestScrubThatCouldNotReadAllIsAnError, for scripts that rely on it.
+// TestScrubWaitFailsIfIncomplete checks that scripts get a non-zero exit status if a scrub could
+// not read all data.
 func TestScrubThatCouldNotReadAllIsAnError(t *testing.T) {
 	f := &fakeCluster{status: func(int) *operate.Status {
 		s := healthyStatus()
@@ -709,7 +722,8 @@ func TestScrubThatCouldNotReadAllIsAnError(t *testing.T) {
 	}
 }
 
-// TestScrubThatLeavesDamageIsAnError, also with --json. Damage that it has repaired is none, nor are objects whose key it lacks.
+// TestScrubWaitFailsOnUnrepairedCorruption checks the exit status with and without --json. Repaired
+// shards and objects skipped for lack of a key are not errors.
 func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
 	for _, c := range []struct {
 		args  string
@@ -735,7 +749,8 @@ func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
 	}
 }
 
-// watched is an output that does something once it has seen a text so many times.
+// triggerWriter is an io.Writer that calls onTrigger once its output contains trigger the given
+// number of times.
 type watched struct {
 	mu    sync.Mutex
 	b     bytes.Buffer
@@ -767,7 +782,8 @@ func (f *fakeCluster) LoseNode(context.Context, string, string) (operate.Change,
 	return operate.Change{}, nil
 }
 
-// TestADrainSaysWhatItWaitsFor: a node that does not answer, or room.
+// TestDrainProgressReportsBlockers checks that the progress message explains when a drain is
+// waiting for an unresponsive node or for free space.
 func TestADrainSaysWhatItWaitsFor(t *testing.T) {
 	for name, c := range map[string]struct {
 		left, waiting, all int64

@@ -15,27 +15,30 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Where `holdfast dev` leaves what its administrator needs.
+// Paths of the CA certificate and the root credentials that "holdfast dev" writes.
 const (
 	devCA          = "holdfast-data/certs/ca.pem"
 	devCredentials = "holdfast-data/credentials"
 )
 
-// Where both are beside docker-compose.yml.
+// Paths of the CA certificate and the root credentials, relative to docker-compose.yml.
 const (
 	composeCA          = "ca.pem"
 	composeCredentials = ".env"
 )
 
-// installed is where a server on this machine has both.
+// installedPaths holds the paths of the CA certificate and the root credentials of a locally
+// installed server.
 type installed struct{ ca, credentials string }
 
-// byPackage is what the packages' holdfast.yaml sets.
+// packagePaths returns the paths configured in the holdfast.yaml that ships with the OS packages.
 func byPackage() installed {
 	return installed{ca: "/var/lib/holdfast/certs/ca.pem", credentials: "/etc/holdfast/credentials"}
 }
 
-// credentials are what the flags say, else the environment, else those of a server that was started here, or installed on this machine.
+// loadCredentials returns the credentials for signing requests. It tries the flags, then the
+// environment, then the files of a server started in the current directory, and finally those of
+// the installed package.
 func (f *adminFlags) credentials() (sigv4.Credentials, error) {
 	if f.accessKey != "" || f.secretKeyFile != "" {
 		if f.accessKey == "" || f.secretKeyFile == "" {
@@ -70,7 +73,7 @@ func (f *adminFlags) credentials() (sigv4.Credentials, error) {
 	return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, nil
 }
 
-// names reports whether a file has a word.
+// fileContains reports whether the file at path is readable and contains word.
 func names(path, word string) bool {
 	b, err := os.ReadFile(path)
 	return err == nil && strings.Contains(string(b), word)
@@ -81,7 +84,9 @@ func there(path string) bool {
 	return err == nil
 }
 
-// roots are the certificates to trust; nil is those of the system. Files that nobody named add to those, as far as they can be read.
+// rootCAs returns the CA certificates to trust, or nil to use the system pool. If --ca is set, only
+// that file is trusted. Otherwise, any readable CA files in the default locations are added to the
+// system pool.
 func (f *adminFlags) roots() (*x509.CertPool, error) {
 	if f.ca != "" {
 		pool := x509.NewCertPool()
@@ -100,7 +105,7 @@ func (f *adminFlags) roots() (*x509.CertPool, error) {
 				pool = x509.NewCertPool()
 			}
 		}
-		_ = pki.AddCertificates(pool, file) // without it, the error of the connection names --ca
+		_ = pki.AddCertificates(pool, file) // If this CA was needed, the connection error will suggest --ca.
 	}
 	return pool, nil
 }

@@ -13,7 +13,8 @@ import (
 	"holdfast/internal/secret"
 )
 
-// TestAdminFindsTheInstalledServer: with a package, "sudo holdfast admin …" needs no settings.
+// TestAdminUsesInstalledServerFiles checks that "sudo holdfast admin" needs no configuration when
+// Holdfast is installed as a package.
 func TestAdminFindsTheInstalledServer(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(secret.EnvUser, "")
@@ -23,11 +24,12 @@ func TestAdminFindsTheInstalledServer(t *testing.T) {
 	dir := t.TempDir()
 	f := &adminFlags{endpoints: []string{srv.URL}, installed: installed{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
 	if _, err := f.connect(); err == nil || strings.Contains(err.Error(), "openssl") || !strings.Contains(err.Error(), "--credentials-file") {
-		t.Errorf("without a server here: %v", err) // new credentials would open nothing
+		// The error must not suggest generating new credentials, which would not work.
+		t.Errorf("without a server here: %v", err)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
 	for name, text := range map[string][]byte{f.installed.ca: ca, f.installed.credentials: []byte("HOLDFAST_ROOT_USER=operator\nHOLDFAST_ROOT_PASSWORD=operator-password\n"), "ca.pem": nil} {
-		if err := os.WriteFile(name, text, 0o600); err != nil { // ./ca.pem is of something else
+		if err := os.WriteFile(name, text, 0o600); err != nil { // ./ca.pem is an unrelated file
 			t.Fatal(err)
 		}
 	}

@@ -97,7 +97,8 @@ func (f *adminFlags) newAccountKey() *cobra.Command {
 	}
 }
 
-// newRoot has a key of an account's root made, and prints it.
+// createRootKey calls an admin API path that creates an access key for an account's root user, and
+// prints the account and the key.
 func (s *session) newRoot(ctx context.Context, call string, args url.Values) error {
 	var made admin.NewAccount
 	if err := s.client.change(ctx, call, args, &made); err != nil {

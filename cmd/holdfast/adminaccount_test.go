@@ -15,7 +15,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-// operateWith has the admin commands speak to the server.
+// setAdminEnv sets the environment variables that point admin commands to r.
 func operateWith(t *testing.T, r *servertest.Server) {
 	t.Helper()
 	t.Setenv("HOLDFAST_ENDPOINT", "https://"+r.Address)
@@ -24,7 +24,8 @@ func operateWith(t *testing.T, r *servertest.Server) {
 	t.Setenv(secret.EnvPassword, "tester-password")
 }
 
-// makeAccount makes an account by the command and connects as its root.
+// createAccountClient runs an "admin account" command that creates a root key, and returns the
+// account and an S3 client that uses the key.
 func makeAccount(t *testing.T, r *servertest.Server, args ...string) (admin.NewAccount, *minio.Client) {
 	t.Helper()
 	code, out, errs := tool(t, append([]string{"account"}, append(args, "--json")...)...)
@@ -77,7 +78,7 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 			t.Errorf("the owner of %s may read the policy of %s: %v", name, see.other, err)
 		}
 	}
-	// An account's root is no operator.
+	// The root user of another account cannot use the admin API.
 	t.Setenv(secret.EnvUser, made.AccessKey)
 	t.Setenv(secret.EnvPassword, made.SecretKey)
 	if code, _, errs := tool(t, "account", "list"); code == 0 || !strings.Contains(errs, "root credentials") {

@@ -24,7 +24,7 @@ func (f *adminFlags) newAudit() *cobra.Command {
 	return cmd
 }
 
-// auditSearch is what is sought.
+// auditQuery holds the filters of "audit search".
 type auditSearch struct {
 	bucket, key, user, operation, since, until string
 	changes                                    bool
@@ -66,7 +66,8 @@ TIME is a date, a date with a time of day, or a duration: 2d is two days ago.`,
 	return cmd
 }
 
-// searchAudit asks for page after page.
+// searchAudit fetches pages of matching audit entries, newest first, until it has q.limit entries
+// or there are no more.
 func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time) (*operate.AuditPage, error) {
 	if q.limit < 1 {
 		return nil, fmt.Errorf("--limit %d is too low: use at least 1", q.limit)
@@ -91,7 +92,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 		args.Set(name, t.UTC().Format(time.RFC3339Nano))
 	}
 	all := &operate.AuditPage{Lines: []json.RawMessage{}}
-	seen := map[string]bool{} // the lines of the last moment come again
+	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
 	for {
 		args.Set("limit", strconv.Itoa(min(audit.MaxFound, q.limit-len(all.Lines)+len(seen))))
 		var page operate.AuditPage
@@ -123,7 +124,7 @@ func (s *session) searchAudit(ctx context.Context, q *auditSearch, now time.Time
 	}
 }
 
-// argumentsText is what an administrator's call was about.
+// formatRequestArgs formats the arguments of an admin request as sorted name=value pairs.
 func argumentsText(request map[string]string) string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(request)) {
@@ -140,7 +141,8 @@ func auditLine(line json.RawMessage) *audit.Entry {
 	return e
 }
 
-// printAudit shows of a request for several objects those whose keys begin with key.
+// printAuditEntries prints the search results as a table. For multi-object requests, it shows only
+// the objects whose keys have the prefix key.
 func (s *session) printAudit(found *operate.AuditPage, key string) error {
 	t := newTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", ">STATUS", "FROM", "NODE")
 	for _, line := range found.Lines {

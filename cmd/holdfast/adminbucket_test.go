@@ -10,7 +10,6 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestBucketsAreCountedAndLimited: an operator sees what a bucket has, and limits it.
 func TestBucketsAreCountedAndLimited(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	operateWith(t, r)

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newCA prints what clients have to trust. An image without a shell has no other way to show a file.
+// newCACmd returns the command that prints the CA certificates for clients to trust. The container
+// image has no shell, so there is no other way to print the file.
 func (f *adminFlags) newCA() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
@@ -27,7 +28,8 @@ In the pods of the Helm chart, HOLDFAST_CA names the CA of the cluster.`,
 				return err
 			}
 			file := f.ca
-			if file == "" && there(f.installed.credentials) { // not ./ca.pem, where the shell writes this
+			// Do not fall back to ./ca.pem, because the output is usually redirected there.
+			if file == "" && there(f.installed.credentials) {
 				file = f.installed.ca
 			}
 			if file == "" {
@@ -42,7 +44,7 @@ In the pods of the Helm chart, HOLDFAST_CA names the CA of the cluster.`,
 			}
 			found := false
 			for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-				if block.Type != "CERTIFICATE" { // a private key stays where it is
+				if block.Type != "CERTIFICATE" { // never print a private key
 					continue
 				}
 				found = true

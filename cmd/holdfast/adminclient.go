@@ -25,24 +25,27 @@ import (
 const defaultEndpoint = "https://127.0.0.1:9000"
 
 const (
-	// lookTimeout bounds a look: a node asks the others for 3 s at most.
+	// getTimeout is the timeout for read-only requests. The server waits at most 3 s for the other
+	// nodes.
 	lookTimeout = 15 * time.Second
-	// changeTimeout bounds a change; the server itself gives up after a minute.
+	// postTimeout is the timeout for requests that change the cluster. It exceeds the server's own
+	// timeout of one minute.
 	changeTimeout = 70 * time.Second
-	// maxAnswer bounds an answer in bytes: a thousand nodes with ten drives each.
+	// maxResponseSize is the maximum size of a response in bytes. It is enough for the status of
+	// 1,000 nodes with ten drives each.
 	maxAnswer = 64 << 20
 )
 
-// adminClient calls the admin API at the first endpoint that is there.
+// adminClient is a client for the admin API that fails over between endpoints.
 type adminClient struct {
 	endpoints   []*url.URL
-	current     int // the one that answered last
+	current     int // index of the endpoint that responded last
 	http        *http.Client
 	credentials sigv4.Credentials
 	region      string
 }
 
-// apiError is what the API said instead of doing what was asked.
+// apiError is an error response from the admin or IAM API.
 type apiError struct {
 	Status  int    `json:"status"`
 	Code    string `json:"code"`
@@ -59,7 +62,7 @@ func (e *apiError) Error() string {
 	return printable(e.Message + " (" + e.Code + ")")
 }
 
-// final reports whether it makes no sense to ask again.
+// isPermanent reports whether retrying the request cannot help.
 func (e *apiError) final() bool { return e.Status < 500 }
 
 func (f *adminFlags) connect() (*adminClient, error) {
@@ -110,22 +113,23 @@ func endpointURL(text string) (*url.URL, error) {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
 
-// status looks at the cluster.
+// status fetches the cluster status.
 func (c *adminClient) status(ctx context.Context) (s operate.Status, err error) {
 	return s, c.look(ctx, "status", nil, &s)
 }
 
-// look asks for what there is.
+// get sends a GET request to the admin API and decodes the JSON response into result.
 func (c *adminClient) look(ctx context.Context, what string, args url.Values, answer any) error {
 	return c.call(ctx, lookTimeout, http.MethodGet, what, args, answer)
 }
 
-// lookLong asks for what takes long to find out.
+// getSlow is like get, but uses a longer timeout for expensive queries.
 func (c *adminClient) lookLong(ctx context.Context, what string, args url.Values, answer any) error {
 	return c.call(ctx, changeTimeout, http.MethodGet, what, args, answer)
 }
 
-// change has something done. All that the API does may be said twice.
+// post sends a POST request to the admin API and decodes the JSON response into result. All admin
+// operations are safe to repeat, so the request may be retried on another endpoint.
 func (c *adminClient) change(ctx context.Context, what string, args url.Values, answer any) error {
 	return c.call(ctx, changeTimeout, http.MethodPost, what, args, answer)
 }
@@ -136,7 +140,8 @@ func (c *adminClient) call(ctx context.Context, limit time.Duration, method, wha
 	return c.any(ctx, func(endpoint *url.URL) error { return c.ask(ctx, endpoint, method, what, args, "", answer) })
 }
 
-// any asks one endpoint after the other until one answers.
+// tryEndpoints calls try with each endpoint in turn, starting with the one that responded last,
+// until a call succeeds or fails with a permanent API error.
 func (c *adminClient) any(ctx context.Context, ask func(endpoint *url.URL) error) error {
 	var failed error
 	for n := range c.endpoints {
@@ -147,7 +152,7 @@ func (c *adminClient) any(ctx context.Context, ask func(endpoint *url.URL) error
 			c.current = at
 			return err
 		}
-		if failed == nil || told != nil { // what a server says is better than that there is none
+		if failed == nil || told != nil { // An API error is more informative than a connection error.
 			failed = err
 		}
 		if ctx.Err() != nil {
@@ -160,7 +165,8 @@ func (c *adminClient) any(ctx context.Context, ask func(endpoint *url.URL) error
 func (c *adminClient) ask(ctx context.Context, endpoint *url.URL, method, what string, args url.Values, body string, answer any) error {
 	u := *endpoint
 	u.Path, u.RawQuery = admin.Prefix+what, strings.ReplaceAll(args.Encode(), "+", "%20")
-	r, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body)) // of no bytes: http.NoBody
+	// an empty body becomes http.NoBody
+	r, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -184,7 +190,8 @@ func (c *adminClient) ask(ctx context.Context, endpoint *url.URL, method, what s
 	return nil
 }
 
-// waitsFor is what keeps a server that starts from being ready.
+// notReadyReason queries the readiness endpoint of a starting server and returns the reasons why it
+// is not ready.
 func (c *adminClient) waitsFor(ctx context.Context, endpoint *url.URL) string {
 	u := *endpoint
 	u.Path, u.RawQuery = server.OperationsPrefix+"ready", ""
@@ -214,7 +221,7 @@ func (c *adminClient) send(endpoint *url.URL, r *http.Request) (status int, text
 	return resp.StatusCode, text, nil
 }
 
-// unreached says what to try when an endpoint was not reached.
+// explainConnectionError converts a transport error into an error that suggests a fix.
 func unreached(endpoint *url.URL, err error) error {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestExpiredCertificateIsNoNodeThatIsDown: the operator was asked to check whether the node runs.
+// TestExpiredCertificateErrorMessage checks that an expired certificate is not reported as a node
+// that is down.
 func TestExpiredCertificateIsNoNodeThatIsDown(t *testing.T) {
 	at := &url.URL{Scheme: "https", Host: "node1:9000"}
 	err := unreached(at, &url.Error{Op: "Get", URL: at.String(), Err: x509.CertificateInvalidError{Reason: x509.Expired}})

@@ -47,7 +47,8 @@ with --join.`,
 	return cmd
 }
 
-// newParts lists the nodes or drives of "admin status" alone.
+// newStatusListCmd returns a "list" command that prints only the node table or the drive table of
+// "admin status".
 func (f *adminFlags) newParts(what string, show func(*operate.Status, looks) *table, all func(*operate.Status) any) *cobra.Command {
 	var l looks
 	cmd := &cobra.Command{
@@ -89,7 +90,7 @@ Also add the directory to the node's --data, so that the node finds it after a r
 			switch {
 			case node != "":
 				q.Set("node", node)
-			case len(s.client.endpoints) > 1: // which of them answers is chance
+			case len(s.client.endpoints) > 1: // Any of the endpoints might handle the request.
 				return errors.New("--node is missing: with several endpoints, set it to the node that has the directory")
 			}
 			if !sure {
@@ -106,7 +107,7 @@ Also add the directory to the node's --data, so that the node finds it after a r
 	return cmd
 }
 
-// newDrain is `drive drain` and `node drain`.
+// newDrainCmd returns the "drive drain" or "node drain" command, depending on kind.
 func (f *adminFlags) newDrain(what string) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
@@ -195,7 +196,7 @@ func argExample(what string) string {
 	return "node4"
 }
 
-// change has something done and says what came of it.
+// changeLayout requests a drive or node operation and prints the result and any warnings.
 func (s *session) change(ctx context.Context, call string, args url.Values) (operate.Change, error) {
 	var c operate.Change
 	if err := s.client.change(ctx, call, args, &c); err != nil {
@@ -211,7 +212,7 @@ func (s *session) change(ctx context.Context, call string, args url.Values) (ope
 	return c, nil
 }
 
-// waitDrained shows how a drive, or all drives of a node, become empty.
+// waitForDrain shows the progress of a drive or node drain until it finishes.
 func (s *session) waitDrained(ctx context.Context, c *operate.Change) error {
 	d := &draining{what: c.What, id: c.ID}
 	line := &progressLine{s: s}
@@ -229,20 +230,20 @@ func (s *session) waitDrained(ctx context.Context, c *operate.Change) error {
 	})
 }
 
-// draining follows what becomes empty.
+// drainTracker tracks the progress of a drive or node drain across status polls.
 type draining struct {
 	what, id string
-	begun    bool // it was seen to be drained
-	early    int  // looks before that
+	begun    bool // a poll has shown that the drain started
+	early    int  // number of polls before the drain was seen to start
 	bytes    pace
 	latest   drained
 }
 
-// maxEarly is how many looks may find nothing drained at first: the node that is asked may not be the one
-// that was told.
+// maxEarlyPolls is the number of initial polls that may show no drain before it is considered
+// canceled. The polled node may lag behind the node that accepted the drain request.
 const maxEarly = 5
 
-// drained is the progress for programs.
+// drainProgress is the JSON form of a drain's progress.
 type drained struct {
 	What           string `json:"what"`
 	ID             string `json:"id"`
@@ -255,7 +256,8 @@ type drained struct {
 	EtaSeconds     int64  `json:"eta_seconds,omitempty"`
 }
 
-// progress says how far it is.
+// update records the drain's progress from st. It returns a progress message and reports whether
+// the drain has ended.
 func (d *draining) progress(st *operate.Status) (text string, done bool, err error) {
 	now := drained{What: d.what, ID: d.id, Counted: true}
 	defer func() { d.latest = now }()
@@ -319,7 +321,8 @@ func (d *draining) text(st *operate.Status, now *drained) string {
 		return "all data is moved; checking for remaining references"
 	}
 	text := fmt.Sprintf("%s (%s) and %s to move", plural(now.ShardsLeft, "shard"), bytesText(now.BytesLeft), plural(now.ReplicasLeft, "metadata replica"))
-	// Some of those that wait may be on other drives. The rest is of this drain.
+	// The count of blocked shards is cluster-wide. Subtract the shards that may be on other drives
+	// to get a lower bound for this drain.
 	if waiting := st.Rebalance.WaitingShards - max(0, st.Rebalance.LeftShards-now.ShardsLeft); waiting > 0 {
 		return text + "; no drive can take " + countText(waiting) + " of the shards: add drives, or bring failed ones back"
 	}

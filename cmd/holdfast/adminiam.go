@@ -19,11 +19,11 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// fields are the texts of elements by their names.
+// iamFields maps XML element names to their text content.
 type fields map[string]string
 
-// iam has one operation of the IAM API carried out, page after page, and returns the members of lists and what else
-// the answer has.
+// callIAM calls an IAM action and follows pagination markers. It returns the list members from all
+// pages and the remaining fields of the last response.
 func (c *adminClient) iam(ctx context.Context, action string, args url.Values) (members []fields, rest fields, err error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -66,7 +66,8 @@ func (c *adminClient) askIAM(ctx context.Context, endpoint *url.URL, body string
 	return members, rest, nil
 }
 
-// readIAM takes an answer apart: the outermost member elements, each with the texts in it, and the texts outside.
+// parseIAMResponse flattens an IAM XML response. It returns the fields of each outermost <member>
+// element, and the fields outside any member.
 func readIAM(text []byte) (members []fields, rest fields, err error) {
 	d := xml.NewDecoder(bytes.NewReader(text))
 	rest = fields{}

@@ -76,7 +76,8 @@ HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		return s.tell(&added, "Added the source %s (%s).", added.Name, added.URL)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		for up := cmd.Parent(); up != nil; up = up.Parent() { // those that the source's flags hide
+		// Read the shared flags that this command's flags shadow from the environment.
+		for up := cmd.Parent(); up != nil; up = up.Parent() {
 			if err := fromEnv(up.PersistentFlags()); err != nil {
 				return err
 			}
@@ -165,7 +166,7 @@ func (f *adminFlags) newImportPlan() *cobra.Command {
 	}
 }
 
-// importArgs are a source and the buckets that were named.
+// importQuery converts the arguments SOURCE [BUCKET...] to query parameters.
 func importArgs(args []string) url.Values {
 	q := url.Values{"source": args[:1]}
 	if len(args) > 1 {
@@ -194,7 +195,7 @@ that name, who can use all buckets and administer nothing.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"source": args}
-			if root != "" { // nodes of 0.2.0 do not know it
+			if root != "" { // Send it only when set, because 0.2.0 nodes do not support this parameter.
 				q.Set("root", root)
 			}
 			var u importer.ImportedUsers
@@ -215,7 +216,8 @@ that name, who can use all buckets and administer nothing.`,
 	return cmd
 }
 
-// countedUsers lists what was copied. Only Holdfast has accounts, roles and identity providers.
+// formatImportedCounts summarizes the number of imported IAM entities. Accounts, roles and identity
+// providers are omitted if there are none, because only Holdfast sources have them.
 func countedUsers(u *importer.ImportedUsers) string {
 	var more []string
 	for _, m := range []struct {
@@ -269,7 +271,8 @@ buckets here, but not write to them.`,
 	return cmd
 }
 
-// newImportChange is a command that changes an import, and shows its state.
+// newImportActionCmd returns a command that applies verb to an import and prints the resulting
+// state.
 func (f *adminFlags) newImportChange(verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
@@ -319,7 +322,7 @@ If keys cannot be copied, the command shows them and waits, and each further pas
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
 			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
-			if compare { // older nodes do not know it
+			if compare { // Send it only when set, because older nodes do not support this parameter.
 				q.Set("compare", "true")
 			}
 			if err := s.client.change(ctx, "imports/switch", q, &j); err != nil {

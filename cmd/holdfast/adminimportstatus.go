@@ -61,7 +61,8 @@ func (s *session) imports(ctx context.Context, source string) (all []importer.St
 	return all, s.client.look(ctx, "imports", q, &all)
 }
 
-// watchImport shows the state of imports until one is as wanted, or the user has seen enough.
+// watchImport prints the status of the imports periodically, until done returns true for all of
+// them or ctx is canceled.
 func (s *session) watchImport(ctx context.Context, source string, done func(*importer.Status) bool) error {
 	paces := map[string]*pace{}
 	for {
@@ -97,7 +98,8 @@ func (s *session) watchImport(ctx context.Context, source string, done func(*imp
 	}
 }
 
-// printImport prints an import. p knows how fast it has been, and is nil for a single look.
+// printImport prints the status of one import. p estimates the transfer rate across calls, and is
+// nil if the status is printed only once.
 func printImport(w io.Writer, st *importer.Status, p *pace) error {
 	state := st.State
 	switch st.State {
@@ -115,7 +117,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 		if m.Total != nil && m.Total.Complete && m.Total.Versions > 0 {
 			seen := m.Now.Seen
 			if m.Last != nil && m.Now.Ended.IsZero() && m.Now.Number > 1 {
-				seen = m.Total.Versions // the first pass has brought nearly all
+				seen = m.Total.Versions // the first pass copied almost everything
 			}
 			done = fmt.Sprintf("%d %%", min(99, 100*seen/m.Total.Versions))
 			if m.Last == nil {
@@ -124,7 +126,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 		} else if m.Last == nil {
 			known = false
 		}
-		if m.Last != nil && m.Last.Failed == 0 && m.Waiting == "" { // a whole pass has seen that nothing is missing
+		if m.Last != nil && m.Last.Failed == 0 && m.Waiting == "" { // a complete pass found nothing missing
 			done = "100 %"
 		}
 		bytes += m.Bytes
@@ -166,7 +168,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 	return err
 }
 
-// printSettings prints what becomes of a bucket's settings.
+// printSettingNotes prints the bucket settings that cannot be imported, followed by any notes.
 func printSettings(w io.Writer, bucket string, lost, notes []string) {
 	for _, text := range lost {
 		fmt.Fprintf(w, "\n%s: this setting cannot be taken over: %s\n", bucket, printable(text))

@@ -43,7 +43,8 @@ It also lists buckets of the source that are not imported, for example because t
 	}
 }
 
-// otherSettings counts settings that are not the same on both sides, by what to do about them.
+// settingDiffCounts counts the bucket settings that differ from the source, grouped by the action
+// that the operator has to take.
 type otherSettings struct{ lost, targets, quotas, extra int }
 
 func (o *otherSettings) add(differences []string) {
@@ -78,7 +79,7 @@ func (o *otherSettings) text() (text string) {
 	return text
 }
 
-// verdict says what a comparison has shown.
+// formatVerifyResult summarizes the result of "import verify".
 func verdict(st *importer.Status) string {
 	var all importer.Pass
 	var settings otherSettings

@@ -7,12 +7,13 @@ import (
 	"holdfast/exchange/importer"
 )
 
-// TestVerdictNamesWhatIsMissing: all has arrived only if nothing that the source has is missing or unknown here.
+// TestFormatVerifyResult checks that an import is reported as complete only if nothing from the
+// source is missing or unverified.
 func TestVerdictNamesWhatIsMissing(t *testing.T) {
 	const all, rest, not = "Everything has arrived.", "Everything else has arrived.", "Not everything has arrived."
 	for name, row := range map[string]struct {
 		differs, missed []string
-		named           bool // the operator has chosen the buckets
+		named           bool // the operator listed the buckets explicitly
 		want            string
 	}{
 		"nothing":                    {want: all},

@@ -14,7 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// errUnreadable is the exit status where versions cannot be read. They were listed before.
+// errUnreadable makes the command exit with a non-zero status after it has listed unreadable
+// versions.
 var errUnreadable = errors.New("some versions cannot be read")
 
 func (f *adminFlags) newLost() *cobra.Command {
@@ -55,8 +56,8 @@ were given up; 1 if some are "away".`,
 	return cmd
 }
 
-// finishLost summarizes what --give-up did, and returns errUnreadable if any of the versions was
-// not given up.
+// summarizeLostVersions prints how many versions --give-up marked as permanently lost. It returns
+// errUnreadable if any unreadable version was not marked.
 func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
 	givenUp := 0
 	for _, v := range versions {
@@ -73,7 +74,8 @@ func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
 	return nil
 }
 
-// findLost asks for page after page.
+// fetchLostVersions collects all pages of the scan for unreadable versions. If the cluster ID is
+// not empty, it also marks the lost versions as permanently lost.
 func (s *session) findLost(ctx context.Context, bucket, cluster string) (*admin.LostPage, error) {
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := &progressLine{s: s}

@@ -16,7 +16,8 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxTokenFile bounds a file with a token in bytes: the server takes 20,000.
+// maxTokenFileSize is the maximum size of a token file in bytes. The server accepts tokens of up to
+// 20,000 bytes.
 const maxTokenFile = 64 << 10
 
 func (f *adminFlags) newOIDC() *cobra.Command {
@@ -61,7 +62,8 @@ Exit status:
 	}
 }
 
-// readToken reads a file as Kubernetes and browsers leave it. Errors never quote it.
+// readToken reads a token from the file at path, or from stdin if path is "-". It accepts a bare
+// token or a Kubernetes TokenRequest in JSON. Errors never include the token.
 func readToken(path string, stdin io.Reader) (string, error) {
 	var text []byte
 	var err error
@@ -71,7 +73,7 @@ func readToken(path string, stdin io.Reader) (string, error) {
 		text, err = plaintext.ReadFile(path, maxTokenFile)
 	}
 	token := strings.TrimSpace(string(text))
-	if strings.HasPrefix(token, "{") { // kubectl create token -o json
+	if strings.HasPrefix(token, "{") { // output of "kubectl create token -o json"
 		var request struct{ Status struct{ Token string } }
 		if json.Unmarshal(text, &request) != nil || request.Status.Token == "" {
 			return "", fmt.Errorf("%s is JSON without a token at status.token", path)
@@ -80,7 +82,7 @@ func readToken(path string, stdin io.Reader) (string, error) {
 	}
 	_, isToken := oidc.ClaimedIssuer(path)
 	switch {
-	case err != nil && isToken == nil: // which must not be in the error
+	case err != nil && isToken == nil: // The argument is itself a token, and err would leak it.
 		return "", errors.New("the argument must be a file, and is a token; use - as the file, and pass the token by standard input")
 	case err != nil:
 		return "", fmt.Errorf("read the token: %w", err)
@@ -132,7 +134,8 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 	return nil
 }
 
-// quotedList shows values of a token, which may have any characters.
+// formatQuotedList quotes values and joins them with "or". Quoting is needed because token claims
+// can contain arbitrary characters.
 func quotedList(values []string) string {
 	if len(values) == 0 {
 		return "nothing"

@@ -17,7 +17,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// A program that signs in as it did with MinIO, and one that assumes a role, both with minio-go; and the command that says why another token may not.
+// TestOIDCSignInAndTestCommand signs in with minio-go, both with a MinIO-style policy claim and by
+// assuming a role. It then checks that "oidc test" explains why other tokens are denied.
 func TestSignInAndItsTest(t *testing.T) {
 	idp, f := oidctest.New(t), servertest.New(t, 1, erasure.Scheme{})
 	f.Config.SignIn = oidc.SignIn{Issuer: idp.Issuer, ClientID: "app", PolicyClaim: "policy"}

@@ -15,14 +15,16 @@ import (
 )
 
 const (
-	// othersPatience bounds how long a status waits for what the other nodes say of its credentials.
+	// statusCheckTimeout is the timeout for each additional check that "admin status" runs, such as
+	// the credential check.
 	othersPatience = time.Second
-	// maxOthers is how many of them are asked.
+	// maxCredentialCheckNodes is the maximum number of nodes that checkNodeCredentials contacts.
 	maxOthers = 32
 )
 
-// otherCredentials says which nodes refuse the root credentials of this machine; "" if none does. Each package makes credentials when it
-// is installed, and a cluster works with different ones: then clients are refused by some of its nodes.
+// checkNodeCredentials returns a warning that lists the nodes that reject this machine's root
+// credentials, or "" if there are none. Each package installation generates its own credentials. A
+// cluster still forms if they differ, but some of its nodes then reject clients.
 func (c *adminClient) otherCredentials(ctx context.Context, nodes []operate.NodeStatus) string {
 	ctx, cancel := context.WithTimeout(ctx, othersPatience)
 	defer cancel()
@@ -35,7 +37,8 @@ func (c *adminClient) otherCredentials(ctx context.Context, nodes []operate.Node
 		}
 		asked.Go(func() {
 			var answer struct{}
-			// No version has this call: the answer is 404 to a caller with the right credentials, and nothing is done.
+			// No release implements this path, so the request has no side effects. It returns 404
+			// for valid credentials and 403 for invalid ones.
 			err := c.ask(ctx, &url.URL{Scheme: "https", Host: n.S3}, http.MethodGet, "credentials", nil, "", &answer)
 			var told *apiError
 			if errors.As(err, &told) && told.Status == http.StatusForbidden {

@@ -18,7 +18,8 @@ import (
 	"holdfast/internal/sim"
 )
 
-// TestNodesWithOtherCredentialsAreNamed: somebody copied the cluster secret from one package to the others, and not the credentials.
+// TestCheckNodeCredentialsReportsMismatch covers an operator who copied the cluster secret to all
+// nodes but forgot to copy the root credentials.
 func TestNodesWithOtherCredentialsAreNamed(t *testing.T) {
 	f := &fakeCluster{}
 	same := office(t, f)
@@ -28,7 +29,8 @@ func TestNodesWithOtherCredentialsAreNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) { // the nodes have a second to answer, which must not pass because the machine is busy
+	// Use a fake clock, so that the one-second timeout cannot expire on a busy machine.
+	synctest.Test(t, func(t *testing.T) {
 		host := sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1")
 		node := func(name, address string, h http.Handler) operate.NodeStatus {
 			l, err := host.Listen(address)

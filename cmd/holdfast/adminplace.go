@@ -16,13 +16,14 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// asker asks the user at the terminal.
+// prompter asks the user for confirmation on a terminal.
 type asker struct {
 	in  io.Reader
-	out io.Writer // for warnings, too
+	out io.Writer // receives prompts and warnings
 }
 
-// there reports whether somebody can answer. A file that is no terminal, such as /dev/null, has no window.
+// isInteractive reports whether both input and output are terminals. It queries the window size,
+// which fails for other files such as /dev/null.
 func (a asker) there() bool {
 	for _, end := range []any{a.in, a.out} {
 		f, ok := end.(*os.File)
@@ -36,10 +37,13 @@ func (a asker) there() bool {
 	return true
 }
 
-// answerWithin is how long somebody has for an answer. Then the terminal belongs to a script.
+// promptTimeout is how long to wait for the user's response before assuming that a script controls
+// the terminal.
 const answerWithin = time.Minute
 
-// yes waits for an answer; all but yes is no. Without one, the command goes on as in a script.
+// confirm asks a yes/no question and reports whether the user entered "y" or "yes". If there is no
+// response within promptTimeout, it returns true, so that the command proceeds as it would in a
+// script.
 func (a asker) yes(ctx context.Context, question string) (bool, error) {
 	fmt.Fprint(a.out, question, " [y/N] ")
 	answer := make(chan string, 1)
@@ -58,7 +62,8 @@ func (a asker) yes(ctx context.Context, question string) (bool, error) {
 	}
 }
 
-// checkPlace warns of a directory that is hardly meant to be a drive, and asks whether it is. Scripts are not asked: they go on.
+// confirmDriveLocation warns if a directory looks unsuitable for a drive, and asks the user for
+// confirmation. Non-interactive runs only print the warning.
 func (s *session) checkPlace(ctx context.Context, place url.Values) error {
 	var p operate.Place
 	if err := s.client.look(ctx, "drives/add", place, &p); err != nil || len(p.Doubts) == 0 {

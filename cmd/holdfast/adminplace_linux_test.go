@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openTerminal returns both ends of a terminal: what is written to one is typed at the other.
+// openTerminal opens a pseudo-terminal. Data written to master appears as input on tty.
 func openTerminal(t *testing.T) (hand, screen *os.File) {
 	t.Helper()
 	hand, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -32,7 +32,8 @@ func openTerminal(t *testing.T) (hand, screen *os.File) {
 	return hand, screen
 }
 
-// Only a person is asked: a script has no terminal, or gives the command /dev/null.
+// TestPromptRequiresTerminal checks that only interactive users are prompted. Scripts have no
+// terminal, or redirect to /dev/null.
 func TestOnlyTerminalsAreAsked(t *testing.T) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

@@ -110,7 +110,8 @@ func (f *adminFlags) newPolicyCreate() *cobra.Command {
 			if errors.As(err, &told) && told.Code == "EntityAlreadyExists" {
 				arn := ""
 				if arn, err = s.policyARN(ctx, args[0]); err == nil {
-					err = s.forgetVersions(ctx, arn, maxPolicyVersions-2) // beside the one that holds and the new one
+					// leave room for the default version and the new one
+					err = s.forgetVersions(ctx, arn, maxPolicyVersions-2)
 				}
 				if err == nil {
 					_, made, err = s.client.iam(ctx, "CreatePolicyVersion", url.Values{"PolicyArn": {arn}, "PolicyDocument": {document}, "SetAsDefault": {"true"}})
@@ -158,11 +159,11 @@ func (f *adminFlags) newPolicyFor(verb, short, action, now string) *cobra.Comman
 	return cmd
 }
 
-// maxPolicyVersions is how many versions a policy may have, as on AWS.
+// maxPolicyVersions is the maximum number of versions per policy. It matches the AWS limit.
 const maxPolicyVersions = 5
 
-// forgetVersions deletes the oldest versions of a policy that do not hold, until so many of them are left: what somebody may want
-// to go back to stays for as long as there is room.
+// prunePolicyVersions deletes the oldest non-default versions of a policy until at most keep
+// remain. The newer ones stay available for rollback.
 func (s *session) forgetVersions(ctx context.Context, arn string, keep int) error {
 	all, _, err := s.client.iam(ctx, "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
 	if err != nil {
@@ -170,7 +171,7 @@ func (s *session) forgetVersions(ctx context.Context, arn string, keep int) erro
 	}
 	old := slices.DeleteFunc(all, func(v fields) bool { return v["IsDefaultVersion"] == "true" })
 	number := func(v fields) int {
-		n, _ := strconv.Atoi(strings.TrimPrefix(v["VersionId"], "v")) // "v12"
+		n, _ := strconv.Atoi(strings.TrimPrefix(v["VersionId"], "v")) // version IDs have the form "v12"
 		return n
 	}
 	slices.SortFunc(old, func(a, b fields) int { return number(a) - number(b) })
@@ -182,7 +183,8 @@ func (s *session) forgetVersions(ctx context.Context, arn string, keep int) erro
 	return nil
 }
 
-// policyARN finds a policy by its name; an ARN is itself.
+// resolvePolicyARN returns the ARN of the named policy. If name is already an ARN, it is returned
+// unchanged.
 func (s *session) policyARN(ctx context.Context, name string) (string, error) {
 	if strings.HasPrefix(name, "arn:") {
 		return name, nil

@@ -49,7 +49,7 @@ s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 			if t.Region != "" {
 				q.Set("region", t.Region)
 			}
-			if t.AllowHTTP { // nodes of 0.2.0 do not know it
+			if t.AllowHTTP { // Send it only when set, because 0.2.0 nodes do not support this parameter.
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status

@@ -12,11 +12,11 @@ import (
 	"holdfast/exchange/targets"
 )
 
-// replicationStatus is what "replication status --json" prints.
+// replicationStatus is the output of "replication status --json".
 type replicationStatus struct {
 	Targets  []targets.Status    `json:"targets"`
 	Existing []replicator.Scan   `json:"existing"`
-	Versions []*replicator.Tally `json:"versions,omitempty"` // with --count
+	Versions []*replicator.Tally `json:"versions,omitempty"` // set only with --count
 }
 
 func (f *adminFlags) newReplicationStatus() *cobra.Command {
@@ -63,7 +63,8 @@ get: versions that failed, with reasons, versions under SSE-C, and versions that
 	return cmd
 }
 
-// tally counts the versions of a bucket, and says how far it is.
+// countReplicatedVersions counts the versions in a bucket by replication state, printing progress
+// as it goes.
 func (s *session) tally(ctx context.Context, bucket string) (*replicator.Tally, error) {
 	sum, p := &replicator.Tally{Bucket: bucket}, &pace{}
 	p.add(time.Now(), 0)
@@ -90,10 +91,11 @@ func (s *session) tally(ctx context.Context, bucket string) (*replicator.Tally, 
 	}
 }
 
-// shownFailures is how many versions of a bucket are named.
+// maxShownFailures is the maximum number of failed versions listed per bucket.
 const shownFailures = 20
 
-// printTallies prints what was counted.
+// printVersionCounts prints the version counts of each bucket, followed by examples of failed
+// versions.
 func printTallies(s *session, all []*replicator.Tally) error {
 	t := newTable("BUCKET", ">VERSIONS", ">ARRIVED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
 	for _, b := range all {

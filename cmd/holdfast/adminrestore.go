@@ -16,7 +16,7 @@ import (
 	"holdfast/exchange/restore"
 )
 
-// restoreFlags say what a bucket is brought back to.
+// restoreFlags holds the flags of "bucket restore".
 type restoreFlags struct {
 	to, prefix      string
 	keys            []string
@@ -122,13 +122,14 @@ func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, n
 	return nil
 }
 
-// existed refuses a time before the bucket was created: all of its objects would be new, and deleted.
+// checkBucketExistedAt returns an error if the bucket was created after the given time. Restoring
+// to such a time would treat every object as new and delete it.
 func (s *session) existed(ctx context.Context, bucket string, to time.Time) error {
 	var page admin.BucketPage
 	if err := s.client.look(ctx, "buckets", url.Values{"prefix": {bucket}}, &page); err != nil {
 		return err
 	}
-	for _, b := range page.Buckets { // the first has the shortest name
+	for _, b := range page.Buckets { // An exact match sorts first, so one page is enough.
 		if b.Name == bucket && to.Before(b.Created.Truncate(time.Second)) {
 			return fmt.Errorf("--to %s: the bucket was created later, at %s", to.Local().Format(time.DateTime), b.Created.Local().Format(time.DateTime))
 		}
@@ -136,7 +137,7 @@ func (s *session) existed(ctx context.Context, bucket string, to time.Time) erro
 	return nil
 }
 
-// restoreProgress shows how far a run is. It is called by one goroutine at a time.
+// restoreProgress displays the progress of a restore. It is not safe for concurrent use.
 type restoreProgress struct {
 	screen      *screen
 	quiet       bool
@@ -217,7 +218,8 @@ func (s *session) printRestored(r *restore.Report, where string, to time.Time, d
 	return nil
 }
 
-// namedObjects are lines about the first of all objects that something is to be said of.
+// formatObjectProblems returns one line per problem. If total is larger than len(problems), a final
+// line gives the number of omitted objects.
 func namedObjects(first []restore.Problem, all int64) (lines []string) {
 	for _, p := range first {
 		lines = append(lines, printable(p.Key+": "+p.Reason))

@@ -21,7 +21,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestABucketIsBroughtBack: what was overwritten, deleted, changed or added after a moment is undone, for each kind of object.
+// TestBucketRestore checks that overwrites, deletions, metadata changes and uploads after the
+// restore time are undone, for each encryption mode.
 func TestABucketIsBroughtBack(t *testing.T) {
 	slowtest.Integration(t)
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
@@ -48,7 +49,7 @@ func TestABucketIsBroughtBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	large := strings.Repeat("large ", 200_000) // in shards, not in its record
+	large := strings.Repeat("large ", 200_000) // large enough to be stored in shards, not inline
 	for kind, sse := range kinds {
 		for _, what := range []string{"same", "over written+ü", "deleted", "changed"} {
 			put(kind+"/"+what, what+large, sse, "old")
@@ -57,7 +58,8 @@ func TestABucketIsBroughtBack(t *testing.T) {
 	put("gone/before", "x", nil, "old")
 	remove("gone/before")
 	then := time.Now()
-	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second))) // plays that the damage comes later: times have whole seconds
+	// Timestamps have one-second resolution, so make the changes in the next second.
+	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second)))
 	for kind, sse := range kinds {
 		put(kind+"/over written+ü", "scrambled", nil, "new")
 		remove(kind + "/deleted")
@@ -83,9 +85,10 @@ func TestABucketIsBroughtBack(t *testing.T) {
 		return got
 	}
 	run("3 9 4 0 0", "--dry-run", "--sse-c-key", key)
-	run("3 9 4 0 0", "--dry-run", "--sse-c-key", key) // nothing has changed
+	run("3 9 4 0 0", "--dry-run", "--sse-c-key", key) // the first dry run changed nothing
 	run("1 3 0 1 0", "--prefix", "plain/", "--keep-new")
-	// Under SSE-C, what was only deleted comes back without its key. Its marker is gone then, and a later time does not bring it back.
+	// A deleted SSE-C object is restored without its key by removing the delete marker. Restoring
+	// to a later time does not recreate the marker.
 	if got := run("6 4 4 0 2"); got.Noted != 1 || got.Notes[0].Key != "sse-c/deleted" {
 		t.Errorf("noted: %+v", got.Notes)
 	}

@@ -16,7 +16,8 @@ import (
 	"holdfast/internal/shell"
 )
 
-// errLost is the exit status while metadata is lost. Its text was printed before.
+// errLeaderlessGroups makes the command exit with a non-zero status after it has reported metadata
+// groups without a leader.
 var errLost = errors.New("some metadata groups have no leader")
 
 func (f *adminFlags) newRevive() *cobra.Command {
@@ -88,7 +89,7 @@ func losses(w *bytes.Buffer, l *revive.Losses) {
 	for _, d := range l.Missing {
 		t.add(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
-	_ = t.write(w) // to memory
+	_ = t.write(w) // writing to a bytes.Buffer cannot fail
 	w.WriteString("\n")
 	t = newTable("GROUP", ">REPLICAS LEFT", "CAN GO ON")
 	able := 0

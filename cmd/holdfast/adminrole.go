@@ -57,7 +57,7 @@ policy. This one lets the user ann assume the role:
 	}
 }
 
-// role is what "role show --json" prints, in the words of the IAM API.
+// roleDetails is the output of "role show --json". The JSON field names follow the IAM API.
 type role struct {
 	Name       string          `json:"RoleName"`
 	ARN        string          `json:"Arn"`
@@ -92,7 +92,7 @@ func (f *adminFlags) newRoleShow() *cobra.Command {
 	}
 }
 
-// role collects what the IAM API has about a role.
+// fetchRole fetches a role and the names of its attached and inline policies from the IAM API.
 func (s *session) role(ctx context.Context, name string) (*role, error) {
 	q := url.Values{"RoleName": {name}}
 	_, about, err := s.client.iam(ctx, "GetRole", q)

@@ -14,7 +14,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestRolesAreAdministered: who a role trusts gets its permissions, and no longer than it exists.
+// TestRoleCommands checks that a trusted principal gets the role's permissions, and loses them when
+// the role is deleted.
 func TestRolesAreAdministered(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	operateWith(t, r)
@@ -85,7 +86,7 @@ func TestRolesAreAdministered(t *testing.T) {
 		}
 	}
 	do("Role backup now has policy AmazonS3FullAccess", "policy", "attach", "AmazonS3FullAccess", "--role", "backup")
-	may(false) // the account's root is trusted, and has not allowed ann to assume roles
+	may(false) // The role trusts the account, but no policy allows ann to assume roles.
 	write(ann)
 	do("Role backup now trusts", "role", "create", "backup", trust)
 	if show(); shown.AssumeRolePolicyDocument.Statement[0].Principal.AWS != ann || len(shown.AttachedPolicies) != 1 || shown.AttachedPolicies[0] != "AmazonS3FullAccess" {

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// orRoot adds --root to a key command whose first argument is USER. The flag replaces that
-// argument with the empty name, which IAM takes for the caller.
+// withRootFlag adds --root to a key command whose first argument is USER. The flag replaces that
+// argument with an empty name, which IAM interprets as the caller.
 func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "act on the keys of the account's root; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE
@@ -34,7 +34,7 @@ func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// requireRoot returns an error unless the session signs as the root of an account.
+// requireRoot returns an error unless the session's credentials belong to an account's root user.
 func requireRoot(ctx context.Context, s *session, _ []string) error {
 	_, caller, err := s.client.iam(ctx, "GetUser", nil)
 	if err == nil && !strings.HasSuffix(caller["Arn"], ":root") {
@@ -43,7 +43,8 @@ func requireRoot(ctx context.Context, s *session, _ []string) error {
 	return err
 }
 
-// keyOwner returns the owner of a key for messages. The empty name is the root.
+// formatKeyOwner describes the owner of a key for use in messages. An empty name means the root
+// user.
 func keyOwner(user string) string {
 	if user == "" {
 		return "the root"

@@ -34,7 +34,8 @@ func TestKeyCommandsManageRootKeys(t *testing.T) {
 		t.Errorf("the deleted key is still listed:\n%s", out)
 	}
 
-	// IAM would return the user's own keys, which a review must not take for the root's.
+	// With a user's credentials, IAM would return that user's keys, which could be mistaken for the
+	// root user's keys.
 	r.IAM(t, "CreateUser", "UserName", "ann")
 	r.IAM(t, "AttachUserPolicy", "UserName", "ann", "PolicyArn", "arn:aws:iam::aws:policy/IAMFullAccess")
 	key := r.IAM(t, "CreateAccessKey", "UserName", "ann")

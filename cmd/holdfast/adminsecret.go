@@ -15,10 +15,11 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Exit statuses of `holdfast admin secret status` while the secret is being changed; 0 says that there is only one.
+// Exit statuses of "holdfast admin secret status" during a rotation. Status 0 means that no
+// rotation is in progress.
 const (
 	exitFinish  exitStatus = 2 // every node has the new secret
-	exitRestart exitStatus = 3 // some node does not
+	exitRestart exitStatus = 3 // some nodes still need the new secret
 )
 
 func (f *adminFlags) newSecret() *cobra.Command {
@@ -159,7 +160,8 @@ func (s *session) printSecret(st *operate.SecretStatus) error {
 	return nil
 }
 
-// sendSecret has a secret in the body, and sends it over HTTPS only.
+// postSecret sends a POST request whose body contains a secret. It rejects endpoints that do not
+// use HTTPS.
 func (c *adminClient) sendSecret(ctx context.Context, what string, args url.Values, text string, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -171,7 +173,8 @@ func (c *adminClient) sendSecret(ctx context.Context, what string, args url.Valu
 	})
 }
 
-// exitStatus ends the command with a status that scripts can tell from a failure. All was said already.
+// exitStatus is an error that makes the command exit with a specific status, so that scripts can
+// distinguish the outcome from a failure. No error message is printed for it.
 type exitStatus int
 
 func (e exitStatus) Error() string { return "exit status " + strconv.Itoa(int(e)) }

@@ -98,7 +98,8 @@ func (f *adminFlags) newReplicationSourceRemove() *cobra.Command {
 	}
 }
 
-// refusedSources says what to do about clusters that replicate with the key of a user.
+// rejectedSourceWarnings returns a warning for each cluster that was rejected because it tried to
+// replicate with an ordinary user's access key.
 func refusedSources(all *admin.SourceList) (texts []string) {
 	for _, one := range all.Refused {
 		texts = append(texts, fmt.Sprintf("another cluster wants to replicate to the bucket %s with the access key %s of a user: run \"holdfast admin replication source add NAME --buckets %s\", and use its credentials there",
@@ -107,7 +108,8 @@ func refusedSources(all *admin.SourceList) (texts []string) {
 	return texts
 }
 
-// upgradeFirst says that no replicas are taken before the end of an upgrade; "" after it.
+// pendingUpgradeWarning returns a warning if the cluster cannot accept replicas until its upgrade
+// is finished, and "" otherwise.
 func (s *session) upgradeFirst(ctx context.Context) string {
 	var u operate.Upgrade
 	if s.client.look(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
@@ -116,12 +118,13 @@ func (s *session) upgradeFirst(ctx context.Context) string {
 	return `replicas of other clusters are taken when the upgrade is finished: run "holdfast admin upgrade finish"`
 }
 
-// replicationTrouble is why replicas do not arrive, here or in other stores.
+// replicationProblems returns a message for each problem that blocks incoming or outgoing
+// replication.
 func (s *session) replicationTrouble(ctx context.Context) (texts []string) {
 	ctx, cancel := context.WithTimeout(ctx, othersPatience)
 	defer cancel()
 	var sources admin.SourceList
-	if s.client.look(ctx, "replication/sources", nil, &sources) == nil { // older nodes have no such call
+	if s.client.look(ctx, "replication/sources", nil, &sources) == nil { // older nodes do not support this request
 		texts = refusedSources(&sources)
 		if text := s.upgradeFirst(ctx); text != "" && len(sources.Sources) > 0 {
 			texts = append(texts, text)

@@ -18,10 +18,11 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// errNotFull gives scripts an exit status.
+// errReducedRedundancy makes "admin status" exit with a non-zero status if the cluster lacks full
+// redundancy.
 var errNotFull = errors.New("redundancy is not full")
 
-// looks are what a status shows besides what is always of interest.
+// statusOptions selects the optional parts of the status output.
 type looks struct{ all, groups bool }
 
 func (f *adminFlags) newStatus() *cobra.Command {
@@ -47,7 +48,9 @@ responds; read .redundancy.full instead.`,
 				if !watch {
 					st.Trouble = append(st.Trouble, s.replicationTrouble(ctx)...)
 				}
-				if !watch && s.ofPackage && there(s.installed.ca) { // else the nodes have certificates of their own, without addresses
+				// Without the cluster CA, the nodes use custom certificates that do not cover their
+				// IP addresses.
+				if !watch && s.ofPackage && there(s.installed.ca) {
 					if text := s.client.otherCredentials(ctx, st.Nodes); text != "" {
 						st.Trouble = append(st.Trouble, text)
 					}
@@ -109,7 +112,7 @@ func printStatus(w io.Writer, s *operate.Status, l looks) error {
 	return nil
 }
 
-// printSummary is the health of the cluster in a few lines.
+// printHealthSummary prints a short summary of the cluster's health.
 func printSummary(w io.Writer, s *operate.Status) {
 	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, printable(text)) }
 	line("Redundancy", redundancyText(s))
@@ -145,7 +148,7 @@ func redundancyText(s *operate.Status) string {
 	}
 	if r.AwayDrives > 0 {
 		text := plural(r.AwayDrives, "drive") + " offline"
-		if r.AwayShards > 0 { // 0: unknown since the node started
+		if r.AwayShards > 0 { // 0 means that the count is unknown since the node started
 			text += " with " + plural(r.AwayShards, "shard")
 		}
 		why = append(why, text)
@@ -171,7 +174,8 @@ func redundancyText(s *operate.Status) string {
 	return "NOT full: " + strings.Join(why, ", ")
 }
 
-// silentNodes are the names of the nodes with drives that did not answer.
+// unresponsiveNodes returns the names of the storage nodes that did not respond to the status
+// request.
 func silentNodes(s *operate.Status) (names []string) {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Drives > 0 && !n.Answered {
@@ -181,7 +185,8 @@ func silentNodes(s *operate.Status) (names []string) {
 	return names
 }
 
-// toleranceText says how many of something may be lost.
+// formatTolerance describes how many failures the cluster can tolerate. unit is "drive", "node" or
+// "zone".
 func toleranceText(what string, t operate.Tolerance) string {
 	some := func(n int) string { return "loss of any " + plural(n, what) }
 	switch {
@@ -249,7 +254,8 @@ func nodeTable(s *operate.Status, l looks) *table {
 	return t
 }
 
-// agoText is how long something is so; nothing where that is not known.
+// formatElapsed returns the time elapsed since the given time, with a leading space. It returns ""
+// if that time is unknown or in the future.
 func agoText(now, since time.Time) string {
 	if since.IsZero() || since.After(now) {
 		return ""
@@ -283,10 +289,10 @@ func driveTable(s *operate.Status, l looks) *table {
 			used = fmt.Sprintf("%.0f%%", 100*float64(d.Total-d.Free)/float64(d.Total))
 		}
 		size, shards := bytesText(d.Total), countText(d.Shards)
-		if d.Total == 0 { // it was never heard of since the node that answers started
+		if d.Total == 0 { // The drive has not reported since the responding node started.
 			size, shards = "-", "-"
 		}
-		if !d.Alive && d.Shards == 0 { // unknown since the node started
+		if !d.Alive && d.Shards == 0 { // the count is unknown since the node started
 			shards = "-"
 		}
 		row := []string{shortText(d.ID), orDash(d.NodeName), orDash(d.Path), stateText(d.State, d.Removed), driveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
@@ -304,7 +310,7 @@ func driveHealth(now time.Time, d *operate.DriveStatus) string {
 		return "safe to unplug"
 	case d.State == operate.StateGone && !d.Alive:
 		return "unreachable" + agoText(now, d.Since)
-	case d.Out: // its node says so
+	case d.Out: // its node reports it as offline
 		return "OFFLINE"
 	case !d.Alive:
 		return "UNREACHABLE" + agoText(now, d.Since)
@@ -314,7 +320,8 @@ func driveHealth(now time.Time, d *operate.DriveStatus) string {
 	return "ok"
 }
 
-// leftText is what is still to leave a drive.
+// formatDrainRemaining describes the data that remains on a draining drive. It returns "" for other
+// drives.
 func leftText(d *operate.DriveStatus) string {
 	switch {
 	case d.State != operate.StateDraining:
@@ -334,7 +341,7 @@ func groupTable(s *operate.Status) *table {
 	return t
 }
 
-// show prints a status once, or again and again.
+// showStatus prints the cluster status once or, if watch is set, repeatedly until ctx is canceled.
 func (s *session) show(ctx context.Context, watch bool, print func(io.Writer, *operate.Status) error) error {
 	return s.look(ctx, watch, func(st *operate.Status) (bool, error) {
 		if s.json {

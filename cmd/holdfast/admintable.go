@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/quantity"
 )
 
-// table is aligned text. A column whose head begins with > is aligned to the right.
+// table renders rows of text in aligned columns. A column is right-aligned if its header starts
+// with ">".
 type table struct {
 	head []string
 	rows [][]string
@@ -19,7 +20,7 @@ type table struct {
 
 func newTable(head ...string) *table { return &table{head: head} }
 
-// add appends a row. Cells may hold untrusted text.
+// addRow appends a row. It escapes unprintable characters, so cells may contain untrusted text.
 func (t *table) add(cells ...string) {
 	row := make([]string, len(cells))
 	for i, cell := range cells {
@@ -28,7 +29,7 @@ func (t *table) add(cells ...string) {
 	t.rows = append(t.rows, row)
 }
 
-// columnGap is between columns.
+// columnGap separates adjacent columns.
 const columnGap = "  "
 
 func (t *table) write(w io.Writer) error {
@@ -68,7 +69,7 @@ func bytesText(n int64) string { return quantity.Text(n) }
 
 func rateText(n int64) string { return bytesText(n) + "/s" }
 
-// countText is a number with its thousands apart.
+// formatCount formats n with thousands separators.
 func countText(n int64) string {
 	text := strconv.FormatInt(n, 10)
 	start := 0
@@ -81,7 +82,7 @@ func countText(n int64) string {
 	return text
 }
 
-// timeText is a length of time for people: two units that matter.
+// formatDuration formats d using at most its two most significant units, such as "3 min 20 s".
 func timeText(d time.Duration) string {
 	s := int64(max(0, d.Round(time.Second)) / time.Second)
 	two := func(a int64, unitA string, b int64, unitB string) string {
@@ -101,10 +102,10 @@ func timeText(d time.Duration) string {
 	return two(s/86400, "d", s%86400/3600, "h")
 }
 
-// pointText is a moment for people.
+// formatTimestamp formats t in UTC, to the minute.
 func pointText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// plural is a number and what there are so many of.
+// pluralize returns n followed by noun, adding an "s" unless n is 1.
 func plural[N int | int64](n N, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -112,7 +113,7 @@ func plural[N int | int64](n N, what string) string {
 	return countText(int64(n)) + " " + what + "s"
 }
 
-// shortText is an ID as people see it.
+// shortID returns the first eight characters of id, for display.
 func shortText(id string) string { return id[:min(8, len(id))] }
 
 func orDash(text string) string {
@@ -122,7 +123,7 @@ func orDash(text string) string {
 	return text
 }
 
-// list is printed one item a line, under a head.
+// printList prints items as a bulleted list under heading. It prints nothing if there are no items.
 func list(w io.Writer, head string, items []string) {
 	if len(items) == 0 {
 		return

@@ -31,7 +31,7 @@ The owner of a bucket then names a target in the bucket's notification configura
 		f.newTargetAdd(), f.newTargetList(), f.newTargetStatus(), f.newTargetTest(), f.newTargetAllow(), f.newTargetDeny(), f.newTargetRemove())
 }
 
-// targetFiles are the files that a target is defined with.
+// targetFiles holds the paths of a target's credentials and TLS files.
 type targetFiles struct{ credentials, ca, cert, key string }
 
 func (f *adminFlags) newTargetAdd() *cobra.Command {
@@ -66,7 +66,7 @@ AWS_SECRET_ACCESS_KEY work too.`,
 			}
 			q := url.Values{"target": args, "kind": {t.Kind}, "format": {t.Format}, "topic": {t.Topic}, "exchange": {t.Exchange},
 				"batch": {strconv.Itoa(t.Batch)}, "core": {strconv.FormatBool(t.Core)}}
-			if t.AllowHTTP { // nodes of 0.2.0 do not know it
+			if t.AllowHTTP { // Send it only when set, because 0.2.0 nodes do not support this parameter.
 				q.Set("allow_http", "true")
 			}
 			var added targets.Status
@@ -95,7 +95,8 @@ AWS_SECRET_ACCESS_KEY work too.`,
 	return cmd
 }
 
-// body is what must not be in an argument.
+// marshalSecrets reads the files and returns the JSON request body with the target's URL,
+// credentials and TLS material. These values are sensitive and must not appear in the query string.
 func (t *targetFiles) body(of *targets.Target) ([]byte, error) {
 	s := admin.TargetSecrets{URL: of.URL}
 	switch {
@@ -128,8 +129,8 @@ func (t *targetFiles) body(of *targets.Target) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// loadS3Keys reads the keys of an S3 target. It accepts USER and PASSWORD, as for the other kinds of
-// target, but only as a fallback: an environment file may use these names for something else.
+// loadS3Keys reads the keys of an S3 target. It accepts USER and PASSWORD, as for the other kinds
+// of target, but only as a fallback: an environment file may use these names for something else.
 func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 	if accessKey, secretKey, err = secret.LoadKeys(path); err == nil {
 		return accessKey, secretKey, nil
@@ -141,7 +142,7 @@ func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 	return values["USER"], values["PASSWORD"], nil
 }
 
-// targets reads the state of all targets, or of one.
+// fetchTargets returns the status of the named target, or of all targets if name is empty.
 func (s *session) targets(ctx context.Context, name string) ([]targets.Status, error) {
 	var all []targets.Status
 	if err := s.client.look(ctx, "targets", nil, &all); err != nil || name == "" {
@@ -273,7 +274,7 @@ func (s *session) changeGrants(ctx context.Context, call string, q url.Values) e
 	return s.tell(&now, "The target %s is for %s.", now.Name, grantsText(now.Allow))
 }
 
-// grantsText are the accounts that may use a target.
+// formatGrants describes the accounts that can use a target.
 func grantsText(all []targets.Grant) string {
 	if len(all) == 0 {
 		return "the first account, and accounts whose rules have it"

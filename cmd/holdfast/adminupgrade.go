@@ -13,7 +13,8 @@ import (
 	"holdfast/cluster/operate"
 )
 
-// errWait is the exit status of `admin upgrade status` while no node may be stopped. Its text was printed before.
+// errUnsafeToStop makes "admin upgrade status" exit with a non-zero status after it has explained
+// why no node can be stopped.
 var errWait = errors.New("do not stop a node now")
 
 func (f *adminFlags) newUpgrade() *cobra.Command {

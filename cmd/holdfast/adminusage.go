@@ -15,19 +15,21 @@ import (
 	"holdfast/api/admin"
 )
 
-// usageRow is what a bucket has, or an account.
+// usageRow holds the storage usage of a bucket or an account.
 type usageRow struct {
 	Bucket        string `json:"bucket,omitempty"`
-	Buckets       int    `json:"buckets,omitempty"` // of an account
-	Account       string `json:"account"`           // its name
+	Buckets       int    `json:"buckets,omitempty"` // set only for accounts
+	Account       string `json:"account"`           // account name
 	AccountID     string `json:"account_id"`
 	Objects       int64  `json:"objects"`
 	Versions      int64  `json:"versions"`
 	DeleteMarkers int64  `json:"delete_markers"`
 	Bytes         int64  `json:"bytes"`
-	UploadBytes   int64  `json:"upload_bytes"` // of incomplete multipart uploads; not included in Bytes
+	UploadBytes   int64  `json:"upload_bytes"` // size of incomplete multipart uploads; not included in Bytes
 	Quota         int64  `json:"quota_bytes,omitempty"`
-	Grown         *int64 `json:"grown_bytes,omitempty"` // since the first day that is known, of the last 30; nil: that is not known
+	// Growth is the change in bytes since the oldest sample from the last 30 days, or nil if
+	// unknown.
+	Grown *int64 `json:"grown_bytes,omitempty"`
 }
 
 func (f *adminFlags) newUsage() *cobra.Command {
@@ -102,7 +104,7 @@ func (s *session) accounts(ctx context.Context) ([]admin.Account, error) {
 	return known.Accounts, err
 }
 
-// eachUsage asks for page after page.
+// forEachBucketUsage fetches all pages of bucket usage and calls fn for each bucket.
 func (s *session) eachUsage(ctx context.Context, args url.Values, use func(*admin.OwnedUsage)) error {
 	for {
 		var page admin.UsagePage
@@ -139,7 +141,7 @@ func (s *session) usage(ctx context.Context, prefix string) ([]usageRow, error) 
 	return rows, err
 }
 
-// perAccount adds up the buckets of each account.
+// sumByAccount aggregates per-bucket rows into one row per account.
 func perAccount(rows []usageRow) []usageRow {
 	sums := map[string]*usageRow{}
 	for _, r := range rows {
@@ -160,7 +162,7 @@ func perAccount(rows []usageRow) []usageRow {
 		if sum.Grown != nil && r.Grown != nil {
 			*sum.Grown += *r.Grown
 		} else {
-			sum.Grown = nil // for what one bucket had is not known
+			sum.Grown = nil // the total is unknown if any bucket's growth is unknown
 		}
 	}
 	all := make([]usageRow, 0, len(sums))
@@ -203,20 +205,23 @@ func writeUsageCSV(s *session, rows []usageRow, byAccount bool) error {
 	if byAccount {
 		first = "buckets"
 	}
-	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"}) // Error has it
+	// errors are reported by w.Error below
+	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"})
 	for _, r := range rows {
 		name := r.Bucket
 		if byAccount {
 			name = strconv.Itoa(r.Buckets)
 		}
 		n := func(v int64) string { return strconv.FormatInt(v, 10) }
-		_ = w.Write([]string{csvText(name), csvText(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)}) // likewise
+		// errors are reported by w.Error below
+		_ = w.Write([]string{csvText(name), csvText(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)})
 	}
 	w.Flush()
 	return w.Error()
 }
 
-// csvText keeps a spreadsheet from taking text of users for a formula.
+// escapeCSVFormula prefixes text with a single quote if a spreadsheet would otherwise interpret it
+// as a formula.
 func csvText(text string) string {
 	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
 		return "'" + text

@@ -30,7 +30,7 @@ func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
 	t.Setenv("HOLDFAST_ENDPOINT", srv.URL)
 	t.Setenv(secret.EnvUser, "tester")
 	t.Setenv(secret.EnvPassword, "tester-password")
-	full := now.Add(89 * 24 * time.Hour).Local().Format(time.DateOnly) // 2 KiB a day
+	full := now.Add(89 * 24 * time.Hour).Local().Format(time.DateOnly) // at 2 KiB per day
 	_, out, errs := tool(t, "usage")
 	for _, want := range []string{"+20.0 KiB", "+1.00 KiB", "-1.00 KiB", ": +20.0 KiB, +2.00 KiB a day. At that rate, the cluster is full around " + full} {
 		if !strings.Contains(out, want) {
@@ -40,7 +40,7 @@ func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
 	if _, out, _ := tool(t, "usage", "--json"); !strings.Contains(out, `"grown_bytes":-1024`) || !strings.Contains(out, `"bytes_per_day":20`) {
 		t.Error(out)
 	}
-	delete(answers, "usage/days") // a server of an earlier version
+	delete(answers, "usage/days") // simulate an older server
 	if code, out, errs := tool(t, "usage"); code != 0 || strings.Contains(out, "a day") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// family is a command that has others below it.
+// newCommandGroup returns a command that only groups subcommands.
 func family(use, short, long, example string, below ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
 	cmd.AddCommand(below...)
 	return cmd
 }
 
-// newIAM is a command that has one operation of the IAM API carried out, whose parameters are its arguments, and then
-// says what was done.
+// newIAMActionCmd returns a command that calls one IAM action, passing its positional arguments as
+// the named parameters. On success, it prints successFormat, formatted with the same arguments.
 func (f *adminFlags) newIAM(use, short, long, example, action, done string, parameters ...string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
@@ -35,7 +35,7 @@ func (f *adminFlags) newIAM(use, short, long, example, action, done string, para
 	}
 }
 
-// tell prints a sentence, or with --json what it is about.
+// printResult prints the formatted message, or prints result as JSON if --json is set.
 func (s *session) tell(about any, format string, args ...any) error {
 	if s.json {
 		return s.printJSON(about)
@@ -44,7 +44,8 @@ func (s *session) tell(about any, format string, args ...any) error {
 	return err
 }
 
-// newIAMList is a command that lists what an operation answers, a member a line; the columns are HEAD=Element.
+// newIAMListCmd returns a command that calls an IAM list action and prints one table row per
+// member. Each column has the form "HEADER=XMLElement".
 func (f *adminFlags) newIAMList(use, short, long, example, action string, parameters, columns []string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(parameters)),
@@ -88,7 +89,7 @@ user to a group. AWS tools can do the same with the IAM API, at the S3 address.`
 the user uploaded stay.`, "remove the user's keys, policies and groups first", userPossessions))
 }
 
-// newIAMDelete is a command that deletes a user or a role.
+// newIAMDeleteCmd returns a command that deletes a user or a role.
 func (f *adminFlags) newIAMDelete(what, example, kind, long, forced string, all []possession) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
@@ -109,7 +110,9 @@ func (f *adminFlags) newIAMDelete(what, example, kind, long, forced string, all 
 	return cmd
 }
 
-// possession keeps a user or a role from being deleted: a list has it as an element, and an action removes it.
+// iamDependency describes a kind of resource that blocks the deletion of a user or role. The list
+// action returns each resource's identifier in element, and action removes the resource given in
+// parameter.
 type possession struct{ list, element, action, parameter string }
 
 var (
@@ -125,7 +128,8 @@ var (
 	}
 )
 
-// strip removes everything from a user or a role that keeps it from being deleted. whose is the parameter with its name.
+// removeDependencies removes all resources that block the deletion of a user or role. nameParam is
+// the IAM parameter that identifies it: "UserName" or "RoleName".
 func (s *session) strip(ctx context.Context, whose, name string, all []possession) error {
 	for _, one := range all {
 		members, _, err := s.client.iam(ctx, one.list, url.Values{whose: {name}})

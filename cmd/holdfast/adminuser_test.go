@@ -15,8 +15,8 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestUsersAreAdministered: a user has the rights that an operator gives, from its own policy or its group's, and no longer
-// than it is given them.
+// TestUserGroupAndPolicyCommands checks that a user gains permissions from an attached policy or a
+// group, and loses them when they are revoked.
 func TestUsersAreAdministered(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	operateWith(t, r)
@@ -53,7 +53,8 @@ func TestUsersAreAdministered(t *testing.T) {
 	}
 	may(false)
 	document := filepath.Join(t.TempDir(), "policy.json")
-	for _, effect := range []string{"Allow", "Deny", "Allow", "Deny", "Allow", "Deny", "Allow"} { // all but the first change it
+	// The first iteration creates the policy, and the others update it.
+	for _, effect := range []string{"Allow", "Deny", "Allow", "Deny", "Allow", "Deny", "Allow"} {
 		text := `{"Version":"2012-10-17","Statement":[{"Effect":"` + effect + `","Action":"s3:*","Resource":"*"}]}`
 		if err := os.WriteFile(document, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -89,7 +90,7 @@ func TestUsersAreAdministered(t *testing.T) {
 	}
 }
 
-// policyVersions are the versions that a policy has, the newest first.
+// policyVersions returns the version IDs of a policy, newest first, separated by spaces.
 func policyVersions(t *testing.T, r *servertest.Server, name string) string {
 	t.Helper()
 	f := &adminFlags{endpoints: []string{"https://" + r.Address}, ca: r.CA, region: "us-east-1"}

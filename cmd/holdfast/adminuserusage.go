@@ -15,11 +15,13 @@ import (
 	"holdfast/object"
 )
 
-// userUsageRow is what a user stored in all buckets.
+// userUsageRow holds one user's storage usage across all buckets.
 type userUsageRow struct {
-	User      string `json:"user"`              // name; of a role: role/NAME; "": not known, or he does not exist any more
-	UserID    string `json:"user_id,omitempty"` // unique ID; "": not known
-	Account   string `json:"account,omitempty"` // name
+	// User is the user name, or role/NAME for a role. It is empty if the user is unknown or has
+	// been deleted.
+	User      string `json:"user"`
+	UserID    string `json:"user_id,omitempty"` // unique ID; empty if unknown
+	Account   string `json:"account,omitempty"` // account name
 	AccountID string `json:"account_id,omitempty"`
 	Buckets   int    `json:"buckets"`
 	Objects   int64  `json:"objects"`
@@ -34,7 +36,7 @@ func (r *userUsageRow) add(objects, versions, bytes int64) {
 	r.Objects, r.Versions, r.Bytes = r.Objects+objects, r.Versions+versions, r.Bytes+bytes
 }
 
-// userUsage prints how much each user stored, the largest first.
+// printUserUsage prints the storage usage of each user, largest first.
 func (s *session) userUsage(ctx context.Context, prefix string, asCSV bool) error {
 	rows, err := s.perUser(ctx, prefix)
 	switch {
@@ -102,7 +104,7 @@ func (s *session) perUser(ctx context.Context, prefix string) ([]userUsageRow, e
 	return rows, err
 }
 
-// userOf is the name of a user as operators know him, and the ID of his account.
+// userDisplayName returns the user's display name and account ID.
 func userOf(u *admin.UserUsage) (name, account string) {
 	switch u.ID {
 	case object.AnonymousWriter:
@@ -112,7 +114,7 @@ func userOf(u *admin.UserUsage) (name, account string) {
 	}
 	account, what, name, ok := access.CutARN(u.ARN)
 	switch {
-	case !ok: // a federated user, or nobody any more
+	case !ok: // a federated or deleted user
 		if part := strings.SplitN(u.ARN, ":", 6); len(part) == 6 {
 			return part[5], part[4]
 		}
@@ -120,17 +122,19 @@ func userOf(u *admin.UserUsage) (name, account string) {
 	case what == "user":
 		return name, account
 	case name == "":
-		return what, account // root
+		return what, account // the account's root user
 	}
 	return what + "/" + name, account
 }
 
 func (s *session) writeUserCSV(rows []userUsageRow) error {
 	w := csv.NewWriter(s.out)
-	_ = w.Write([]string{"user", "user_id", "account", "account_id", "buckets", "objects", "versions", "bytes"}) // Error has it
+	// errors are reported by w.Error below
+	_ = w.Write([]string{"user", "user_id", "account", "account_id", "buckets", "objects", "versions", "bytes"})
 	for _, r := range rows {
 		n := func(v int64) string { return strconv.FormatInt(v, 10) }
-		_ = w.Write([]string{csvText(r.User), csvText(r.UserID), csvText(r.Account), r.AccountID, strconv.Itoa(r.Buckets), n(r.Objects), n(r.Versions), n(r.Bytes)}) // likewise
+		// errors are reported by w.Error below
+		_ = w.Write([]string{csvText(r.User), csvText(r.UserID), csvText(r.Account), r.AccountID, strconv.Itoa(r.Buckets), n(r.Objects), n(r.Versions), n(r.Bytes)})
 	}
 	w.Flush()
 	return w.Error()

@@ -11,12 +11,14 @@ import (
 	"holdfast/server/servertest"
 )
 
-// TestUsagePerUser: an object counts for the user who stored it, whoever owns the bucket.
+// TestUsagePerUser checks that an object is attributed to the user who stored it, not to the bucket
+// owner.
 func TestUsagePerUser(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	operateWith(t, r)
 	servertest.Eventually(t, "the new cluster uses its protocol level", func() bool {
-		code, _, _ := tool(t, "upgrade", "finish") // a conflict if the server does it at the same moment
+		// This fails with a conflict if the server is finishing the upgrade concurrently.
+		code, _, _ := tool(t, "upgrade", "finish")
 		return code == 0
 	})
 	if err := r.MakeBucket(t.Context(), "bucket", minio.MakeBucketOptions{}); err != nil {

@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/beat"
 )
 
-// look looks at the cluster once; with again, until use says that it is done, or the user. Nodes that
-// do not answer are waited for then: the work goes on without whoever watches it.
+// pollStatus fetches the cluster status and passes it to fn. If repeat is set, it keeps polling
+// until fn reports that it is done or ctx is canceled. Transient errors are then retried, because
+// the operation being watched continues in the cluster.
 func (s *session) look(ctx context.Context, again bool, use func(*operate.Status) (done bool, err error)) error {
 	complained := ""
 	for {
@@ -39,10 +40,12 @@ func (s *session) look(ctx context.Context, again bool, use func(*operate.Status
 	}
 }
 
-// errInterrupted is what a wait ends with that the user ended: a script must not take it for done.
+// errInterrupted is returned when the user interrupts a wait, so that scripts do not mistake the
+// interruption for completion.
 var errInterrupted = errors.New("interrupted; the operation continues in the cluster: run the command again to see the progress")
 
-// wait looks until use says that it is done.
+// waitUntil polls the cluster status until fn reports that it is done. It returns errInterrupted if
+// ctx is canceled first.
 func (s *session) wait(ctx context.Context, use func(*operate.Status) (done bool, err error)) error {
 	ended := false
 	err := s.look(ctx, true, func(st *operate.Status) (done bool, err error) {
@@ -55,7 +58,8 @@ func (s *session) wait(ctx context.Context, use func(*operate.Status) (done bool
 	return err
 }
 
-// progressLine prints one line of progress: over the last one on a terminal, else if it is another.
+// progressLine displays a single line of progress. On a terminal, each update overwrites the
+// previous one. Otherwise, a new line is printed whenever the text changes.
 type progressLine struct {
 	s    *session
 	last string
@@ -71,17 +75,17 @@ func (p *progressLine) show(text string) {
 	p.last = text
 }
 
-// end leaves the line as it is.
+// finish ends the progress line, so that later output does not overwrite it.
 func (p *progressLine) end() {
 	if p.s.out.terminal && p.last != "" {
 		fmt.Fprintln(p.s.out)
 	}
 }
 
-// paceWindow is the time over which a rate is taken.
+// rateWindow is the length of the sliding window over which rates are averaged.
 const paceWindow = time.Minute
 
-// pace tells from what was left at times how fast it becomes less.
+// rateEstimator estimates the rate of progress from samples of the remaining work.
 type pace struct{ seen []sample }
 
 type sample struct {
@@ -89,7 +93,8 @@ type sample struct {
 	left int64
 }
 
-// add takes in what is left. The rate is per second; ok is false while it is not known.
+// observe records the amount of remaining work and returns the rate per second at which it is
+// decreasing. ok is false if the rate is not known yet.
 func (p *pace) add(at time.Time, left int64) (rate float64, ok bool) {
 	p.seen = append(p.seen, sample{at, left})
 	for len(p.seen) > 2 && at.Sub(p.seen[0].at) > paceWindow {
@@ -103,7 +108,8 @@ func (p *pace) add(at time.Time, left int64) (rate float64, ok bool) {
 	return float64(first.left-left) / seconds, true
 }
 
-// timeLeft is how long the rest takes at a rate.
+// estimateTimeLeft returns the time needed to finish the remaining work at the given rate per
+// second.
 func timeLeft(left int64, rate float64) time.Duration {
 	return time.Duration(min(float64(left)/rate, 1e9) * float64(time.Second))
 }

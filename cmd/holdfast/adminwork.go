@@ -37,7 +37,8 @@ limit does not apply to repair.`,
 	return cmd
 }
 
-// newView is a status with its own print and --watch.
+// newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
+// scrub). It formats the output with print and supports --watch.
 func (f *adminFlags) newView(what, short string, print func(io.Writer, *operate.Status) error) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
@@ -54,7 +55,7 @@ func (f *adminFlags) newView(what, short string, print func(io.Writer, *operate.
 	return cmd
 }
 
-// newSetting is a command without arguments that changes a setting.
+// newSettingCmd returns a command that takes no arguments and changes a cluster setting.
 func (f *adminFlags) newSetting(use, short, example, call, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
@@ -81,7 +82,8 @@ leaves more disk and network bandwidth to clients.`,
 	}
 }
 
-// rateOf takes 64MiB, 64MiB/s or default, which is 0.
+// parseRate parses a rate such as "64MiB" or "64MiB/s" into bytes per second. It returns 0 for
+// "default".
 func rateOf(text string) (int64, error) {
 	if strings.EqualFold(text, "default") {
 		return 0, nil
@@ -96,7 +98,7 @@ func rateOf(text string) (int64, error) {
 	return n, nil
 }
 
-// set changes a setting of the cluster and says what holds now.
+// updateSetting changes a cluster setting and prints the resulting settings.
 func (s *session) set(ctx context.Context, call string, args url.Values) error {
 	var now operate.Settings
 	if err := s.client.change(ctx, call, args, &now); err != nil {
@@ -230,7 +232,7 @@ func printRepair(w io.Writer, s *operate.Status) error {
 			if d.Stays {
 				begins = "too few drives"
 			}
-			shards := "-" // unknown since the node started
+			shards := "-" // the count is unknown since the node started
 			if d.Shards > 0 {
 				shards = countText(d.Shards)
 			}
@@ -340,7 +342,7 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 	})
 }
 
-// scrubGaps is an error if a scrub has ended without reading everything.
+// checkScrubComplete returns an error if a finished scrub did not cover all data.
 func scrubGaps(st *operate.Status, started *operate.Started) error {
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
@@ -358,7 +360,8 @@ func scrubGaps(st *operate.Status, started *operate.Started) error {
 	return nil
 }
 
-// scrubDamage is an error if a scrub has found damage that the cluster does not repair by itself.
+// checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
+// automatically.
 func scrubDamage(r *operate.ScrubFound, deep bool) error {
 	var damaged, undecided error
 	if r.DamagedObjects > 0 {
