@@ -33,21 +33,24 @@ func newAdmin() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "admin",
 		Short: "Administer a cluster: status, nodes, drives, users and settings",
-		Long: `Shows and changes a running cluster. Run it against any node; the output covers the whole cluster.
+		Long: `Inspects and manages a running cluster. You can connect to any node; the output covers the whole
+cluster.
 
 Connection settings:
-  node         --endpoint or HOLDFAST_ENDPOINT. If you give several, the command uses the first that responds.
-  CA           --ca, unless the nodes have certificates of a public CA
-  credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file, or --access-key with
-               --secret-key-file
+  node         --endpoint or HOLDFAST_ENDPOINT. With several endpoints, the first one that
+               responds is used.
+  CA           --ca, unless the nodes' certificates are signed by a public CA
+  credentials  HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD, or --credentials-file, or
+               --access-key with --secret-key-file
 
-Without these settings, the command finds a "holdfast dev" server that was started in the same directory. Next to a
-docker-compose.yml, it uses ca.pem and .env. On a machine with an installed package it uses the files of the server:
-run it with sudo there.
+Without these settings, the command looks for a "holdfast dev" server that was started in the
+current directory, or uses the ca.pem and .env files next to docker-compose.yml. If Holdfast is
+installed as a package, run the command with sudo to use the server's own files.
 
-Long operations run in the cluster. You can interrupt a command and run it again to see the progress.
+Long-running operations run in the cluster. You can interrupt a command and run it again to follow
+its progress.
 
-To name a drive, use its ID, the first digits of the ID, or NODE:PATH. To name a node, use its name or ID.`,
+Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by its name or ID.`,
 		Example: `  holdfast admin status
   sudo holdfast admin status          # with an installed package
   holdfast admin status --endpoint https://node2:9000 --ca ca.pem --credentials-file root.env
@@ -58,13 +61,13 @@ To name a drive, use its ID, the first digits of the ID, or NODE:PATH. To name a
 	}
 	p := cmd.PersistentFlags()
 	p.StringArrayVar(&f.endpoints, "endpoint", []string{defaultEndpoint}, "S3 `URL` of a node; repeatable or comma-separated")
-	pathVar(p, &f.ca, "ca", "", "PEM `file` with CA certificates (default: that of a server here, see \"holdfast admin --help\", and the system's)")
-	p.StringVar(&f.accessKey, "access-key", "", "access key; needs --secret-key-file")
-	pathVar(p, &f.secretKeyFile, "secret-key-file", "", "`file` with the secret key and nothing else, mode 0600")
+	pathVar(p, &f.ca, "ca", "", "PEM `file` with CA certificates (default: the system CAs and a local server's CA; see \"holdfast admin --help\")")
+	p.StringVar(&f.accessKey, "access-key", "", "access key; requires --secret-key-file")
+	pathVar(p, &f.secretKeyFile, "secret-key-file", "", "`file` containing only the secret key, mode 0600")
 	pathVar(p, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
 	p.StringVar(&f.region, "region", "us-east-1", "region of the server, used to sign requests")
 	boolVar(p, &f.json, "json", false, "print JSON; with --watch or --wait, one object per line")
-	durationVar(p, &f.interval, "interval", 2*time.Second, "refresh interval of --watch and --wait")
+	durationVar(p, &f.interval, "interval", 2*time.Second, "refresh interval for --watch and --wait")
 	cmd.AddCommand(f.newStatus(), f.newDrive(), f.newNode(), f.newRebalance(), f.newRepair(), f.newScrub(), f.newAccount(), f.newAudit(), f.newUser(), f.newGroup(), f.newRole(), f.newPolicy(), f.newAccessKey(), f.newOIDC(), f.newBucket(), f.newUsage(), f.newImport(), f.newTarget(), f.newReplication(), f.newMasterKey(), f.newUpgrade(), f.newRevive(), f.newLost(), f.newSecret(), f.newCA())
 	return cmd
 }

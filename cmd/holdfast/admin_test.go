@@ -28,7 +28,7 @@ import (
 	"holdfast/server/servertest"
 )
 
-var update = flag.Bool("update", false, "write what is printed to testdata")
+var update = flag.Bool("update", false, "update the golden files in testdata")
 
 // checkGolden compares got with testdata/<name>.golden. With -update, it rewrites the file first.
 func golden(t *testing.T, name, got string) {
@@ -147,7 +147,7 @@ func TestTablesAreAligned(t *testing.T) {
 		for _, tab := range []*table{nodeTable(s, looks{all: true}), driveTable(s, looks{all: true}), groupTable(s)} {
 			for _, row := range tab.rows {
 				if len(row) != len(tab.head) {
-					t.Errorf("%v does not fit under %v", row, tab.head)
+					t.Errorf("row %v does not match the headers %v", row, tab.head)
 				}
 			}
 		}
@@ -460,7 +460,7 @@ func TestWhatIsMissingIsAskedFor(t *testing.T) {
 	})
 	t.Run("another node", func(t *testing.T) {
 		if code, _, errs := tool(t, "status", "--endpoint", "127.0.0.1:1,"+srv.URL); code != 0 {
-			t.Errorf("the next node was not asked: %s", errs)
+			t.Errorf("did not fail over to the next endpoint: %s", errs)
 		}
 	})
 }
@@ -540,7 +540,7 @@ func TestWaitingForANodeWaitsForAllItsDrives(t *testing.T) {
 	office(t, f)
 	code, out, errs := tool(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.looked != 3 || !strings.Contains(out, "the node is empty") {
-		t.Errorf("exit %d after %d looks\n%s%s", code, f.looked, out, errs)
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs)
 	}
 }
 
@@ -592,7 +592,7 @@ func TestAWatchOutlivesTheNodeThatWasAsked(t *testing.T) {
 	t.Cleanup(dying.Close)
 	code, out, errs := tool(t, "drive", "drain", "x", "--wait", "--endpoint", dying.URL, "--endpoint", srv.URL)
 	if code != 0 || !strings.Contains(out, "you can unplug it") || asked < 2 {
-		t.Errorf("exit %d, asked %d times\n%s%s", code, asked, out, errs)
+		t.Errorf("exit %d after %d requests\n%s%s", code, asked, out, errs)
 	}
 }
 
@@ -631,7 +631,7 @@ func TestADrainedNodeIsNotEmptyWhileADriveOfItIsRebuilt(t *testing.T) {
 	office(t, f)
 	code, out, errs := tool(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.looked != 4 || !strings.Contains(out, "1 drive failed; the data is being rebuilt") || !strings.HasPrefix(out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:], "the node is empty") {
-		t.Errorf("exit %d after %d looks\n%s%s", code, f.looked, out, errs)
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs)
 	}
 }
 
@@ -670,7 +670,7 @@ func TestAWatchGoesOnUntilItIsInterrupted(t *testing.T) {
 	out := &watched{until: "Cluster", times: 2, then: cancel}
 	var errs bytes.Buffer
 	if code := run(ctx, []string{"admin", "status", "--watch"}, out, &errs); code != 0 || strings.Contains(out.String(), "\x1b") || f.looked < 2 {
-		t.Errorf("exit %d, %d looks\n%s%s", code, f.looked, out, errs.String())
+		t.Errorf("exit %d after %d polls\n%s%s", code, f.looked, out, errs.String())
 	}
 }
 
@@ -687,8 +687,8 @@ func TestAScrubIsWaitedFor(t *testing.T) {
 		says     string
 	}{
 		"complete":                {true, func(*operate.Status) {}, 0, "completed on all nodes"},
-		"a node was restarted":    {true, restarted, 1, "a node was restarted before its scrub ended"},
-		"a node does not respond": {false, func(*operate.Status) {}, 1, "the share of 1 node was not scrubbed"},
+		"a node was restarted":    {true, restarted, 1, "a node was restarted before its scrub finished"},
+		"a node does not respond": {false, func(*operate.Status) {}, 1, "1 node did not start the scrub"},
 	} {
 		f := &fakeCluster{allThere: c.allThere, status: func(look int) *operate.Status {
 			s := healthyStatus()
@@ -731,8 +731,8 @@ func TestScrubThatLeavesDamageIsAnError(t *testing.T) {
 		code  int
 		says  string
 	}{
-		{"--deep", operate.ScrubFound{DamagedObjects: 2}, 1, "found 2 damaged objects; the logs of the nodes name them: restore them"},
-		{"--deep", operate.ScrubFound{Undecided: 1, ClosedObjects: 1}, 1, "read those under SSE-C with their keys"},
+		{"--deep", operate.ScrubFound{DamagedObjects: 2}, 1, "found 2 corrupt objects (listed in the node logs): restore them"},
+		{"--deep", operate.ScrubFound{Undecided: 1, ClosedObjects: 1}, 1, "read the SSE-C objects with their keys"},
 		{"start", operate.ScrubFound{Undecided: 1}, 1, `run "holdfast admin scrub --deep --wait"`},
 		{"--deep", operate.ScrubFound{Damaged: 3, Wrong: 3, ClosedObjects: 5}, 0, ""},
 	} {
@@ -790,10 +790,10 @@ func TestADrainSaysWhatItWaitsFor(t *testing.T) {
 		silent             bool
 		want               string
 	}{
-		"a silent node":          {left: -1, silent: true, want: "how much is left is not known while node4 does not respond"},
-		"full drives":            {left: 100, waiting: 40, all: 100, want: "no drive can take 40 of the shards: add drives"},
-		"others wait":            {left: 100, waiting: 40, all: 140, want: "1 metadata replica to move"},
-		"some of them of others": {left: 100, waiting: 50, all: 140, want: "no drive can take 10 of the shards"},
+		"unresponsive node": {left: -1, silent: true, want: "the remaining amount is unknown while node4 is not responding"},
+		"full drives":       {left: 100, waiting: 40, all: 100, want: "no drive can accept 40 of the shards: add drives"},
+		"blocked shards may all be on other drives":  {left: 100, waiting: 40, all: 140, want: "1 metadata replica to move"},
+		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "no drive can accept 10 of the shards"},
 	} {
 		s := emptying(1, c.left)(1)
 		s.Nodes[3].Answered = !c.silent

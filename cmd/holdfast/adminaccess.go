@@ -60,7 +60,7 @@ func (f *adminFlags) credentials() (sigv4.Credentials, error) {
 		case there(f.installed.credentials):
 			file, f.ofPackage = f.installed.credentials, true
 		default:
-			return sigv4.Credentials{}, fmt.Errorf("the root credentials are missing: use --credentials-file with the file that the nodes have, or set %s and %s", secret.EnvUser, secret.EnvPassword)
+			return sigv4.Credentials{}, fmt.Errorf("no root credentials found: pass the nodes' credentials file with --credentials-file, or set %s and %s", secret.EnvUser, secret.EnvPassword)
 		}
 	}
 	root, err := rootCredentials(file)

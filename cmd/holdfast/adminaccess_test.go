@@ -25,7 +25,7 @@ func TestAdminFindsTheInstalledServer(t *testing.T) {
 	f := &adminFlags{endpoints: []string{srv.URL}, installed: installed{ca: filepath.Join(dir, "ca.pem"), credentials: filepath.Join(dir, "credentials")}}
 	if _, err := f.connect(); err == nil || strings.Contains(err.Error(), "openssl") || !strings.Contains(err.Error(), "--credentials-file") {
 		// The error must not suggest generating new credentials, which would not work.
-		t.Errorf("without a server here: %v", err)
+		t.Errorf("with no local server: %v", err)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
 	for name, text := range map[string][]byte{f.installed.ca: ca, f.installed.credentials: []byte("HOLDFAST_ROOT_USER=operator\nHOLDFAST_ROOT_PASSWORD=operator-password\n"), "ca.pem": nil} {
@@ -39,7 +39,7 @@ func TestAdminFindsTheInstalledServer(t *testing.T) {
 	}
 	defer c.close()
 	if c.credentials.AccessKey != "operator" {
-		t.Errorf("credentials of %q", c.credentials.AccessKey)
+		t.Errorf("got access key %q, want \"operator\"", c.credentials.AccessKey)
 	}
 	resp, err := c.http.Get(srv.URL)
 	if err != nil {
@@ -63,7 +63,7 @@ func TestPackagePathsFitThePackage(t *testing.T) {
 	at := byPackage()
 	for _, line := range []string{"\ncerts-dir: " + filepath.Dir(at.ca) + "\n", "\ncredentials-file: " + at.credentials + "\n"} {
 		if !strings.Contains(string(text), line) {
-			t.Errorf("the package's settings lack %q", strings.TrimSpace(line))
+			t.Errorf("the packaged holdfast.yaml does not contain %q", strings.TrimSpace(line))
 		}
 	}
 }

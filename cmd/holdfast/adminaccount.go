@@ -17,11 +17,12 @@ import (
 func (f *adminFlags) newAccount() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "account",
-		Short: "Manage accounts, which separate buckets, users and policies",
-		Long: `An account owns buckets and has its own users, groups, roles and policies. Accounts are isolated from each other.
+		Short: "Manage accounts, which isolate buckets, users and policies",
+		Long: `An account owns buckets and has its own users, groups, roles and policies. Accounts are isolated
+from each other.
 
-The first account belongs to the server's root credentials. Only they may run these commands. Each other account has its own
-root user, who can do everything inside the account and nothing outside.`,
+The server's root credentials belong to the first account, and these commands require them. Every
+other account has its own root user, who has full access within that account and none outside it.`,
 		Example: `  holdfast admin account create research --email research@example.com
   holdfast admin account list
   holdfast admin account disable research`,
@@ -29,13 +30,13 @@ root user, who can do everything inside the account and nothing outside.`,
 	}
 	cmd.AddCommand(f.newAccountList(), f.newAccountCreate(), f.newAccountKey(), f.newAccountEmail(),
 		f.newAccountSwitch("disable", "Disable an account: reject all requests with its keys and sessions", true),
-		f.newAccountSwitch("enable", "Enable an account that was disabled", false), f.newAccountDelete())
+		f.newAccountSwitch("enable", "Enable a disabled account", false), f.newAccountDelete())
 	return cmd
 }
 
 func (f *adminFlags) newAccountList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the accounts", Long: "Lists the first account, then the others by name.",
+		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
@@ -69,9 +70,9 @@ func (f *adminFlags) newAccountCreate() *cobra.Command {
 	var email, id string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Create an account and print the keys of its root user",
-		Long: `Creates an account whose root user has one access key. The secret key is shown only once. If you lose it, create another
-one with "holdfast admin account new-key".`,
+		Short: "Create an account and print its root credentials",
+		Long: `Creates an account and an access key for its root user. The secret key is shown only once. If you
+lose it, create a new key with "holdfast admin account new-key".`,
 		Example: `  holdfast admin account create research
   holdfast admin account create research --email research@example.com
   holdfast admin account create moved --id 123456789012`,
@@ -81,13 +82,13 @@ one with "holdfast admin account new-key".`,
 		}),
 	}
 	cmd.Flags().StringVar(&email, "email", "", "e-mail `address` that ACLs can use to refer to the account")
-	cmd.Flags().StringVar(&id, "id", "", "account ID of 12 digits, to keep that of an existing account (default: random)")
+	cmd.Flags().StringVar(&id, "id", "", "12-digit account ID, to preserve the ID of a migrated account (default: random)")
 	return cmd
 }
 
 func (f *adminFlags) newAccountKey() *cobra.Command {
 	return &cobra.Command{
-		Use: "new-key ACCOUNT", Short: "Create another access key for an account's root user, and print it",
+		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
 		Example: "  holdfast admin account new-key research",
 		Args:    cobra.ExactArgs(1),
@@ -125,7 +126,7 @@ func (f *adminFlags) newAccountEmail() *cobra.Command {
 
 func (f *adminFlags) newAccountSwitch(use, short string, disabled bool) *cobra.Command {
 	return &cobra.Command{
-		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets do not change.",
+		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			return s.setAccount(ctx, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
@@ -152,7 +153,7 @@ func (s *session) setAccount(ctx context.Context, args url.Values) error {
 func (f *adminFlags) newAccountDelete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
-		Long:    "Deletes an account and the keys of its root user. Fails while the account has buckets, users, groups, roles or policies.",
+		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var gone admin.Account

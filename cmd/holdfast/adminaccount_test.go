@@ -47,7 +47,7 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 	operateWith(t, r)
 	made, research := makeAccount(t, r, "create", "research", "--email", "research@example.com")
 	if len(made.ID) != 12 || len(made.Canonical) != 64 || made.Email != "research@example.com" {
-		t.Errorf("made %+v", made.Account)
+		t.Errorf("unexpected account %+v", made.Account)
 	}
 	ctx := t.Context()
 	if err := research.MakeBucket(ctx, "theirs", minio.MakeBucketOptions{}); err != nil {
@@ -82,7 +82,7 @@ func TestAccountsOwnTheirBuckets(t *testing.T) {
 	t.Setenv(secret.EnvUser, made.AccessKey)
 	t.Setenv(secret.EnvPassword, made.SecretKey)
 	if code, _, errs := tool(t, "account", "list"); code == 0 || !strings.Contains(errs, "root credentials") {
-		t.Errorf("the root of another account lists the accounts: %d %s", code, errs)
+		t.Errorf("another account's root user was not denied the account list: %d %s", code, errs)
 	}
 	operateWith(t, r)
 

@@ -19,7 +19,7 @@ import (
 )
 
 func (f *adminFlags) newAudit() *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs: who did what", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
 	cmd.AddCommand(f.newAuditSearch())
 	return cmd
 }
@@ -35,10 +35,11 @@ func (f *adminFlags) newAuditSearch() *cobra.Command {
 	var q auditSearch
 	cmd := &cobra.Command{
 		Use:   "search",
-		Short: "Find requests and changes in the audit logs of all nodes",
-		Long: `Shows the newest lines that match, from the audit logs of all nodes (--audit-log). With --json, prints the whole lines.
+		Short: "Search the audit logs of all nodes for requests and changes",
+		Long: `Searches the audit logs of all nodes (see the server's --audit-log) and shows the most recent
+matching entries. With --json, prints the full entries.
 
-TIME is a date, a date with a time of day, or a duration: 2d is two days ago.`,
+--since and --until accept a date, a date and time, or a duration such as 2d (two days ago).`,
 		Example: `  holdfast admin audit search --bucket photos --key 2026/summer.jpg --changes
   holdfast admin audit search --user backup --since 7d
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
@@ -55,14 +56,14 @@ TIME is a date, a date with a time of day, or a duration: 2d is two days ago.`,
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&q.bucket, "bucket", "", "requests for this `bucket`")
-	flags.StringVar(&q.key, "key", "", "requests for objects whose key begins with this `text`")
-	flags.StringVar(&q.user, "user", "", "requests of a user: `name`, ARN, OIDC subject, or access key with its sessions")
-	flags.StringVar(&q.operation, "operation", "", "`name` of the operation, such as DeleteObject")
+	flags.StringVar(&q.bucket, "bucket", "", "only show requests for this `bucket`")
+	flags.StringVar(&q.key, "key", "", "only show requests for object keys with this `prefix`")
+	flags.StringVar(&q.user, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
+	flags.StringVar(&q.operation, "operation", "", "only show the operation with this `name`, such as DeleteObject")
 	flags.StringVar(&q.since, "since", "", "earliest `time`")
 	flags.StringVar(&q.until, "until", "", "latest `time`")
-	boolVar(flags, &q.changes, "changes", false, "leave out what only read")
-	flags.IntVar(&q.limit, "limit", 100, "maximum `number` of lines")
+	boolVar(flags, &q.changes, "changes", false, "omit read-only requests")
+	flags.IntVar(&q.limit, "limit", 100, "maximum `number` of entries")
 	return cmd
 }
 
@@ -185,18 +186,18 @@ func (s *session) printAudit(found *operate.AuditPage, key string) error {
 	var notes []string
 	switch {
 	case found.More:
-		notes = append(notes, "There are older lines: use --limit or --until.")
+		notes = append(notes, "There are older entries. Use --limit or --until to see them.")
 	case len(found.Lines) == 0:
-		notes = append(notes, "Nothing was found.")
+		notes = append(notes, "No matching entries found.")
 	}
 	if !found.Complete.IsZero() {
 		notes = append(notes, "The logs go back to "+found.Complete.Local().Format(time.DateTime)+".")
 	}
 	if since := found.ChangesComplete; !since.IsZero() && since.Before(found.Complete) {
-		notes = append(notes, "Changes go back to "+since.Local().Format(time.DateTime)+".")
+		notes = append(notes, "Entries for changes go back to "+since.Local().Format(time.DateTime)+".")
 	}
 	if len(found.Missing) > 0 {
-		notes = append(notes, "Not searched, because they do not respond or have no audit log (--audit-log): "+strings.Join(found.Missing, ", "))
+		notes = append(notes, "Nodes not searched because they are unreachable or have no audit log (--audit-log): "+strings.Join(found.Missing, ", "))
 	}
 	_, err := fmt.Fprintln(s.out, strings.Join(notes, "\n"))
 	return err

@@ -18,8 +18,9 @@ import (
 func (f *adminFlags) newBucket() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bucket",
-		Short: "Show buckets, their size and their quota, and bring objects back",
-		Long:  `Lists the buckets of all accounts, shows the size of a bucket, sets its quota, and brings its objects back to an earlier time. For all other bucket settings, use the S3 API.`,
+		Short: "List buckets, show their size, set quotas and restore objects",
+		Long: `Lists the buckets of all accounts, shows a bucket's size, sets its quota, and restores its objects
+to an earlier point in time. For all other bucket settings, use the S3 API.`,
 		Example: `  holdfast admin bucket list
   holdfast admin bucket usage photos
   holdfast admin bucket quota photos 500GiB
@@ -34,7 +35,7 @@ func (f *adminFlags) newBucketList() *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the buckets of all accounts",
-		Long:    "Lists the buckets of all accounts by name, with the canonical ID of the owner. With --json, prints one object per page.",
+		Long:    "Lists the buckets of all accounts, sorted by name, with each owner's canonical ID. With --json,\nprints one JSON object per page of results.",
 		Example: "  holdfast admin bucket list\n  holdfast admin bucket list --prefix photo",
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
@@ -63,15 +64,16 @@ func (f *adminFlags) newBucketList() *cobra.Command {
 			return t.write(s.out)
 		}),
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "`prefix` of the names to list")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only list buckets whose names have this `prefix`")
 	return cmd
 }
 
 func (f *adminFlags) newBucketUsage() *cobra.Command {
 	return &cobra.Command{
 		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
-		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure coding. The figures are
-exact and available at once, even for large buckets. The parts of incomplete multipart uploads are shown separately.`,
+		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure
+coding. The numbers are exact and are returned immediately, even for large buckets. Incomplete
+multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
 		Args:    cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
@@ -87,9 +89,12 @@ exact and available at once, even for large buckets. The parts of incomplete mul
 func (f *adminFlags) newBucketQuota() *cobra.Command {
 	return &cobra.Command{
 		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
-		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, as uploaded. A write that would exceed the
-limit fails with QuotaExceeded. If the bucket is already larger, its objects stay, and new writes fail until it is below the limit.
-Use "none" to remove the limit.`,
+		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, measured before
+encryption and erasure coding. A write that would exceed the quota fails with QuotaExceeded. If the
+bucket is already over the quota, its objects are kept, but new writes fail until it is below the
+quota.
+
+Use "none" to remove the quota.`,
 		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
 		Args:    cobra.ExactArgs(2),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {

@@ -16,10 +16,10 @@ func (f *adminFlags) newCA() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ca",
 		Short: "Print the CA certificates that clients need",
-		Long: `Prints the CA certificates in the file named by --ca or HOLDFAST_CA, or those of the server that is installed on this machine.
-Clients need them if the server issues its own certificate.
+		Long: `Prints the CA certificates from the file specified by --ca or HOLDFAST_CA, or from the locally
+installed server. Clients need them if the server issues its own certificate.
 
-In the pods of the Helm chart, HOLDFAST_CA names the CA of the cluster.`,
+In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 		Example: `  sudo holdfast admin ca > ca.pem
   kubectl exec holdfast-0 -- /holdfast admin ca > ca.pem`,
 		Args: cobra.NoArgs,
@@ -33,7 +33,7 @@ In the pods of the Helm chart, HOLDFAST_CA names the CA of the cluster.`,
 				file = f.installed.ca
 			}
 			if file == "" {
-				return errors.New("no CA file: set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir; clients need none if the certificate is from a public CA")
+				return errors.New("no CA file: set --ca or HOLDFAST_CA to ca.pem in the server's --certs-dir; clients do not need one if the certificate is signed by a public CA")
 			}
 			text, err := os.ReadFile(file)
 			if errors.Is(err, fs.ErrPermission) {

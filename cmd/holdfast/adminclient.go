@@ -234,11 +234,11 @@ func unreached(endpoint *url.URL, err error) error {
 	case errors.As(err, &unknown):
 		return fmt.Errorf("the certificate of %s is not trusted: set --ca to the cluster's ca.pem (%w)", endpoint, err)
 	case errors.As(err, &name):
-		return fmt.Errorf("the certificate of %s is for other host names: use one of them in --endpoint (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s does not match the host name: use one of the certificate's names in --endpoint (%w)", endpoint, err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %s is out of its time: replace it on that node, or check the clocks here and there; until then, set --endpoint to another node (%w)", endpoint, err)
+		return fmt.Errorf("the certificate of %s has expired or is not yet valid: replace it on that node, or check the clocks of both machines; in the meantime, set --endpoint to another node (%w)", endpoint, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s did not respond in time; set --endpoint to another node", endpoint)
 	}
-	return fmt.Errorf("cannot connect to %s: check that the node runs, or set --endpoint to another node (%w)", endpoint, err)
+	return fmt.Errorf("cannot connect to %s: check that the node is running, or set --endpoint to another node (%w)", endpoint, err)
 }

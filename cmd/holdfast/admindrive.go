@@ -17,13 +17,16 @@ func (f *adminFlags) newDrive() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drive",
 		Short: "Add, drain and remove drives",
-		Long: `Adds drives to a node, drains drives (moves their data to others), and removes drives from the cluster.
+		Long: `Adds drives to a node, drains drives (moves their data to other drives), and removes drives from the
+cluster.
 
-To replace a drive that still works, add the new one, drain the old one, then unplug it. Redundancy stays full all the time.
-To replace a failed drive, mount an empty one at the same path and restart the node.`,
+To replace a working drive, add the new drive, drain the old one, and then unplug it. The cluster
+keeps full redundancy throughout.
+
+To replace a failed drive, mount an empty drive at the same path and restart the node.`,
 		Example: `  holdfast admin drive add /mnt/g --node node2
   holdfast admin drive drain node2:/mnt/a --wait
-  holdfast admin drive remove 3fa2b1c0 --force      # failed for good`,
+  holdfast admin drive remove 3fa2b1c0 --force      # the drive has failed permanently`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(f.newDriveAdd(), f.newDrain("drive"), f.newUndrain("drive"), f.newRemove("drive"),
@@ -35,11 +38,11 @@ func (f *adminFlags) newNode() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Drain and remove nodes",
-		Long: `Drains all drives of a node (moves their data to other nodes), and removes nodes from the cluster. To add a node, start it
-with --join.`,
+		Long: `Drains all drives of a node (moves their data to other nodes), and removes nodes from the cluster.
+To add a node, start it with --join.`,
 		Example: `  holdfast admin node drain node4 --wait
   holdfast admin node remove node4
-  holdfast admin node remove node4 --force      # failed for good`,
+  holdfast admin node remove node4 --force      # the node has failed permanently`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(f.newDrain("node"), f.newUndrain("node"), f.newRemove("node"),
@@ -66,7 +69,7 @@ func (f *adminFlags) newParts(what string, show func(*operate.Status, looks) *ta
 			})
 		}),
 	}
-	boolVar(cmd.Flags(), &l.all, "all", false, "also show "+what+"s that left the cluster")
+	boolVar(cmd.Flags(), &l.all, "all", false, "also show "+what+"s that have left the cluster")
 	return cmd
 }
 
@@ -76,12 +79,13 @@ func (f *adminFlags) newDriveAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add PATH",
 		Short: "Add a drive to a running node",
-		Long: `Adds PATH, an absolute path on the node, as a new drive. The directory must be empty, or not exist yet. The cluster starts to
-move data to it at once.
+		Long: `Adds PATH, an absolute path on the node, as a new drive. The directory must be empty or not exist
+yet. The cluster immediately starts moving data to the new drive.
 
-If the directory is on the system disk or on the file system of another drive, the command warns, and on a terminal it asks first.
+If the directory is on the system disk or shares a file system with another drive, the command
+prints a warning and, in a terminal, asks for confirmation.
 
-Also add the directory to the node's --data, so that the node finds it after a restart.`,
+Also add the directory to the node's --data setting, so that the node finds it after a restart.`,
 		Example: `  holdfast admin drive add /mnt/g                   # on the node at --endpoint
   holdfast admin drive add /mnt/g --node node2`,
 		Args: cobra.ExactArgs(1),
@@ -91,7 +95,7 @@ Also add the directory to the node's --data, so that the node finds it after a r
 			case node != "":
 				q.Set("node", node)
 			case len(s.client.endpoints) > 1: // Any of the endpoints might handle the request.
-				return errors.New("--node is missing: with several endpoints, set it to the node that has the directory")
+				return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
 			}
 			if !sure {
 				if err := s.checkPlace(ctx, q); err != nil {
@@ -102,7 +106,7 @@ Also add the directory to the node's --data, so that the node finds it after a r
 			return err
 		}),
 	}
-	boolVar(cmd.Flags(), &sure, "yes", false, "neither warn nor ask about the place of the directory")
+	boolVar(cmd.Flags(), &sure, "yes", false, "skip the warning and confirmation prompt about the directory's location")
 	cmd.Flags().StringVar(&node, "node", "", "name or ID of the `node` that has the directory (default: the node at --endpoint, if there is only one)")
 	return cmd
 }
@@ -112,12 +116,12 @@ func (f *adminFlags) newDrain(what string) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "drain " + argName(what),
-		Short: "Move all data off a " + what + ", so that it can be removed",
-		Long: `Moves all data to other drives while the cluster serves requests. Fails if too few drives would remain. When the state is
-"retired", you can take the hardware away.
+		Short: "Move all data off a " + what + " so that it can be removed",
+		Long: `Moves all data to other drives while the cluster continues to serve requests. Fails if too few
+drives would remain. Once the state is "retired", you can remove the hardware.
 
-The drain runs in the cluster. With --wait, the command shows the progress and returns when the drain is complete. If you
-interrupt it, the drain continues; run the command again to see the progress.`,
+The drain runs in the cluster. With --wait, the command shows progress until the drain is complete.
+If you interrupt the command, the drain continues; run the command again to follow its progress.`,
 		Example: "  holdfast admin " + what + " drain " + argExample(what) + " --wait\n" +
 			"  holdfast admin " + what + " drain " + argExample(what) + "\n" +
 			"  holdfast admin " + what + " undrain " + argExample(what) + "          # cancel the drain",
@@ -130,7 +134,7 @@ interrupt it, the drain continues; run the command again to see the progress.`,
 			return s.waitDrained(ctx, &c)
 		}),
 	}
-	boolVar(cmd.Flags(), &wait, "wait", false, "show the progress and return when the drain is complete")
+	boolVar(cmd.Flags(), &wait, "wait", false, "show progress and wait until the drain is complete")
 	return cmd
 }
 
@@ -138,7 +142,7 @@ func (f *adminFlags) newUndrain(what string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain " + argName(what),
 		Short:   "Cancel the drain of a " + what,
-		Long:    "Cancels a drain. The cluster uses the " + what + " again, and moves data back to it.",
+		Long:    "Cancels a drain. The cluster uses the " + what + " again and moves data back to it.",
 		Example: "  holdfast admin " + what + " undrain " + argExample(what),
 		Args:    cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
@@ -153,13 +157,17 @@ func (f *adminFlags) newRemove(what string) *cobra.Command {
 	var cluster string
 	cmd := &cobra.Command{
 		Use:   "remove " + argName(what),
-		Short: "Remove a " + what + " from the cluster for good",
-		Long: `Removes a ` + what + ` that was drained. Fails if it still holds data.
+		Short: "Permanently remove a " + what + " from the cluster",
+		Long: `Removes a drained ` + what + `. Fails if it still holds data.
 
-If the ` + what + ` failed for good, use --force: the cluster then rebuilds its data on other drives at once. Even with --force, the
-command fails if it finds data that would be lost, and warns if there are too many objects to check them all. If that data is lost
-already, because too many drives failed for good, confirm it by --lose-data and the ID of the cluster. Drives that the
-cluster has given up already are not checked: keep them until redundancy is full.`,
+If the ` + what + ` has failed permanently, use --force.
+The cluster then immediately rebuilds its data on other drives. Even with --force, the command fails
+if it finds data that would be lost, and warns if there are too many objects to check them all. If
+that data is already lost because too many drives have failed, confirm the loss by passing the
+cluster ID to --lose-data.
+
+Drives that the cluster has already marked as lost are not checked. Keep them until full redundancy
+is restored.`,
 		Example: "  holdfast admin " + what + " remove " + argExample(what) + "\n" +
 			"  holdfast admin " + what + " remove " + argExample(what) + " --force",
 		Args: cobra.ExactArgs(1),
@@ -177,8 +185,8 @@ cluster has given up already are not checked: keep them until redundancy is full
 			return err
 		}),
 	}
-	boolVar(cmd.Flags(), &force, "force", false, "remove it even if it holds data, which is then rebuilt on other drives")
-	cmd.Flags().StringVar(&cluster, "lose-data", "", "`ID` of the cluster: remove it although data is lost for good")
+	boolVar(cmd.Flags(), &force, "force", false, "remove it even if it holds data; the data is rebuilt on other drives")
+	cmd.Flags().StringVar(&cluster, "lose-data", "", "remove it even if data is permanently lost; pass the cluster `ID` to confirm")
 	return cmd
 }
 
@@ -280,7 +288,7 @@ func (d *draining) progress(st *operate.Status) (text string, done bool, err err
 			now.ReplicasLeft += *v.ReplicasLeft
 		case operate.StateGone:
 			if d.what == "drive" {
-				return "", true, fmt.Errorf("the drive failed before the drain was complete; its data is being rebuilt on other drives, see \"holdfast admin repair status\"")
+				return "", true, fmt.Errorf("the drive failed before the drain was complete; its data is being rebuilt on other drives (see \"holdfast admin repair status\")")
 			}
 			gone++
 		default:
@@ -297,7 +305,7 @@ func (d *draining) progress(st *operate.Status) (text string, done bool, err err
 	d.begun = true
 	switch {
 	case left == 0 && gone > 0:
-		return plural(int64(gone), "drive") + " failed; the data is being rebuilt on other drives, see \"holdfast admin repair status\"", false, nil
+		return plural(int64(gone), "drive") + " failed; the data is being rebuilt on other drives (see \"holdfast admin repair status\")", false, nil
 	case left == 0:
 		now.Done = true
 		if d.what == "node" {
@@ -314,17 +322,17 @@ func (d *draining) text(st *operate.Status, now *drained) string {
 		return `waiting: data movement is paused; run "holdfast admin rebalance resume"`
 	case !now.Counted:
 		if silent := silentNodes(st); len(silent) > 0 {
-			return "moving data; how much is left is not known while " + strings.Join(silent, " or ") + " does not respond"
+			return "moving data; the remaining amount is unknown while " + strings.Join(silent, " or ") + " is not responding"
 		}
 		return "counting the data to move"
 	case now.ShardsLeft == 0 && now.ReplicasLeft == 0:
-		return "all data is moved; checking for remaining references"
+		return "all data has been moved; checking for remaining references"
 	}
 	text := fmt.Sprintf("%s (%s) and %s to move", plural(now.ShardsLeft, "shard"), bytesText(now.BytesLeft), plural(now.ReplicasLeft, "metadata replica"))
 	// The count of blocked shards is cluster-wide. Subtract the shards that may be on other drives
 	// to get a lower bound for this drain.
 	if waiting := st.Rebalance.WaitingShards - max(0, st.Rebalance.LeftShards-now.ShardsLeft); waiting > 0 {
-		return text + "; no drive can take " + countText(waiting) + " of the shards: add drives, or bring failed ones back"
+		return text + "; no drive can accept " + countText(waiting) + " of the shards: add drives, or bring failed drives back online"
 	}
 	rate, known := d.bytes.add(st.At, now.BytesLeft)
 	if !known || now.BytesLeft == 0 {

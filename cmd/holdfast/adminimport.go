@@ -18,15 +18,18 @@ import (
 )
 
 func (f *adminFlags) newImport() *cobra.Command {
-	return family("import", "Move buckets from another Holdfast, MinIO or another S3 store", `Copies buckets of another store with all versions, while clients go on using that store:
+	return family("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
 
   1. Add the old store as a source: "holdfast admin import source add".
-  2. From Holdfast or MinIO, take users and access keys over: "holdfast admin import users".
-  3. Start the copy: "holdfast admin import start". It runs in the cluster, and repeats until the switch.
-  4. When "holdfast admin import status" shows passes without new versions, give the clients the new address.
-  5. At the same time, run "holdfast admin import switch". It makes a last pass and then allows writes here.
+  2. If it is Holdfast or MinIO, copy its users and access keys: "holdfast admin import users".
+  3. Start the import: "holdfast admin import start". It runs in the cluster and makes repeated
+     passes until you switch over.
+  4. When "holdfast admin import status" shows that passes find no new versions, point your
+     clients to this cluster.
+  5. At the same time, run "holdfast admin import switch". It makes a final pass and then enables
+     writes.
 
-The old store is only read. Until step 5, clients cannot write to the imported buckets here.`,
+The old store is never modified. The imported buckets are read-only for clients until step 5.`,
 		`  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem
   holdfast admin import plan old
   holdfast admin import users old
@@ -36,12 +39,12 @@ The old store is only read. Until step 5, clients cannot write to the imported b
   holdfast admin import verify old
   holdfast admin import finish old`,
 		f.newImportSource(), f.newImportPlan(), f.newImportUsers(), f.newImportStart(), f.newImportStatus(),
-		f.newImportChange("stop", "Pause an import", "Pauses the copy. What is copied stays. \"holdfast admin import start\" continues."),
+		f.newImportChange("stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
 		f.newImportSkip(), f.newImportSwitch(), f.newImportVerify(), f.newImportFinish())
 }
 
 func (f *adminFlags) newImportSource() *cobra.Command {
-	return family("source", "Add and list the stores to import from", "Adds and lists the stores that buckets are imported from. Their secret keys are stored encrypted.",
+	return family("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
 		"  holdfast admin import source list", f.newSourceAdd(), f.newSourceList())
 }
 
@@ -49,14 +52,15 @@ func (f *adminFlags) newSourceAdd() *cobra.Command {
 	var address, credentials, ca, region string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a store to import from",
-		Long: `Stores the address and the credentials of a store, after a test request. A source of the same name is replaced.
+		Long: `Sends a test request to a store, then saves its URL and credentials. Replaces any existing source
+with the same name. The cluster connects only to this URL and does not follow redirects.
 
-The credentials file has the lines MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
-mode 0600. The keys must be allowed to list and read all buckets to import. For a Holdfast cluster, use its root credentials. The cluster connects to this address only, and follows
-no redirect.
+The credentials file must have mode 0600 and set either MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The credentials need permission to list and read every
+bucket you want to import. For a Holdfast source, use its root credentials.
 
-In this command, --credentials-file, --ca and --region are those of the source. For the cluster, use the environment variables
-HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
+In this command, --credentials-file, --ca and --region apply to the source. To set them for this
+cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -73,7 +77,7 @@ HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		if err := s.client.sendSecret(ctx, "imports/sources/add", url.Values{"source": args, "url": {address}, "region": {region}}, string(body), &added); err != nil {
 			return err
 		}
-		return s.tell(&added, "Added the source %s (%s).", added.Name, added.URL)
+		return s.tell(&added, "Added source %s (%s).", added.Name, added.URL)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// Read the shared flags that this command's flags shadow from the environment.
@@ -84,9 +88,9 @@ HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		}
 		return send(cmd, args)
 	}
-	cmd.Flags().StringVar(&address, "url", "", "`address` of the store, for example https://minio:9000")
+	cmd.Flags().StringVar(&address, "url", "", "`URL` of the store, for example https://minio:9000")
 	pathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
-	pathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the CA certificates of the store (default: the system's)")
+	pathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	cmd.Flags().StringVar(&region, "region", "us-east-1", "region of the store, used to sign requests")
 	for _, name := range []string{"url", "credentials-file"} {
 		_ = cmd.MarkFlagRequired(name)
@@ -106,7 +110,7 @@ func sourceKeys(credentials, ca string) (k admin.SourceKeys, err error) {
 
 func (f *adminFlags) newSourceList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the stores to import from", Long: "Lists the sources with their addresses and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
+		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
 			var all []importer.Source
 			if err := s.client.look(ctx, "imports/sources", nil, &all); err != nil {
@@ -127,11 +131,11 @@ func (f *adminFlags) newSourceList() *cobra.Command {
 func (f *adminFlags) newImportPlan() *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
-		Long:    "Counts keys, versions and bytes of the source's buckets for up to 40 seconds, and lists what cannot be taken over. Changes nothing.",
+		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported. Makes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			if !s.json {
-				fmt.Fprintln(s.out, "Counting at the source, for 40 seconds at most.")
+				fmt.Fprintln(s.out, "Scanning the source. This takes up to 40 seconds.")
 			}
 			var all []importer.PlannedBucket
 			if err := s.client.lookLong(ctx, "imports/plan", importArgs(args), &all); err != nil {
@@ -151,7 +155,7 @@ func (f *adminFlags) newImportPlan() *cobra.Command {
 					notes = append(notes, b.Problem)
 				}
 				if b.Renamed > 0 {
-					notes = append(notes, countText(b.Renamed)+" versions get a new version ID")
+					notes = append(notes, countText(b.Renamed)+" versions will get a new version ID")
 				}
 				t.add(b.Name, countText(b.Keys)+more, countText(b.Versions)+more, bytesText(b.Bytes)+more, strings.Join(notes, "; "))
 			}
@@ -179,19 +183,23 @@ func (f *adminFlags) newImportUsers() *cobra.Command {
 	var root string
 	cmd := &cobra.Command{
 		Use: "users SOURCE", Short: "Copy users, groups, policies and access keys from Holdfast or MinIO",
-		Long: `Copies users, groups, policies and access keys, with their secret keys, so clients change nothing but the address. Users, groups and policies
-that exist here stay as they are, and lend nobody their rights. The output lists what cannot be copied, with reasons.
+		Long: `Copies users, groups, policies and access keys, including the secret keys, so that clients only need
+to change their endpoint. Users, groups and policies that already exist in this cluster are not
+modified, and their permissions are not granted to imported users. An existing user with the same
+name is treated as the same user only if one of the secret keys matches. The output lists anything
+that cannot be copied, with the reason.
 
-From Holdfast, accounts, roles and identity providers come along, too. The source needs its root credentials and an https:// address. Run the command
-again to copy later changes: until the switch, users and policies that were copied follow the source. Delete users here that were deleted there. The
-output lists access keys that the source does not have any more; they stay valid until you delete them.
+From Holdfast, accounts, roles and identity providers are also copied. The source must be configured
+with its root credentials and an https:// URL. Run the command again to pick up later changes: until
+the switch, previously copied users and policies are updated from the source. Deletions are not
+copied, so delete those users here yourself. Access keys that no longer exist at the source are
+listed in the output and remain valid until you delete them.
 
-A user of the same name is taken for the same only if a secret key is the same.
+From MinIO, each service account becomes an access key with the same restrictions.
 
-From MinIO, a service account becomes an access key with the same limits.
-
-The root user of the source is not copied. To copy its other access keys or its service accounts, name it with --root. They become keys of a user of
-that name, who can use all buckets and administer nothing.`,
+The source's root user is not copied. To copy its additional access keys or service accounts, pass
+its name to --root. They become keys of a user with that name, who can access all buckets but has no
+administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"source": args}
@@ -205,14 +213,14 @@ that name, who can use all buckets and administer nothing.`,
 			if s.json {
 				return s.printJSON(&u)
 			}
-			fmt.Fprintf(s.out, "Copied %s. %d existed here already.\n", countedUsers(&u), u.Kept)
+			fmt.Fprintf(s.out, "Copied %s. %d already existed.\n", countedUsers(&u), u.Kept)
 			for _, text := range u.Notes {
 				fmt.Fprintf(s.out, "- %s\n", printable(text))
 			}
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&root, "root", "", "`name` of the root user of the source (MINIO_ROOT_USER)")
+	cmd.Flags().StringVar(&root, "root", "", "`name` of the source's root user (MINIO_ROOT_USER)")
 	return cmd
 }
 
@@ -242,11 +250,13 @@ func (f *adminFlags) newImportStart() *cobra.Command {
 	var parallel int
 	var rate string
 	cmd := &cobra.Command{
-		Use: "start SOURCE [BUCKET...]", Short: "Start or continue an import",
-		Long: `Copies the named buckets, or all buckets of the source. Run it again to add buckets, to change the limits, or to continue after a stop.
+		Use: "start SOURCE [BUCKET...]", Short: "Start or resume an import",
+		Long: `Copies the specified buckets, or all buckets of the source. Run the command again to add buckets,
+change the limits, or resume a paused import.
 
-The copy runs in the cluster and repeats until the switch: each pass copies what has changed at the source. Clients can read the
-buckets here, but not write to them.`,
+The import runs in the cluster and makes repeated passes until the switch. Each pass copies what has
+changed at the source. Until the switch, clients can read the imported buckets but cannot write to
+them.`,
 		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			q := importArgs(args)
@@ -263,11 +273,11 @@ buckets here, but not write to them.`,
 			if err := s.client.change(ctx, "imports/start", q, &j); err != nil {
 				return err
 			}
-			return s.tell(&j, "The cluster imports %s from %s. To see the progress, run: holdfast admin import status %s --watch", plural(len(j.Buckets), "bucket"), j.Source, shell.Word(j.Source, "SOURCE"))
+			return s.tell(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", plural(len(j.Buckets), "bucket"), j.Source, shell.Word(j.Source, "SOURCE"))
 		}),
 	}
-	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy at the same time, up to 64 (default 16, or as before)")
-	cmd.Flags().StringVar(&rate, "rate", "", "highest rate, for example 50MiB per second (default: no limit)")
+	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
+	cmd.Flags().StringVar(&rate, "rate", "", "maximum transfer rate per second, for example 50MiB (default: no limit)")
 	return cmd
 }
 
@@ -288,9 +298,10 @@ func (f *adminFlags) newImportChange(verb, short, long string) *cobra.Command {
 
 func (f *adminFlags) newImportSkip() *cobra.Command {
 	return &cobra.Command{
-		Use: "skip SOURCE BUCKET...", Short: "Leave buckets out of an import",
-		Long: `Leaves buckets out of an import, for example because a bucket of the same name is here already. Objects that were copied stay, and
-clients can write to the buckets here. To import them after all, name them in "holdfast admin import start".`,
+		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
+		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
+this cluster. Objects that have already been copied are kept, and the buckets become writable. To
+include them again, pass them to "holdfast admin import start".`,
 		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
@@ -305,19 +316,25 @@ clients can write to the buckets here. To import them after all, name them in "h
 func (f *adminFlags) newImportSwitch() *cobra.Command {
 	var force, compare bool
 	cmd := &cobra.Command{
-		Use: "switch SOURCE", Short: "Let clients write here",
-		Long: `Makes one more pass over the buckets, and then lets clients write to the buckets here. Give the clients the new address before:
-writes to the old store during or after the pass are not copied.
+		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
+		Long: `Makes a final pass over the buckets and then enables client writes in this cluster. Point your
+clients to this cluster first: writes to the old store during or after the final pass are not
+copied.
 
-If you started the import of all buckets, the command refuses to leave out those that were made at the source since: start again to copy them, or skip them.
+If you are importing all buckets and new ones have been created at the source since the import
+started, the command fails. Run "holdfast admin import start" again to copy them, or exclude them
+with "holdfast admin import skip".
 
-The pass copies what has changed, but objects over 1 MiB come without their data first. The data follows in the background. Clients can
-use these objects at once: reads go through to the old store. "holdfast admin import status" counts them.
+The final pass copies all changes, except that the data of objects larger than 1 MiB is copied
+later, in the background. Clients can use these objects immediately, because reads are forwarded to
+the old store. "holdfast admin import status" shows how many remain.
 
-A pass finds new versions, but not new tags and locks of versions that were copied before. With --compare, the last pass finds these as well. It takes
-as long as "holdfast admin import verify" then, and clients cannot write to the buckets here meanwhile.
+A pass detects new versions, but not changes to the tags and locks of versions that were already
+copied. With --compare, the final pass detects these too. It then takes as long as
+"holdfast admin import verify", and the buckets remain read-only until it finishes.
 
-If keys cannot be copied, the command shows them and waits, and each further pass tries them again. With --force, the switch leaves them out.`,
+If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
+--force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
@@ -332,17 +349,18 @@ If keys cannot be copied, the command shows them and waits, and each further pas
 		}),
 	}
 	boolVar(cmd.Flags(), &force, "force", false, "switch even if some keys cannot be copied")
-	boolVar(cmd.Flags(), &compare, "compare", false, "compare metadata, tags and locks of all versions in the last pass")
+	boolVar(cmd.Flags(), &compare, "compare", false, "compare the metadata, tags and locks of all versions in the final pass")
 	return cmd
 }
 
 func (f *adminFlags) newImportFinish() *cobra.Command {
 	var abandon bool
 	cmd := &cobra.Command{
-		Use: "finish SOURCE", Short: "Forget a source after the switch",
-		Long: `Deletes the address and the credentials of the source, and the state of the import. The copied buckets stay.
+		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",
+		Long: `Deletes the source's URL and credentials, and the state of the import. The imported buckets are
+kept.
 
-The command refuses to do so while the old store still has data that clients can read here.`,
+Fails if the data of any imported object still exists only in the old store.`,
 		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var done struct {
@@ -351,9 +369,9 @@ The command refuses to do so while the old store still has data that clients can
 			if err := s.client.change(ctx, "imports/finish", url.Values{"source": args, "abandon": {strconv.FormatBool(abandon)}}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "The cluster has forgotten the source %s.", args[0])
+			return s.tell(done, "Removed source %s and its import.", args[0])
 		}),
 	}
-	boolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: copied objects stay, clients can write to the buckets, and data that is only at the source is lost here")
+	boolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")
 	return cmd
 }

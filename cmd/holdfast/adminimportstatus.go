@@ -17,13 +17,15 @@ import (
 func (f *adminFlags) newImportStatus() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
-		Use: "status [SOURCE]", Short: "Show how far imports are",
-		Long: `Shows the buckets of each import: versions and bytes copied, the progress of the pass under way, the time left, and keys that failed, with
-reasons.
+		Use: "status [SOURCE]", Short: "Show the progress of imports",
+		Long: `Shows the buckets of each import, with the versions and bytes copied, the progress of the current
+pass, the estimated time remaining, and any keys that failed, with the reason.
 
-After the switch, "AT SOURCE" counts versions whose data is still being copied. Clients can read them: the data comes from the source then.
+After the switch, AT SOURCE is the number of versions whose data is still being copied. Clients can
+read them, because the data is fetched from the source.
 
-"SSE-C" counts versions at the source that are encrypted with a client's key. Only clients have it, so each is copied when a client reads it.`,
+SSE-C is the number of versions at the source that are encrypted with a customer-provided key. Only
+the client has that key, so each version is copied when a client reads it.`,
 		Example: "  holdfast admin import status\n  holdfast admin import status old --watch", Args: cobra.MaximumNArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			source := strings.Join(args, "")
@@ -38,7 +40,7 @@ After the switch, "AT SOURCE" counts versions whose data is still being copied. 
 				return s.printJSON(all)
 			}
 			if len(all) == 0 {
-				_, err := fmt.Fprintln(s.out, `No imports. To begin, run: holdfast admin import --help`)
+				_, err := fmt.Fprintln(s.out, `No imports. To get started, run: holdfast admin import --help`)
 				return err
 			}
 			for i := range all {
@@ -49,7 +51,7 @@ After the switch, "AT SOURCE" counts versions whose data is still being copied. 
 			return nil
 		}),
 	}
-	boolVar(cmd.Flags(), &watch, "watch", false, "refresh until Ctrl-C")
+	boolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
 	return cmd
 }
 
@@ -104,9 +106,9 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 	state := st.State
 	switch st.State {
 	case importer.Switched:
-		state = "done: clients can write to the buckets here since " + pointText(st.Switched)
+		state = "done: the buckets have been writable since " + pointText(st.Switched)
 	case importer.Switching:
-		state = "switching: the last pass is under way"
+		state = "switching: the final pass is in progress"
 	}
 	var bytes, left int64
 	known := true
@@ -154,7 +156,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 		m := &st.Moved[i]
 		printSettings(w, m.Bucket, m.Settings, m.Notes)
 		for _, text := range m.Differs {
-			fmt.Fprintf(w, "\n%s: this setting is not the same as at the source: %s\n", m.Bucket, printable(text))
+			fmt.Fprintf(w, "\n%s: setting differs from the source: %s\n", m.Bucket, printable(text))
 		}
 		failures := m.Now.Failures
 		if m.Left != nil {
@@ -171,7 +173,7 @@ func printImport(w io.Writer, st *importer.Status, p *pace) error {
 // printSettingNotes prints the bucket settings that cannot be imported, followed by any notes.
 func printSettings(w io.Writer, bucket string, lost, notes []string) {
 	for _, text := range lost {
-		fmt.Fprintf(w, "\n%s: this setting cannot be taken over: %s\n", bucket, printable(text))
+		fmt.Fprintf(w, "\n%s: setting cannot be imported: %s\n", bucket, printable(text))
 	}
 	for _, text := range notes {
 		fmt.Fprintf(w, "\n%s: %s\n", bucket, printable(text))

@@ -14,14 +14,17 @@ import (
 
 func (f *adminFlags) newImportVerify() *cobra.Command {
 	return &cobra.Command{
-		Use: "verify SOURCE", Short: "Compare both sides, and say whether everything has arrived",
-		Long: `Compares all versions of the imported buckets with the source: IDs, order, sizes, ETags, times, metadata, tags and locks. It reads no data,
-because each copy was verified when it was made. It also compares the settings of the buckets.
+		Use: "verify SOURCE", Short: "Compare the imported buckets with the source",
+		Long: `Compares every version in the imported buckets with the source: ID, order, size, ETag, timestamp,
+metadata, tags and locks. Also compares the bucket settings. Object data is not read, because it was
+verified when it was copied.
 
-Before the switch, the command corrects tags and locks that changed at the source after a version was copied; nothing else finds these. It lists all
-other differences. After the switch it changes nothing: clients may have changed or deleted objects since.
+Before the switch, the command updates tags and locks that changed at the source after a version was
+copied, which regular passes do not detect, and lists all other differences. After the switch it
+makes no changes, because clients may have modified or deleted objects in the meantime.
 
-It also lists buckets of the source that are not imported, for example because they were made after the start.`,
+The command also lists source buckets that are not being imported, for example because they were
+created after the import started.`,
 		Example: "  holdfast admin import verify old", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var j importer.Job
@@ -67,10 +70,10 @@ func (o *otherSettings) text() (text string) {
 		n    int
 		what string
 	}{
-		{o.lost, "Settings of buckets that are not the same here: %d. They are listed above.\n"},
-		{o.targets, "Notification and replication rules that are not the same here: %d. They are listed above. Define their targets and put them again, if you need them here.\n"},
-		{o.quotas, "Quotas that are not the same here, or cannot be read at the source: %d. They are listed above. Set them with \"holdfast admin bucket quota\".\n"},
-		{o.extra, "Settings of buckets that the source does not have: %d. They are listed above. Delete them here if you do not want them.\n"},
+		{o.lost, "Bucket settings that differ from the source: %d (listed above).\n"},
+		{o.targets, "Notification and replication rules that differ from the source: %d (listed above). If you need them, add their targets and apply the rules again.\n"},
+		{o.quotas, "Quotas that differ from the source or cannot be read there: %d (listed above). Set them with \"holdfast admin bucket quota\".\n"},
+		{o.extra, "Bucket settings that exist only in this cluster: %d (listed above). Delete them if you do not need them.\n"},
 	} {
 		if x.n > 0 {
 			text += fmt.Sprintf(x.what, x.n)
@@ -94,24 +97,24 @@ func verdict(st *importer.Status) string {
 			all.Customer += p.Customer
 		}
 	}
-	text := fmt.Sprintf("Compared %s versions in %s: %s had other tags or locks and were corrected, %s are not here, %s keys differ.\n",
+	text := fmt.Sprintf("Compared %s versions in %s: %s had their tags or locks updated, %s are missing, %s keys differ.\n",
 		countText(all.Seen), plural(len(st.Moved), "bucket"), countText(all.Settled), countText(all.Missing), countText(all.Failed)) + settings.text()
 	if len(st.Missed) > 0 {
-		text += fmt.Sprintf("Buckets of the source that are not imported: %s.\n", printable(strings.Join(st.Missed, ", ")))
+		text += fmt.Sprintf("Source buckets that were not imported: %s.\n", printable(strings.Join(st.Missed, ", ")))
 	}
 	if away > 0 {
 		text += fmt.Sprintf("The data of %s versions is still being copied. Clients can read it.\n", countText(away))
 	}
 	if all.Customer > 0 {
-		text += fmt.Sprintf("The data of %s versions under SSE-C is still at the source: only clients have the keys. Each is copied when a client reads it.\n", countText(all.Customer))
+		text += fmt.Sprintf("The data of %s SSE-C versions is still at the source, because only clients have the keys. Each version is copied when a client reads it.\n", countText(all.Customer))
 	}
 	switch {
 	case all.Missing+all.Failed+all.Customer+away > 0 || settings.lost > 0 || st.All && len(st.Missed) > 0:
-		return text + "Not everything has arrived.\n"
+		return text + "The import is incomplete.\n"
 	case settings.targets+settings.quotas+len(st.Missed) > 0:
-		return text + "Everything else has arrived.\n"
+		return text + "Everything else has been imported.\n"
 	case st.State != importer.Switched:
-		return text + "Everything has arrived that was at the source when the comparison began. Lifecycle rules, quotas, notification and replication rules follow at the switch.\n"
+		return text + "Everything that was at the source when the comparison started has been imported. Lifecycle rules, quotas, and notification and replication rules are applied at the switch.\n"
 	}
-	return text + "Everything has arrived.\n"
+	return text + "Everything has been imported.\n"
 }

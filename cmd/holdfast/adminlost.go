@@ -22,16 +22,18 @@ func (f *adminFlags) newLost() *cobra.Command {
 	var bucket, cluster string
 	cmd := &cobra.Command{
 		Use:   "lost",
-		Short: "List the objects that cannot be read because too many drives are missing",
-		Long: `Looks at all versions of all objects, and lists those of which too few shards are on drives that respond. If the state is "away",
-enough of them are on drives that may come back. If it is "lost", the rest is on drives that were removed.
+		Short: "List objects that are unreadable because too many drives are missing",
+		Long: `Scans all object versions and lists those with too few shards on reachable drives. The state "away"
+means that the required shards are on drives that may come back online. The state "lost" means that
+they were on drives that have been removed.
 
-Records of lost objects name removed drives. So these never become "retired", and count as missing when you remove others. With
---give-up and the ID of the cluster, the records forget them. The objects stay in listings, with their locks, but their data is gone
-even if the drives come back.
+The metadata of lost objects still references the removed drives. As a result, those drives never
+become "retired", and they count as missing when you remove other drives. To drop the references,
+pass the cluster ID to --give-up. The objects remain in listings and keep their locks, but their
+data cannot be recovered even if the drives come back.
 
-Exit status: 0 if all versions can be read; 1 if some cannot. With --give-up: 0 if all unreadable versions
-were given up; 1 if some are "away".`,
+Exit status: 0 if all versions are readable; 1 otherwise. With --give-up: 0 if all unreadable
+versions were marked as lost; 1 if some are "away".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 		Args: cobra.NoArgs,
@@ -51,8 +53,8 @@ were given up; 1 if some are "away".`,
 			return s.finishLost(all.Versions, cluster != "")
 		}),
 	}
-	cmd.Flags().StringVar(&bucket, "bucket", "", "look at this `bucket` alone")
-	cmd.Flags().StringVar(&cluster, "give-up", "", "`ID` of the cluster: give lost data up for good")
+	cmd.Flags().StringVar(&bucket, "bucket", "", "only scan this `bucket`")
+	cmd.Flags().StringVar(&cluster, "give-up", "", "permanently abandon the data of lost objects; pass the cluster `ID` to confirm")
 	return cmd
 }
 
@@ -66,7 +68,7 @@ func (s *session) finishLost(versions []object.LostVersion, giveUp bool) error {
 		}
 	}
 	if givenUp > 0 && !s.json {
-		fmt.Fprintf(s.out, "\nGave up %s. Status reports lost objects until you delete or overwrite them.\n", plural(givenUp, "version"))
+		fmt.Fprintf(s.out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", plural(givenUp, "version"))
 	}
 	if givenUp < len(versions) {
 		return errUnreadable
@@ -97,14 +99,14 @@ func (s *session) findLost(ctx context.Context, bucket, cluster string) (*admin.
 			return all, nil
 		}
 		if !s.json {
-			line.show(fmt.Sprintf("%s looked at, %d cannot be read", plural(int64(all.Looked), "version"), len(all.Versions)))
+			line.show(fmt.Sprintf("%s scanned, %d unreadable", plural(int64(all.Looked), "version"), len(all.Versions)))
 		}
 	}
 }
 
 func (s *session) printLost(all *admin.LostPage) error {
 	if len(all.Versions) == 0 {
-		_, err := fmt.Fprintf(s.out, "All %s can be read, as far as their drives respond.\n", plural(int64(all.Looked), "version"))
+		_, err := fmt.Fprintf(s.out, "Scanned %s. All have enough shards on reachable drives.\n", plural(int64(all.Looked), "version"))
 		return err
 	}
 	t := newTable("BUCKET", "KEY", "VERSION", ">SIZE", "MODIFIED", ">SHARDS", "STATE")

@@ -15,16 +15,16 @@ import (
 func (f *adminFlags) newMasterKey() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "master-key",
-		Short: "Manage the master keys of SSE-S3 and SSE-KMS",
-		Long: `Master keys encrypt the keys of objects with server-side encryption:
+		Short: "Manage master keys for SSE-S3 and SSE-KMS",
+		Long: `Master keys encrypt the per-object keys used for server-side encryption:
 
-  sse-s3       objects with SSE-S3
-  aws/s3       objects with SSE-KMS, if the request has no key ID
-  other names  objects with SSE-KMS, if the request has this key ID
+  sse-s3       SSE-S3 objects
+  aws/s3       SSE-KMS objects whose request specifies no key ID
+  other names  SSE-KMS objects whose request specifies that name as the key ID
 
-The cluster stores them encrypted, and they never leave it. SSE-C does not use them.
+Master keys are stored encrypted and never leave the cluster. SSE-C does not use them.
 
-You cannot delete a key, because its objects would be lost. Disable it instead.`,
+A master key cannot be deleted, because its objects would become unreadable. Disable it instead.`,
 		Example: `  holdfast admin master-key create payroll
   holdfast admin master-key list
   holdfast admin master-key rotate payroll`,
@@ -32,20 +32,22 @@ You cannot delete a key, because its objects would be lost. Disable it instead.`
 	}
 	cmd.AddCommand(
 		f.newMasterKeyList(),
-		f.newMasterKeyChange("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or by its ARN:
-arn:aws:kms:REGION:ACCOUNT:key/NAME, with the server's region and the ID of its first account.`),
-		f.newMasterKeyChange("rotate", "Create a new version of a master key", `Creates a new version of a key, which encrypts new objects. Existing objects keep the earlier version and stay readable.
-Takes effect on all nodes within 5 seconds; for buckets with bucket keys, within 5 minutes.`),
-		f.newMasterKeyChange("disable", "Disable a master key", `Disables a key: reads and writes that need it fail with KMS.DisabledException. Takes effect on all nodes within 5 seconds; for
-buckets with bucket keys, within 5 minutes.`),
-		f.newMasterKeyChange("enable", "Enable a master key that was disabled", "Enables a key that was disabled."),
+		f.newMasterKeyChange("create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
+arn:aws:kms:REGION:ACCOUNT:key/NAME, where REGION is the server's region and ACCOUNT is the ID of
+the first account.`),
+		f.newMasterKeyChange("rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
+key version and remain readable. Takes effect on all nodes within 5 seconds, or within 5 minutes for
+buckets that use bucket keys.`),
+		f.newMasterKeyChange("disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
+on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket keys.`),
+		f.newMasterKeyChange("enable", "Enable a disabled master key", "Enables a disabled master key."),
 	)
 	return cmd
 }
 
 func (f *adminFlags) newMasterKeyList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the master keys", Long: "Lists the master keys by name. The cluster creates sse-s3 and aws/s3 when it first needs them.",
+		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {

@@ -53,8 +53,8 @@ func TestMasterKeysAreAdministered(t *testing.T) {
 
 	refused("KMS.NotFoundException", put("payroll"))
 	do("Master key payroll is enabled and has 1 version", "create", "payroll")
-	do("is there already", "create", "payroll")
-	do("cannot name a master key", "create", "pay roll")
+	do("already exists", "create", "payroll")
+	do("invalid master key name", "create", "pay roll")
 	do("does not exist", "rotate", "nothing")
 	text := bytes.Repeat([]byte("a secret of the firm "), 10_000)
 	r.Put(t, "object", text, sse("payroll"))
@@ -67,7 +67,7 @@ func TestMasterKeysAreAdministered(t *testing.T) {
 	refused("KMS.DisabledException", put("payroll"))
 	refused("KMS.DisabledException", get())
 	if _, err := r.StatObject(ctx, "bucket", "object", minio.StatObjectOptions{}); err != nil {
-		t.Errorf("its size needs no key: %v", err)
+		t.Errorf("StatObject must not need the master key: %v", err)
 	}
 	do("DISABLED", "list")
 	do("cannot be disabled", "disable", "sse-s3")

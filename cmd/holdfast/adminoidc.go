@@ -21,28 +21,30 @@ import (
 const maxTokenFile = 64 << 10
 
 func (f *adminFlags) newOIDC() *cobra.Command {
-	return family("oidc", "Manage identity providers (OpenID Connect), and test their tokens", `Manages the identity providers whose users may sign in. A role's trust policy decides which of them may assume the role:
-create roles with "holdfast admin role". docs/oidc.md explains the steps.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
+	return family("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
+these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
+step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
   holdfast admin oidc test token.jwt`,
 		f.newIAMList("list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
-		f.newIAM("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they are for the client ID.",
-			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider", "Registered %s for the client ID %s.", "Url", "ClientIDList.member.1"),
-		f.newIAM("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users cannot sign in anymore; their sessions last until they expire.",
+		f.newIAM("create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
+			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider", "Registered %s with client ID %s.", "Url", "ClientIDList.member.1"),
+		f.newIAM("delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
 			"oidc delete arn:aws:iam::123456789012:oidc-provider/id.example.com/realms/staff", "DeleteOpenIDConnectProvider", "Deleted %s.", "OpenIDConnectProviderArn"),
 		f.newOIDCTest())
 }
 
 func (f *adminFlags) newOIDCTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test TOKEN-FILE", Short: "Show which roles a token may assume, and why not the others",
-		Long: `Verifies a token, and shows for each role that trusts its provider whether the token may assume it. For the others, shows the
-conditions that failed, with the value in the policy and the value in the token. "-" reads the token from standard input.
+		Use: "test TOKEN-FILE", Short: "Show which roles a token can assume, and why others are denied",
+		Long: `Verifies a token and checks it against every role that trusts its provider. For each role that the
+token cannot assume, shows the failed conditions with the expected and actual values. Use "-" to
+read the token from standard input.
 
 Conditions on the client's IP address always fail in this test.
 
 Exit status:
-  0  The token may assume a role, or lists its own policies.
-  1  The token is invalid, or may not assume any role.`,
+  0  The token can assume a role, or lists its own policies.
+  1  The token is invalid, or cannot assume any role.`,
 		Example: `  holdfast admin oidc test token.jwt
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
 		Args: cobra.ExactArgs(1),
@@ -76,14 +78,14 @@ func readToken(path string, stdin io.Reader) (string, error) {
 	if strings.HasPrefix(token, "{") { // output of "kubectl create token -o json"
 		var request struct{ Status struct{ Token string } }
 		if json.Unmarshal(text, &request) != nil || request.Status.Token == "" {
-			return "", fmt.Errorf("%s is JSON without a token at status.token", path)
+			return "", fmt.Errorf("%s contains JSON but has no status.token field", path)
 		}
 		token = request.Status.Token
 	}
 	_, isToken := oidc.ClaimedIssuer(path)
 	switch {
 	case err != nil && isToken == nil: // The argument is itself a token, and err would leak it.
-		return "", errors.New("the argument must be a file, and is a token; use - as the file, and pass the token by standard input")
+		return "", errors.New("expected a file name, got a token; use - as the file name and pass the token on standard input")
 	case err != nil:
 		return "", fmt.Errorf("read the token: %w", err)
 	case token == "":
@@ -104,7 +106,7 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 		}
 		fmt.Fprintf(&mayNot, "  %s\n", r.Role)
 		for _, m := range r.Failed {
-			fmt.Fprintf(&mayNot, "    statement %d, %s %s: the policy wants %s, the token has %s\n", m.Statement, m.Operator, m.Key, quotedList(m.Want), quotedList(m.Have))
+			fmt.Fprintf(&mayNot, "    statement %d, %s %s: the policy requires %s, the token has %s\n", m.Statement, m.Operator, m.Key, quotedList(m.Want), quotedList(m.Have))
 		}
 		if r.Reason != "" {
 			fmt.Fprintf(&mayNot, "    %s\n", printable(r.Reason))
@@ -125,7 +127,7 @@ func (s *session) printTokenTest(t *admin.TokenTest) error {
 			}
 		}
 		if len(t.Roles) == 0 && !good {
-			fmt.Fprintln(s.out, "\nNo role has a trust policy that names this provider.")
+			fmt.Fprintln(s.out, "\nNo role trusts this provider.")
 		}
 	}
 	if !good {

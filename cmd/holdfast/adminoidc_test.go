@@ -56,7 +56,7 @@ func TestSignInAndItsTest(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := client.MakeBucket(t.Context(), "mine", minio.MakeBucketOptions{}); !servertest.Denied(err) {
-			t.Errorf("%s: a reader made a bucket: %v", name, err)
+			t.Errorf("%s: read-only credentials created a bucket: %v", name, err)
 		}
 	}
 
@@ -68,7 +68,7 @@ func TestSignInAndItsTest(t *testing.T) {
 		{idp.Sign(t, now, nil), 0, "May assume:\n  " + role + "\n"},
 		{idp.Sign(t, now, oidctest.Claims{"sub": "Ann\x1b[2J"}), 1, `May not assume:
   ` + role + `
-    statement 1, StringEquals ` + host + `:sub: the policy wants "ann", the token has "Ann\x1b[2J"`},
+    statement 1, StringEquals ` + host + `:sub: the policy requires "ann", the token has "Ann\x1b[2J"`},
 		{byClaim, 0, "policies  AmazonS3ReadOnlyAccess, listed by the token"},
 		{idp.Sign(t, now.Add(-2*time.Hour), nil), 1, "Token expired"},
 		{"", 1, "has no token"},

@@ -53,5 +53,5 @@ func (c *adminClient) otherCredentials(ctx context.Context, nodes []operate.Node
 		return ""
 	}
 	slices.Sort(refuse)
-	return "other root credentials than here are in use on " + strings.Join(refuse, ", ") + ": copy the file " + byPackage().credentials + " to all nodes, and restart them one after the other"
+	return "different root credentials are configured on " + strings.Join(refuse, ", ") + ": copy the file " + byPackage().credentials + " to all nodes and restart them one at a time"
 }

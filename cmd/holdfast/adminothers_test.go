@@ -59,7 +59,7 @@ func TestNodesWithOtherCredentialsAreNamed(t *testing.T) {
 			t.Errorf("%q", text)
 		}
 		if f.looked != 0 {
-			t.Errorf("%d statuses were made for it", f.looked)
+			t.Errorf("the credential check caused %d status calls, want 0", f.looked)
 		}
 	})
 }

@@ -57,7 +57,7 @@ func (a asker) yes(ctx context.Context, question string) (bool, error) {
 	case <-ctx.Done():
 		return false, ctx.Err()
 	case <-time.After(answerWithin):
-		fmt.Fprintln(a.out, "\nholdfast: warning: nobody answered, so the command goes on")
+		fmt.Fprintln(a.out, "\nholdfast: warning: the prompt timed out; continuing")
 		return true, nil
 	}
 }
@@ -67,7 +67,7 @@ func (a asker) yes(ctx context.Context, question string) (bool, error) {
 func (s *session) checkPlace(ctx context.Context, place url.Values) error {
 	var p operate.Place
 	if err := s.client.look(ctx, "drives/add", place, &p); err != nil || len(p.Doubts) == 0 {
-		return nil //nolint:nilerr // an older server cannot tell, and what else is wrong the change itself says
+		return nil //nolint:nilerr // older servers lack this check, and the add request reports any other error
 	}
 	for _, doubt := range p.Doubts {
 		fmt.Fprintln(s.people.out, "holdfast: warning:", printable(doubt))
@@ -79,7 +79,7 @@ func (s *session) checkPlace(ctx context.Context, place url.Values) error {
 	if yes, err := s.people.yes(ctx, "Add the drive there?"); err != nil {
 		return err
 	} else if !yes {
-		return errors.New("nothing was changed: name a directory on a disk of its own")
+		return errors.New("canceled; no changes were made: specify a directory on a dedicated disk")
 	}
 	return nil
 }

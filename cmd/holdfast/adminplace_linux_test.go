@@ -15,7 +15,7 @@ func openTerminal(t *testing.T) (hand, screen *os.File) {
 	t.Helper()
 	hand, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
-		t.Skip("there are no terminals here: ", err)
+		t.Skip("pseudo-terminals are not available: ", err)
 	}
 	t.Cleanup(func() { hand.Close() })
 	if err := unix.IoctlSetPointerInt(int(hand.Fd()), unix.TIOCSPTLCK, 0); err != nil {
@@ -42,11 +42,11 @@ func TestOnlyTerminalsAreAsked(t *testing.T) {
 	defer null.Close()
 	hand, screen := openTerminal(t)
 	if (asker{null, screen}).there() || (asker{screen, null}).there() || (asker{strings.NewReader("y\n"), &bytes.Buffer{}}).there() {
-		t.Error("a script would wait for an answer")
+		t.Error("isInteractive() = true without a terminal")
 	}
 	person := asker{screen, screen}
 	if !person.there() {
-		t.Fatal("a terminal is not asked")
+		t.Fatal("isInteractive() = false for a terminal")
 	}
 	for text, want := range map[string]bool{"y\n": true, "Yes\n": true, "\n": false, "nein\n": false} {
 		if _, err := hand.WriteString(text); err != nil {

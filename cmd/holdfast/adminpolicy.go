@@ -13,14 +13,14 @@ import (
 )
 
 func (f *adminFlags) newAccessKey() *cobra.Command {
-	return family("key", "Manage access keys of users", "Manages the access keys that users sign their requests with. A user can have two keys, so that you can replace one without downtime.",
+	return family("key", "Manage users' access keys", "Manages the access keys that users sign requests with. A user can have two keys, so that you can\nrotate them without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
-		f.orRoot(f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, or with --root of the account's root, without the secret keys.\nOWN POLICY (HasPolicy in JSON) shows whether a policy of the key restricts it further.", "key list ann", "ListAccessKeys", []string{"UserName"},
+		f.orRoot(f.newIAMList("list USER", "List a user's keys", "Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
 			[]string{"ACCESS KEY=AccessKeyId", "STATE=Status", "CREATED=CreateDate", "EXPIRES=Expiration", "OWN POLICY=HasPolicy"})),
 		f.newKeyCreate(),
 		f.orRoot(f.newKeySwitch("disable", "Inactive", "Disable a key: reject requests signed with it")),
-		f.orRoot(f.newKeySwitch("enable", "Active", "Enable a key that was disabled")),
+		f.orRoot(f.newKeySwitch("enable", "Active", "Enable a disabled key")),
 		f.orRoot(f.newKeyDelete()))
 }
 
@@ -34,7 +34,7 @@ func (f *adminFlags) newKeyDelete() *cobra.Command {
 			}
 			done := fmt.Sprintf("User %s no longer has key %s.", args[0], args[1])
 			if args[0] == "" {
-				done = fmt.Sprintf("Deleted key %s of the root.", args[1])
+				done = fmt.Sprintf("Deleted key %s of the root user.", args[1])
 			}
 			return s.tell(fields{"done": done}, "%s", done)
 		}),
@@ -43,7 +43,7 @@ func (f *adminFlags) newKeyDelete() *cobra.Command {
 
 func (f *adminFlags) newKeyCreate() *cobra.Command {
 	return &cobra.Command{
-		Use: "create USER", Short: "Create an access key for a user, and print it", Example: "  holdfast admin key create ann", Args: cobra.ExactArgs(1),
+		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann", Args: cobra.ExactArgs(1),
 		Long: "Creates an access key. The secret key is shown only once.",
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			_, made, err := s.client.iam(ctx, "CreateAccessKey", url.Values{"UserName": args})
@@ -69,8 +69,8 @@ func (f *adminFlags) newKeySwitch(verb, status, short string) *cobra.Command {
 }
 
 func (f *adminFlags) newPolicy() *cobra.Command {
-	return family("policy", "Manage policies, which give users, groups and roles their permissions", `Creates policies from JSON documents in AWS's format, and attaches them to users, groups and roles. Several are built in, for example
-AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create photos photos.json
+	return family("policy", "Manage policies, which grant permissions to users, groups and roles", `Creates policies from JSON documents in the AWS policy format, and attaches them to users, groups
+and roles. Several policies are built in, such as AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create photos photos.json
   holdfast admin policy attach photos --user ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --group staff`,
 		f.newIAMList("list", "List the policies", "Lists the account's policies and the built-in ones.", "policy list", "ListPolicies", nil,
@@ -79,7 +79,7 @@ AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create
 		f.newPolicyFor("attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		f.newPolicyFor("detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		&cobra.Command{
-			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails while it is attached to a user, a group or a role.", Example: "  holdfast admin policy delete photos", Args: cobra.ExactArgs(1),
+			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos", Args: cobra.ExactArgs(1),
 			RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 				arn, err := s.policyARN(ctx, args[0])
 				if err == nil {
@@ -99,7 +99,7 @@ AmazonS3FullAccess and AmazonS3ReadOnlyAccess.`, `  holdfast admin policy create
 func (f *adminFlags) newPolicyCreate() *cobra.Command {
 	return &cobra.Command{
 		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json", Args: cobra.ExactArgs(2),
-		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new version. Takes effect on all nodes within 2 seconds.",
+		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new default\nversion. Takes effect on all nodes within 2 seconds.",
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			document, err := readPolicy(args[1])
 			if err != nil {
@@ -120,7 +120,7 @@ func (f *adminFlags) newPolicyCreate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.tell(made, "Policy %s now has the content of %s.", args[0], args[1])
+			return s.tell(made, "Saved policy %s from %s.", args[0], args[1])
 		}),
 	}
 }

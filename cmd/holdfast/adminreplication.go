@@ -11,21 +11,24 @@ import (
 )
 
 func (f *adminFlags) newReplication() *cobra.Command {
-	return family("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster, or to any other S3 store:
+	return family("replication", "Replicate buckets to another store", `Replicates buckets to another Holdfast cluster or any other S3 store:
 
-  1. If the other store is a Holdfast cluster, name this one there: "holdfast admin replication source add".
-  2. Add the other store as a target: "holdfast admin replication target add".
-  3. Switch versioning on for both buckets.
-  4. Put the replication rules of the bucket, with its owner's credentials: "aws s3api put-bucket-replication".
+  1. If the destination is a Holdfast cluster, register this cluster there:
+     "holdfast admin replication source add".
+  2. Add the destination as a target: "holdfast admin replication target add".
+  3. Enable versioning on both buckets.
+  4. Set the bucket's replication rules, using its owner's credentials:
+     "aws s3api put-bucket-replication".
 
-A rule names the target and the bucket there by the ARN arn:aws:s3::TARGET:BUCKET. If there is only one target, arn:aws:s3:::BUCKET will do.`,
+A rule specifies the target and the destination bucket with the ARN arn:aws:s3::TARGET:BUCKET. If
+there is only one target, you can also use arn:aws:s3:::BUCKET.`,
 		`  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem
   holdfast admin replication status`,
 		f.newReplicationSource(), f.newReplicationTarget(), f.newReplicationStatus())
 }
 
 func (f *adminFlags) newReplicationTarget() *cobra.Command {
-	return family("target", "Add, test and remove the stores that buckets are replicated to", "Adds, tests and removes the stores that buckets are replicated to.",
+	return family("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
 		"  holdfast admin replication target test dr", f.newStoreAdd(), f.newTargetTest(), f.newTargetAllow(), f.newTargetDeny(), f.newTargetRemove())
 }
 
@@ -33,12 +36,14 @@ func (f *adminFlags) newStoreAdd() *cobra.Command {
 	t := targets.Target{Kind: targets.S3}
 	var files targetFiles
 	cmd := &cobra.Command{
-		Use: "add NAME", Short: "Add or replace a store",
-		Long: `Stores the address and the credentials of another store. One of the same name is replaced, and keeps what waits for it.
+		Use: "add NAME", Short: "Add or replace a replication target",
+		Long: `Saves the URL and credentials of a store to replicate to. An existing target with the same name is
+replaced and keeps its backlog.
 
-The credentials file has an access key and its secret key, for example as AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and mode
-0600. Another Holdfast cluster makes them by "holdfast admin replication source add". In any other store, the key must be allowed s3:ListBucket,
-s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
+The credentials file must have mode 0600 and contain an access key and a secret key, for example as
+AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=... lines. For a Holdfast cluster, generate it there
+with "holdfast admin replication source add". For any other store, the key needs the permissions
+s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			body, err := files.body(&t)
@@ -56,14 +61,14 @@ s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.`,
 			if err := s.client.sendSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.tell(&added, "Added the store %s. Rules name a bucket there by the ARN %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.tell(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
 		}),
 	}
-	cmd.Flags().StringVar(&t.URL, "url", "", "`address` of the store, for example https://dr.example.com:9000")
-	cmd.Flags().StringVar(&t.Region, "target-region", "", "region of the store, for example eu-west-1 (default: that of this cluster)")
-	boolVar(cmd.Flags(), &t.AllowHTTP, "allow-http", false, "accept an http:// address: objects travel in clear text")
+	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")
+	cmd.Flags().StringVar(&t.Region, "target-region", "", "region of the store, for example eu-west-1 (default: this cluster's region)")
+	boolVar(cmd.Flags(), &t.AllowHTTP, "allow-http", false, "allow an http:// URL; objects are sent unencrypted")
 	pathVar(cmd.Flags(), &files.credentials, "target-credentials", "", "`file` with an access key and secret key of the store, mode 0600")
-	pathVar(cmd.Flags(), &files.ca, "target-ca", "", "PEM `file` with the CA certificates of the store (default: the system's)")
+	pathVar(cmd.Flags(), &files.ca, "target-ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	for _, name := range []string{"url", "target-credentials"} {
 		_ = cmd.MarkFlagRequired(name)
 	}

@@ -22,12 +22,14 @@ type replicationStatus struct {
 func (f *adminFlags) newReplicationStatus() *cobra.Command {
 	var count bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show how far the other stores are behind",
-		Long: `Shows for each store how far it is behind, the versions that wait, and the last error. Below, it shows the buckets whose existing objects are
-being replicated, because their rules are new or versions were dropped from a full backlog.
+		Use: "status", Short: "Show the replication lag of each target",
+		Long: `Shows the replication lag, the number of pending versions and the last error for each target. Also
+shows the buckets whose existing objects are being replicated, either because their rules are new or
+because versions were dropped from a full backlog.
 
-With --count, it also reads the record of every version in buckets with rules, and counts those that the other stores have and those that they will not
-get: versions that failed, with reasons, versions under SSE-C, and versions that no rule is for.`,
+With --count, the command also scans the metadata of every version in buckets with replication
+rules. It counts the versions that have been replicated and those that will not be: failed versions
+(with the reason), SSE-C versions, and versions that match no rule.`,
 		Example: "  holdfast admin replication status\n  holdfast admin replication status --count", Args: cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
 			out := replicationStatus{Targets: []targets.Status{}}
@@ -59,7 +61,7 @@ get: versions that failed, with reasons, versions under SSE-C, and versions that
 			return out.print(s)
 		}),
 	}
-	boolVar(cmd.Flags(), &count, "count", false, "count the versions that the other stores have, and those that they will not get")
+	boolVar(cmd.Flags(), &count, "count", false, "count the versions that have been replicated and those that will not be")
 	return cmd
 }
 
@@ -116,11 +118,11 @@ func printTallies(s *session, all []*replicator.Tally) error {
 func (r *replicationStatus) print(s *session) error {
 	for _, b := range r.Existing {
 		if b.Idle {
-			fmt.Fprintf(s.out, "The rules of the bucket %s replicate nothing: they name no store. Add the store as a target, and put the rules again.\n", b.Bucket)
+			fmt.Fprintf(s.out, "The replication rules of bucket %s have no effect because they do not refer to a target. Add the target and apply the rules again.\n", b.Bucket)
 		}
 	}
 	if len(r.Targets) == 0 {
-		_, err := fmt.Fprintln(s.out, "No buckets can be replicated yet. To begin, run: holdfast admin replication --help")
+		_, err := fmt.Fprintln(s.out, "No replication targets. To get started, run: holdfast admin replication --help")
 		return err
 	}
 	t := newTable("STORE", "ADDRESS", ">BEHIND", ">WAITING", "LAST SUCCESS", "LAST ERROR")

@@ -28,25 +28,30 @@ func (f *adminFlags) newBucketRestore() *cobra.Command {
 	q := &restoreFlags{}
 	cmd := &cobra.Command{
 		Use:   "restore BUCKET --to TIME",
-		Short: "Bring the objects of a bucket back to how they were at a time",
-		Long: `Undoes what was overwritten, deleted or added after a time, for example by ransomware or a wrong script. The bucket must have had
-versioning enabled.
+		Short: "Restore a bucket's objects to an earlier point in time",
+		Long: `Undoes all overwrites, deletions and uploads made after TIME, for example by ransomware or a faulty
+script. The bucket must have had versioning enabled.
 
-No data is deleted or moved. An object that changed gets a new version with its earlier content. An object that did not exist gets a
-delete marker, unless you use --keep-new. Locks stay as they are, and each change is in the audit log. To undo a restoration, restore
-to a time before it.
+No data is deleted or moved. An object that has changed gets a new version with its earlier content.
+An object that did not exist at TIME gets a delete marker, unless you use --keep-new. Locks are not
+modified, and every change is recorded in the audit log. To undo a restore, restore again to a time
+just before you ran it.
 
-A version that was deleted for good, by a person or a lifecycle rule, cannot come back. An object of which no version of that time is
-left counts as new, unless a lifecycle rule may have deleted that version: then it stays. New versions get the tags of the old ones, but
-not their ACL or locks. Tags that were changed without a new version stay as they are.
+Versions that were permanently deleted, by a user or a lifecycle rule, cannot be recovered. An
+object with no remaining version from TIME is treated as new, unless a lifecycle rule may have
+deleted that version, in which case the object is kept. Restored versions get the tags of the
+original version, but not its ACL or locks. Tag changes that did not create a new version are not
+undone.
 
-Deleted objects under SSE-C whose key you do not give, and those of more than 2048 parts, cannot be copied. They come back because their
-delete markers are removed for good, so a later restoration does not delete them again. The command names the first 100 of them.
+Some deleted objects cannot be copied: SSE-C objects whose key you do not provide, and objects with
+more than 2048 parts. They are restored by permanently removing their delete markers, so a later
+restore will not delete them again. The command lists the first 100 of them.
 
-TIME is a date, a date with a time of day, or a duration: 2h is two hours ago. The whole second counts. The time of a version is when its
-upload began.
+TIME is a date, a date and time, or a duration such as 2h (two hours ago). It includes the whole of
+that second. A version's timestamp is the time at which its upload started.
 
-If the command is interrupted, run it again. The exit status is 1 if some objects could not be restored.`,
+If the command is interrupted, run it again. The exit status is 1 if some objects could not be
+restored.`,
 		Example: `  holdfast admin bucket restore photos --to "2026-12-20 18:00" --dry-run
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
@@ -56,18 +61,18 @@ If the command is interrupted, run it again. The exit status is 1 if some object
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&q.to, "to", "", "`time` to go back to (required)")
-	flags.StringVar(&q.prefix, "prefix", "", "`prefix` of the keys to restore, such as a folder")
-	boolVar(flags, &q.dryRun, "dry-run", false, "show what would change, and change nothing")
+	flags.StringVar(&q.to, "to", "", "`time` to restore to (required)")
+	flags.StringVar(&q.prefix, "prefix", "", "only restore keys with this `prefix`, such as a folder")
+	boolVar(flags, &q.dryRun, "dry-run", false, "show what would change without changing anything")
 	boolVar(flags, &q.keepNew, "keep-new", false, "keep objects that did not exist at that time")
-	flags.StringSliceVar(&q.keys, "sse-c-key", nil, "`file` with an SSE-C key, for objects under SSE-C: 32 bytes, their base64, or the output of holdfast key new; mode 0600; repeatable")
-	flags.IntVar(&q.parallel, "parallel", 16, "`number` of objects to restore at the same time")
+	flags.StringSliceVar(&q.keys, "sse-c-key", nil, "`file` with a key for SSE-C objects: 32 bytes, raw or in base64, or the output of \"holdfast key new\"; mode 0600; repeatable")
+	flags.IntVar(&q.parallel, "parallel", 16, "`number` of objects to restore concurrently")
 	return cmd
 }
 
 func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, now time.Time) error {
 	if q.to == "" {
-		return errors.New("--to is required: the time to go back to, such as --to 2026-12-20")
+		return errors.New("--to is required: specify the time to restore to, such as --to 2026-12-20")
 	}
 	to, err := moment(q.to, now)
 	switch {
@@ -76,7 +81,7 @@ func (s *session) restore(ctx context.Context, bucket string, q *restoreFlags, n
 	case to.After(now):
 		return fmt.Errorf("--to %s is in the future", to.Format(time.DateTime))
 	case q.parallel < 1:
-		return errors.New("--parallel is at least 1")
+		return errors.New("--parallel must be at least 1")
 	}
 	if err := s.existed(ctx, bucket, to); err != nil {
 		return err
@@ -162,7 +167,7 @@ func (p *restoreProgress) show(text func() string) {
 }
 
 func (p *restoreProgress) looked(r restore.Report) {
-	p.show(func() string { return "Looked at " + plural(r.Objects, "object") })
+	p.show(func() string { return "Scanned " + plural(r.Objects, "object") })
 }
 
 func (p *restoreProgress) changed(r restore.Report) {
@@ -183,23 +188,23 @@ func (s *session) printRestored(r *restore.Report, where string, to time.Time, d
 		return s.printJSON(r)
 	}
 	where = printable(strings.TrimSuffix(where, "/"))
-	head := "%s has its content from %s again, as far as those versions still exist.\n"
+	head := "Restored %s to its state at %s, except for versions that no longer exist.\n"
 	switch {
 	case dryRun:
-		head = "This would bring %s back to %s:\n"
+		head = "Dry run: %s would be restored to its state at %s:\n"
 	case r.Kept > 0 && r.Failed == 0:
-		head = "%s has its content from %s again, as far as those versions still exist. New objects were kept.\n"
+		head = "Restored %s to its state at %s, except for versions that no longer exist. New objects were kept.\n"
 	case r.Failed > 0:
-		head = "%s does not have all of its content from %s again.\n"
+		head = "Could not fully restore %s to its state at %s.\n"
 	}
 	if _, err := fmt.Fprintf(s.out, head, where, to.Local().Format(time.DateTime)); err != nil {
 		return err
 	}
 	t := newTable("", ">OBJECTS", "")
-	t.add("restored", countText(r.Restored), "they have their earlier content again, "+bytesText(r.Bytes))
-	t.add("deleted", countText(r.Deleted), "no version of that time is left; the others stay below a delete marker")
+	t.add("restored", countText(r.Restored), "reverted to their earlier content, "+bytesText(r.Bytes))
+	t.add("deleted", countText(r.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
 	if r.Kept > 0 {
-		t.add("kept", countText(r.Kept), "no version of that time is left")
+		t.add("kept", countText(r.Kept), "no version from that time exists")
 	}
 	t.add("unchanged", countText(r.Unchanged), "")
 	if r.Failed > 0 {
@@ -209,12 +214,12 @@ func (s *session) printRestored(r *restore.Report, where string, to time.Time, d
 		return err
 	}
 	if r.Restored > 0 && !dryRun {
-		if _, err := fmt.Fprintln(s.out, "Restored objects have no retention, legal hold or ACL of their own. Tags that were changed without a new version stay."); err != nil {
+		if _, err := fmt.Fprintln(s.out, "Retention, legal holds and ACLs were not copied to the restored versions. Tag changes that did not create a new version were not undone."); err != nil {
 			return err
 		}
 	}
 	list(io.Writer(s.out), "Not restored:", namedObjects(r.Problems, r.Failed))
-	list(io.Writer(s.out), "Good to know:", namedObjects(r.Notes, r.Noted))
+	list(io.Writer(s.out), "Notes:", namedObjects(r.Notes, r.Noted))
 	return nil
 }
 

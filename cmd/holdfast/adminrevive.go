@@ -24,19 +24,21 @@ func (f *adminFlags) newRevive() *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",
-		Short: "Let the metadata go on after most of its replicas were lost for good",
-		Long: `For the day on which more drives are gone than the cluster survives. Metadata groups that have lost most of their replicas find no
-leader: their buckets and objects cannot be listed, read or written, and nodes do not start.
+		Short: "Recover metadata groups that have permanently lost quorum",
+		Long: `Use this command after losing more drives than the cluster can tolerate. A metadata group that has
+lost a majority of its replicas cannot elect a leader. Its buckets and objects cannot be listed,
+read or written, and nodes cannot start.
 
-Without --confirm, the command shows which groups these are and which drives are missing, and changes nothing. If these drives can
-come back, bring them back: then nothing is lost.
+Without --confirm, the command shows the affected groups and the missing drives, and makes no
+changes. If you can bring those drives back online, do that instead, and no data will be lost.
 
-With --confirm and the code that the command has shown, each group goes on from its newest replica that is left. This gives up the
-last changes that only missing drives had. Destroy the missing drives, or erase them: never connect them to the cluster again.
+With --confirm and the code from that output, each group recovers from its most recent surviving
+replica. Recent changes that were stored only on the missing drives are lost. Erase or destroy the
+missing drives, and never reconnect them to the cluster.
 
-Exit status: 0 if all groups work; 1 if some do not.`,
-		Example: `  holdfast admin revive                          # shows what is missing, and a code
-  holdfast admin revive --confirm 5a1f0c…-3b…    # gives these drives up`,
+Exit status: 0 if all groups are available; 1 otherwise.`,
+		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
+  holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
 		Args: cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
 			var l revive.Losses
@@ -45,7 +47,7 @@ Exit status: 0 if all groups work; 1 if some do not.`,
 				err = s.client.look(ctx, "metadata", nil, &l)
 			} else {
 				if !s.json {
-					fmt.Fprintln(s.out, "Letting the groups go on. This takes up to a minute.")
+					fmt.Fprintln(s.out, "Recovering the metadata groups. This can take up to a minute.")
 				}
 				err = s.client.change(ctx, "metadata/revive", url.Values{"code": {code}}, &l)
 			}
@@ -63,7 +65,7 @@ Exit status: 0 if all groups work; 1 if some do not.`,
 			return err
 		}),
 	}
-	cmd.Flags().StringVar(&code, "confirm", "", "`code` that the command has shown: give up the drives that are missing")
+	cmd.Flags().StringVar(&code, "confirm", "", "mark the missing drives as lost; pass the `code` shown by a run without this flag")
 	return cmd
 }
 
@@ -71,9 +73,9 @@ func printLosses(out io.Writer, l *revive.Losses, revived bool) error {
 	var w bytes.Buffer
 	switch {
 	case len(l.Lost) == 0 && l.Leaderless > 0:
-		fmt.Fprintf(&w, "%d of %d metadata groups have no leader now. They have replicas enough to elect one: wait a minute, and look again.\n", l.Leaderless, l.Groups)
+		fmt.Fprintf(&w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", l.Leaderless, l.Groups)
 	case len(l.Lost) == 0 && revived:
-		fmt.Fprintln(&w, "All metadata groups have a leader. The rebuild has started: see \"holdfast admin status\", and add drives if too few are left. Remove the nodes and drives that are gone.")
+		fmt.Fprintln(&w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
 	case len(l.Lost) == 0:
 		fmt.Fprintf(&w, "All %d metadata groups have a leader. There is nothing to do.\n", l.Groups)
 	default:
@@ -84,7 +86,7 @@ func printLosses(out io.Writer, l *revive.Losses, revived bool) error {
 }
 
 func losses(w *bytes.Buffer, l *revive.Losses) {
-	fmt.Fprintf(w, "%d of %d metadata groups have lost most of their replicas, and do not work. %s respond.\n\n", len(l.Lost), l.Groups, plural(int64(l.Drives), "drive"))
+	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(l.Lost), l.Groups, plural(int64(l.Drives), "drive"))
 	t := newTable("MISSING DRIVE", "NODE", "PATH")
 	for _, d := range l.Missing {
 		t.add(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
@@ -104,9 +106,12 @@ func losses(w *bytes.Buffer, l *revive.Losses) {
 	_ = t.write(w)
 	if able > 0 {
 		fmt.Fprintf(w, `
-If the missing drives can come back, bring them back: then nothing is lost.
-If they are gone for good, the groups can go on without them. What only they had is given up: the last changes before the loss. Never
-connect them again. Wait until all other nodes run: those that do not are in the list, too. To do this, run:
+If you can bring the missing drives back online, do that, and no data will be lost.
+
+If they are permanently lost, the groups can recover without them. Recent changes that were stored
+only on those drives will be lost, and you must never reconnect the drives. First make sure that all
+surviving nodes are running, because the drives of stopped nodes are also listed as missing. Then
+run:
 
   holdfast admin revive --confirm %s
 `, shell.Word(l.Code, "CODE"))

@@ -14,27 +14,31 @@ import (
 )
 
 func (f *adminFlags) newRole() *cobra.Command {
-	return family("role", "Manage roles, which users and programs assume for a time", `Manages the roles of the account whose credentials you use. A role's trust policy says who may assume the role; its policies say what the
-temporary credentials may do. Users of the account assume a role with "aws sts assume-role", pods and people with a token of an identity
-provider: see "holdfast admin oidc --help".`, `  holdfast admin role create backup trust.json
+	return family("role", "Manage roles, which users and applications assume temporarily", `Manages the roles of the account that your credentials belong to. A role's trust policy specifies
+who can assume the role, and its other policies specify what the temporary credentials can do.
+
+Users of the account assume a role with "aws sts assume-role". Pods and external users assume it
+with a token from an identity provider; see "holdfast admin oidc --help".`, `  holdfast admin role create backup trust.json
   holdfast admin policy attach AmazonS3ReadOnlyAccess --role backup
   holdfast admin role show backup`,
 		f.newIAMList("list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
 		f.newRoleCreate(), f.newRoleShow(),
-		f.newIAMDelete("role", "backup", "Role", "Deletes a role. Fails while the role has policies; with --force, the command removes them first. Credentials of the role stop working within 2 seconds.",
+		f.newIAMDelete("role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
 			"remove the role's policies first", rolePossessions))
 }
 
 func (f *adminFlags) newRoleCreate() *cobra.Command {
 	return &cobra.Command{
-		Use: "create NAME TRUST-FILE", Short: "Create a role, or change who may assume it", Args: cobra.ExactArgs(2),
-		Long: `Creates a role without permissions. The JSON file has its trust policy, in AWS's format. If the role already exists, the file replaces its trust
-policy. This one lets the user ann assume the role:
+		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy", Args: cobra.ExactArgs(2),
+		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
+the role already exists, its trust policy is replaced. For example, this policy allows user ann to
+assume the role:
 
   {"Version": "2012-10-17",
-   "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam::123456789012:user/ann"}}]}
+   "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole",
+                  "Principal": {"AWS": "arn:aws:iam::123456789012:user/ann"}}]}
 
-"holdfast admin user list" shows the ARNs of users.`,
+To find a user's ARN, run "holdfast admin user list".`,
 		Example: "  holdfast admin role create backup trust.json",
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			document, err := readPolicy(args[1])
@@ -52,7 +56,7 @@ policy. This one lets the user ann assume the role:
 			if err != nil {
 				return err
 			}
-			return s.tell(fields{"created": args[0], "arn": made["Arn"]}, "Created role %s, without permissions. Its ARN is %s.", args[0], made["Arn"])
+			return s.tell(fields{"created": args[0], "arn": made["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], made["Arn"])
 		}),
 	}
 }
@@ -70,7 +74,7 @@ type role struct {
 
 func (f *adminFlags) newRoleShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a role with its policies", Long: "Shows the ARN of a role, its policies, and its trust policy, which says who may assume it.",
+		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
 		Example: "  holdfast admin role show backup", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			r, err := s.role(ctx, args[0])

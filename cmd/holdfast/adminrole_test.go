@@ -82,7 +82,7 @@ func TestRolesAreAdministered(t *testing.T) {
 		}
 		_, err = c.PutObject(t.Context(), "bucket", "key", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		if (err == nil) != want {
-			t.Errorf("the role puts an object: %v, want %v", err, want)
+			t.Errorf("PutObject with the role: got error %v, want success = %v", err, want)
 		}
 	}
 	do("Role backup now has policy AmazonS3FullAccess", "policy", "attach", "AmazonS3FullAccess", "--role", "backup")

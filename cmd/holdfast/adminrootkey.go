@@ -11,7 +11,7 @@ import (
 // withRootFlag adds --root to a key command whose first argument is USER. The flag replaces that
 // argument with an empty name, which IAM interprets as the caller.
 func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
-	root := cmd.Flags().Bool("root", false, "act on the keys of the account's root; omit USER")
+	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
 	checkArgs, run := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if !*root {
@@ -38,7 +38,7 @@ func (f *adminFlags) orRoot(cmd *cobra.Command) *cobra.Command {
 func requireRoot(ctx context.Context, s *session, _ []string) error {
 	_, caller, err := s.client.iam(ctx, "GetUser", nil)
 	if err == nil && !strings.HasSuffix(caller["Arn"], ":root") {
-		return fmt.Errorf("--root requires the credentials of the account's root, got those of %s", caller["Arn"])
+		return fmt.Errorf("--root requires the account's root credentials, but the caller is %s", caller["Arn"])
 	}
 	return err
 }
@@ -47,7 +47,7 @@ func requireRoot(ctx context.Context, s *session, _ []string) error {
 // user.
 func keyOwner(user string) string {
 	if user == "" {
-		return "the root"
+		return "the root user"
 	}
 	return "user " + user
 }

@@ -24,12 +24,12 @@ func TestKeyCommandsManageRootKeys(t *testing.T) {
 		return out
 	}
 	run(true, id, "list", "--root")
-	run(true, "of the root is now inactive", "disable", "--root", id)
+	run(true, "of the root user is now inactive", "disable", "--root", id)
 	run(true, "Inactive", "list", "--root")
-	run(true, "of the root is now active", "enable", "--root", id)
+	run(true, "of the root user is now active", "enable", "--root", id)
 	run(false, "", "list", "--root", "ann")
 	run(false, "", "delete", id)
-	run(true, "Deleted key "+id+" of the root", "delete", "--root", id)
+	run(true, "Deleted key "+id+" of the root user", "delete", "--root", id)
 	if out := run(true, "", "list", "--root"); strings.Contains(out, id) {
 		t.Errorf("the deleted key is still listed:\n%s", out)
 	}

@@ -25,29 +25,31 @@ const (
 func (f *adminFlags) newSecret() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
-		Short: "Change the cluster secret",
-		Long: `Changes the secret that all nodes share, while the cluster runs:
+		Short: "Rotate the cluster secret",
+		Long: `Rotates the secret that all nodes share, without downtime:
 
-  1. Run "holdfast admin secret rotate new.secret". From now on, the cluster accepts both secrets.
-  2. Restart the nodes one by one with the new secret.
+  1. Run "holdfast admin secret rotate new.secret". The cluster now accepts both secrets.
+  2. Restart the nodes one at a time with the new secret.
   3. Run "holdfast admin secret status" to see which nodes still have the old secret.
-  4. Run "holdfast admin secret finish". From now on, the cluster rejects the old secret.
+  4. Run "holdfast admin secret finish". The cluster now rejects the old secret.
 
-Until step 4, anyone with the old secret can still join the cluster. Stored data is not encrypted again.`,
+Until step 4, anyone with the old secret can still join the cluster. Stored data is not
+re-encrypted.`,
 		Example: `  holdfast admin secret rotate new.secret
   holdfast admin secret status
   holdfast admin secret finish`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(f.newSecretStatus(), f.newSecretRotate(),
-		f.newSecretDrop("finish", "Reject the old secret", `Ends the change: the cluster rejects nodes that still have the old secret, and their logs say what to do. Fails while a node is
-unreachable or still has the old secret in its settings.
+		f.newSecretDrop("finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
+explain what to do. Fails if any node is unreachable or is still configured with the old secret.
 
-Temporary credentials (STS) stay valid until they expire, for 36 hours at most. If the old secret has leaked, use --end-sessions,
-because anyone who has it can forge temporary credentials.`,
+Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
+secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
+credentials.`,
 			"finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one"),
-		f.newSecretDrop("cancel", "Reject the new secret and keep the old one", `Cancels a change that is not finished: the cluster keeps the old secret. Fails while a node is unreachable or already has the
-new secret in its settings.`,
+		f.newSecretDrop("cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
+any node is unreachable or is already configured with the new secret.`,
 			"cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one"),
 	)
 	return cmd
@@ -56,13 +58,13 @@ new secret in its settings.`,
 func (f *adminFlags) newSecretStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show which secret each node has",
-		Long: `Shows the fingerprint of the secret in each node's settings, and the next step.
+		Long: `Shows the fingerprint of the secret that each node is configured with, and the next step.
 
 Exit status:
   0  The cluster accepts only one secret. You can delete the old one.
   1  The command failed.
   2  All nodes have the new secret. Run "holdfast admin secret finish".
-  3  Some nodes still need a restart with the new secret.`,
+  3  Some nodes still need to be restarted with the new secret.`,
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
@@ -87,10 +89,10 @@ Exit status:
 func (f *adminFlags) newSecretRotate() *cobra.Command {
 	return &cobra.Command{
 		Use: "rotate FILE", Short: "Accept a new secret in addition to the current one",
-		Long: `Reads the new secret from FILE. If FILE does not exist, creates it with a random secret and mode 0600. Copy the file to every node,
-and keep a copy in a safe place.
+		Long: `Reads the new secret from FILE. If FILE does not exist, it is created with a random secret and mode
+0600. Copy the file to every node, and keep a copy in a safe place.
 
-Run the command again if the restarts of all nodes take longer than a week. Repeating it does no harm.`,
+If restarting all nodes takes longer than a week, run the command again. It is safe to repeat.`,
 		Example: "  holdfast admin secret rotate new.secret",
 		Args:    cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {

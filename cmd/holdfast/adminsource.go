@@ -17,7 +17,8 @@ import (
 )
 
 func (f *adminFlags) newReplicationSource() *cobra.Command {
-	return family("source", "Name the clusters that may replicate to this one", `Names the clusters that may replicate to buckets of this cluster, and makes their credentials. No user can do that, whatever its policies allow.`,
+	return family("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
+credentials. Ordinary users cannot write replicas, regardless of their policies.`,
 		`  holdfast admin replication source add home --buckets photos > home.env
   holdfast admin replication source list`,
 		f.newReplicationSourceAdd(), f.newReplicationSourceList(), f.newReplicationSourceRemove())
@@ -27,14 +28,17 @@ func (f *adminFlags) newReplicationSourceAdd() *cobra.Command {
 	var buckets []string
 	var lift bool
 	cmd := &cobra.Command{
-		Use: "add NAME", Short: "Let another cluster replicate to buckets here",
-		Long: `Makes credentials by which another cluster can deliver replicas to the buckets, and do nothing else. It prints them once, as the file that
+		Use: "add NAME", Short: "Allow another cluster to replicate to buckets in this cluster",
+		Long: `Creates credentials that allow another cluster to write replicas to the specified buckets, and
+nothing else. The credentials are printed only once, in the file format that
 "holdfast admin replication target add --target-credentials" reads on the other cluster.
 
-A source of the same name gets the buckets, too, and keeps its credentials. To replace them, remove the source and add it again.
+If the source already exists, the buckets are added to it and its credentials are unchanged. To
+replace the credentials, remove the source and add it again.
 
-Replicas never weaken a lock. For two clusters that replicate to each other, use --lift-locks on both, so that the locks stay equal: then
-the end of a legal hold or of governance retention is replicated, too. Compliance retention is never shortened.`,
+By default, replication never weakens an object lock. If two clusters replicate to each other, use
+--lift-locks on both to keep their locks in sync. The removal of a legal hold or of governance
+retention is then replicated too. Compliance retention is never shortened.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
@@ -44,24 +48,24 @@ the end of a legal hold or of governance retention is replicated, too. Complianc
 				return err
 			}
 			if added.SecretKey == "" {
-				return s.tell(&added, "The source %s may replicate to %s. Its credentials stay.", added.Name, strings.Join(added.Buckets, ", "))
+				return s.tell(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
 			}
 			if text := s.upgradeFirst(ctx); text != "" && !s.json {
 				fmt.Fprintf(s.out, "# Note: %s.\n", printable(text))
 			}
-			return s.tell(&added, "# Credentials of the replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
+			return s.tell(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
 				added.Name, added.AccessKey, added.SecretKey)
 		}),
 	}
-	cmd.Flags().StringSliceVar(&buckets, "buckets", nil, "`names` of the buckets, separated by commas")
-	boolVar(cmd.Flags(), &lift, "lift-locks", false, "let the source end legal holds and governance retention")
+	cmd.Flags().StringSliceVar(&buckets, "buckets", nil, "comma-separated bucket `names`")
+	boolVar(cmd.Flags(), &lift, "lift-locks", false, "allow the source to remove legal holds and governance retention")
 	_ = cmd.MarkFlagRequired("buckets")
 	return cmd
 }
 
 func (f *adminFlags) newReplicationSourceList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the clusters that may replicate to this one", Long: "Lists the sources with their buckets, and clusters that were refused in the last hour.",
+		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
 			var all admin.SourceList
@@ -86,14 +90,14 @@ func (f *adminFlags) newReplicationSourceList() *cobra.Command {
 
 func (f *adminFlags) newReplicationSourceRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Short: "Refuse replicas of a cluster from now on", Long: "Deletes a source with its credentials. What it has delivered stays.",
+		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.change(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Removed the source %s.", args[0])
+			return s.tell(done, "Removed source %s.", args[0])
 		}),
 	}
 }
@@ -102,7 +106,7 @@ func (f *adminFlags) newReplicationSourceRemove() *cobra.Command {
 // replicate with an ordinary user's access key.
 func refusedSources(all *admin.SourceList) (texts []string) {
 	for _, one := range all.Refused {
-		texts = append(texts, fmt.Sprintf("another cluster wants to replicate to the bucket %s with the access key %s of a user: run \"holdfast admin replication source add NAME --buckets %s\", and use its credentials there",
+		texts = append(texts, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
 			one.Bucket, printable(one.AccessKey), shell.Word(one.Bucket, "BUCKET")))
 	}
 	return texts
@@ -115,7 +119,7 @@ func (s *session) upgradeFirst(ctx context.Context) string {
 	if s.client.look(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
 		return ""
 	}
-	return `replicas of other clusters are taken when the upgrade is finished: run "holdfast admin upgrade finish"`
+	return `replicas from other clusters are not accepted until the upgrade is finished: run "holdfast admin upgrade finish"`
 }
 
 // replicationProblems returns a message for each problem that blocks incoming or outgoing
@@ -136,11 +140,11 @@ func (s *session) replicationTrouble(ctx context.Context) (texts []string) {
 	}
 	for i := range all {
 		if one := &all[i]; one.Kind == targets.S3 && one.LastError != "" {
-			state := "wait"
+			state := "is delayed"
 			if one.Denied() {
-				state = "have failed"
+				state = "has failed"
 			}
-			texts = append(texts, fmt.Sprintf("replicas for the store %s %s: %s", one.Name, state, printable(one.LastError)))
+			texts = append(texts, fmt.Sprintf("replication to target %s %s: %s", one.Name, state, printable(one.LastError)))
 		}
 	}
 	return texts

@@ -31,11 +31,11 @@ func (f *adminFlags) newStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, drives, health, capacity and redundancy",
-		Long: `Shows the state of the cluster: redundancy, how many failures it still tolerates, capacity, problems with what to do about
-them, nodes and drives.
+		Long: `Shows the state of the cluster: its redundancy, how many more failures it can tolerate, its
+capacity, any problems and how to fix them, and its nodes and drives.
 
-Exit status: 0 if redundancy is full; 1 if it is not, or if no node responds. With --json, the exit status is 0 whenever a node
-responds; read .redundancy.full instead.`,
+Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no node responds. With
+--json, the exit status is 0 whenever a node responds; check .redundancy.full instead.`,
 		Example: `  holdfast admin status
   holdfast admin status --watch
   holdfast admin status --groups --all
@@ -65,7 +65,7 @@ responds; read .redundancy.full instead.`,
 	}
 	boolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
 	boolVar(cmd.Flags(), &l.groups, "groups", false, "also show the metadata groups")
-	boolVar(cmd.Flags(), &l.all, "all", false, "also show drives and nodes that left the cluster")
+	boolVar(cmd.Flags(), &l.all, "all", false, "also show drives and nodes that have left the cluster")
 	return cmd
 }
 
@@ -144,7 +144,7 @@ func redundancyText(s *operate.Status) string {
 		why = append(why, plural(r.Below, "object")+" to repair")
 	}
 	if s.Scrub.Undecided+s.Scrub.DamagedObjects > 0 {
-		why = append(why, "objects with wrong bytes")
+		why = append(why, "corrupt objects")
 	}
 	if r.AwayDrives > 0 {
 		text := plural(r.AwayDrives, "drive") + " offline"

@@ -19,10 +19,11 @@ import (
 )
 
 func (f *adminFlags) newTarget() *cobra.Command {
-	return family("target", "Send events of buckets to webhooks and queues", `Defines the receivers of bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
+	return family("target", "Send bucket events to webhooks and message queues", `Manages the targets that receive bucket events: webhooks, Kafka, NATS, AMQP (RabbitMQ) and Redis.
 
-The owner of a bucket then names a target in the bucket's notification configuration by its ARN, arn:aws:sqs:REGION::NAME.
-"holdfast admin target list" shows the ARNs. Only buckets of the first account can use a target, unless you allow it to others.`,
+To use a target, a bucket owner adds its ARN, arn:aws:sqs:REGION::NAME, to the bucket's notification
+configuration. "holdfast admin target list" shows the ARNs. Only buckets of the first account can
+use a target, unless you grant access to other accounts with "holdfast admin target allow".`,
 		`  holdfast admin target add orders --kind webhook --url https://orders.example.com/s3
   holdfast admin target test orders
   holdfast admin target list
@@ -39,9 +40,10 @@ func (f *adminFlags) newTargetAdd() *cobra.Command {
 	var files targetFiles
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add or replace a target",
-		Long: `Stores the address, the options and the credentials of a target. A target of the same name is replaced and keeps its waiting events.
+		Long: `Saves the URL, options and credentials of a target. An existing target with the same name is
+replaced and keeps its pending events.
 
-Addresses by kind. The second form uses TLS:
+URL formats for each kind, without and with TLS:
 
   webhook   http://HOST:PORT/PATH       https://HOST:PORT/PATH
   kafka     kafka://HOST:PORT,HOST:PORT kafkas://HOST:PORT,HOST:PORT
@@ -50,11 +52,12 @@ Addresses by kind. The second form uses TLS:
   redis     redis://HOST:PORT/DATABASE  rediss://HOST:PORT/DATABASE
   s3        http://HOST:PORT            https://HOST:PORT
 
-A target of kind s3 is another store, to which buckets are replicated: see "holdfast admin replication --help".
+An s3 target is a store that buckets are replicated to; see "holdfast admin replication --help".
 
-The credentials file has mode 0600 and some of the lines USER=..., PASSWORD=... and TOKEN=.... Credentials are stored encrypted. A webhook
-gets the token as "Authorization: Bearer TOKEN". For kind s3, USER is the access key and PASSWORD is the secret key; AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY work too.`,
+The credentials file must have mode 0600 and can contain USER=..., PASSWORD=... and TOKEN=... lines.
+Credentials are stored encrypted. Webhooks receive the token as "Authorization: Bearer TOKEN". For
+s3 targets, USER is the access key and PASSWORD is the secret key; AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY are also accepted.`,
 		Example: `  holdfast admin target add orders --kind webhook --url https://orders.example.com/s3 --target-credentials orders.env
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
@@ -73,22 +76,22 @@ AWS_SECRET_ACCESS_KEY work too.`,
 			if err := s.client.sendSecret(ctx, "targets/add", q, string(body), &added); err != nil {
 				return err
 			}
-			return s.tell(&added, "Added the target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
+			return s.tell(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, shell.Word(added.Name, "NAME"))
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&t.Kind, "kind", "", "webhook, kafka, nats, amqp, redis or s3")
-	flags.StringVar(&t.URL, "url", "", "`address` of the target")
-	flags.StringVar(&t.Format, "format", targets.FormatAWS, "format of the messages: aws, or minio for receivers that expect EventName and Key")
+	flags.StringVar(&t.Kind, "kind", "", "kind of target: webhook, kafka, nats, amqp, redis or s3")
+	flags.StringVar(&t.URL, "url", "", "`URL` of the target")
+	flags.StringVar(&t.Format, "format", targets.FormatAWS, "message format: aws, or minio for receivers that expect EventName and Key")
 	flags.StringVar(&t.Topic, "topic", "", "Kafka topic, NATS subject, AMQP routing key or Redis list")
-	flags.StringVar(&t.Exchange, "exchange", "", "AMQP exchange (default: the routing key is the name of a queue)")
-	flags.IntVar(&t.Batch, "batch", 1, "highest number of events per request to a webhook, up to 1000")
-	boolVar(flags, &t.Core, "core", false, "publish to NATS without JetStream; subscribers that are not connected miss events")
-	boolVar(flags, &t.AllowHTTP, "allow-http", false, "accept an http:// address for a target of kind s3: objects travel in clear text")
+	flags.StringVar(&t.Exchange, "exchange", "", "AMQP exchange (default: none; the routing key is used as the queue name)")
+	flags.IntVar(&t.Batch, "batch", 1, "maximum number of events per webhook request, up to 1000")
+	boolVar(flags, &t.Core, "core", false, "publish to NATS without JetStream; disconnected subscribers miss events")
+	boolVar(flags, &t.AllowHTTP, "allow-http", false, "allow an http:// URL for an s3 target; objects are sent unencrypted")
 	pathVar(flags, &files.credentials, "target-credentials", "", "`file` with the credentials of the target, mode 0600")
-	pathVar(flags, &files.ca, "target-ca", "", "PEM `file` with the CA certificates of the target (default: the system's)")
+	pathVar(flags, &files.ca, "target-ca", "", "PEM `file` with the target's CA certificates (default: the system CAs)")
 	pathVar(flags, &files.cert, "target-client-cert", "", "PEM `file` with the client certificate for the target")
-	pathVar(flags, &files.key, "target-client-key", "", "PEM `file` with the key of the client certificate, mode 0600")
+	pathVar(flags, &files.key, "target-client-key", "", "PEM `file` with the client certificate's private key, mode 0600")
 	for _, name := range []string{"kind", "url"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
@@ -153,12 +156,12 @@ func (s *session) targets(ctx context.Context, name string) ([]targets.Status, e
 			return all[i : i+1], nil
 		}
 	}
-	return nil, fmt.Errorf("there is no target %q; \"holdfast admin target list\" shows all", name)
+	return nil, fmt.Errorf("target %q does not exist; run \"holdfast admin target list\" to see all targets", name)
 }
 
 func (f *adminFlags) newTargetList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the targets with their ARNs", Long: "Lists the targets with their ARNs, which notification configurations name.",
+		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list", Args: cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
 			all, err := s.targets(ctx, "")
@@ -183,10 +186,11 @@ func (f *adminFlags) newTargetList() *cobra.Command {
 
 func (f *adminFlags) newTargetStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status [NAME]", Short: "Show what waits for the targets",
-		Long: `Shows for each target the last delivery, the events that wait and the age of the oldest, events that were dropped, and the last error.
+		Use: "status [NAME]", Short: "Show the delivery status and backlog of targets",
+		Long: `Shows, for each target, the time of the last delivery, the number of pending events and the age of
+the oldest one, the number of dropped events, and the last error.
 
-Events are dropped if a target does not take them for so long that the backlog of a bucket is full.`,
+Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
 		Example: "  holdfast admin target status\n  holdfast admin target status orders", Args: cobra.MaximumNArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			name := ""
@@ -227,23 +231,26 @@ Events are dropped if a target does not take them for so long that the backlog o
 
 func (f *adminFlags) newTargetTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends the event s3:TestEvent to a target and reports whether it arrived.`,
+		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.change(ctx, "targets/test", url.Values{"target": args}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "The target %s has taken a test event.", args[0])
+			return s.tell(done, "Target %s accepted the test event.", args[0])
 		}),
 	}
 }
 
 func (f *adminFlags) newTargetAllow() *cobra.Command {
 	return &cobra.Command{
-		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Let the buckets of an account use a target",
-		Long: `Lets the owners of an account's buckets name the target in notification and replication rules, which use the credentials of the target.
-With buckets, the account can replicate only to these buckets of the other store, and to those that you have named before.`,
+		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Allow an account's buckets to use a target",
+		Long: `Allows an account to use the target in the notification and replication rules of its buckets.
+Deliveries use the target's credentials.
+
+If you specify buckets, the account can replicate only to those buckets in the destination store,
+plus any that you allowed earlier.`,
 		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies", Args: cobra.MinimumNArgs(2),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			q := url.Values{"target": args[:1], "account": args[1:2]}
@@ -257,8 +264,8 @@ With buckets, the account can replicate only to these buckets of the other store
 
 func (f *adminFlags) newTargetDeny() *cobra.Command {
 	return &cobra.Command{
-		Use: "deny NAME ACCOUNT", Short: "Refuse a target to the buckets of an account",
-		Long:    "Ends what \"holdfast admin target allow\" has allowed. Rules of the account stay, and what they send waits.",
+		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
+		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
 		Example: "  holdfast admin target deny orders research", Args: cobra.ExactArgs(2),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			return s.changeGrants(ctx, "targets/deny", url.Values{"target": args[:1], "account": args[1:]})
@@ -271,13 +278,13 @@ func (s *session) changeGrants(ctx context.Context, call string, q url.Values) e
 	if err := s.client.change(ctx, call, q, &now); err != nil {
 		return err
 	}
-	return s.tell(&now, "The target %s is for %s.", now.Name, grantsText(now.Allow))
+	return s.tell(&now, "Target %s can be used by %s.", now.Name, grantsText(now.Allow))
 }
 
 // formatGrants describes the accounts that can use a target.
 func grantsText(all []targets.Grant) string {
 	if len(all) == 0 {
-		return "the first account, and accounts whose rules have it"
+		return "the first account, and accounts whose rules already use it"
 	}
 	var texts []string
 	for _, g := range all {
@@ -294,16 +301,17 @@ func (f *adminFlags) newTargetRemove() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a target",
-		Long:    `Deletes a target with its credentials. Buckets that still name it in their notification configuration lose their events from then on.`,
+		Long: `Deletes a target and its credentials. From then on, events are discarded for buckets whose
+notification configuration still refers to the target.`,
 		Example: "  holdfast admin target remove orders", Args: cobra.ExactArgs(1),
 		RunE: f.run(func(ctx context.Context, s *session, args []string) error {
 			var done map[string]string
 			if err := s.client.change(ctx, "targets/remove", url.Values{"target": args, "force": {strconv.FormatBool(force)}}, &done); err != nil {
 				return err
 			}
-			return s.tell(done, "Removed the target %s.", args[0])
+			return s.tell(done, "Removed target %s.", args[0])
 		}),
 	}
-	boolVar(cmd.Flags(), &force, "force", false, "drop the events that wait for the target")
+	boolVar(cmd.Flags(), &force, "force", false, "discard the target's pending events")
 	return cmd
 }

@@ -21,22 +21,25 @@ func (f *adminFlags) newUpgrade() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Upgrade the nodes one by one, without downtime",
-		Long: `Nodes of two consecutive releases work together, so you can upgrade a cluster without downtime. For each node:
+		Long: `Nodes running two consecutive releases are compatible, so you can upgrade a cluster without
+downtime. For each node:
 
   1. Wait until "holdfast admin upgrade status" succeeds.
-  2. Stop the node, and start it with the new version.
+  2. Stop the node and start it with the new version.
 
-Some new features stay off until all nodes have the new version and the upgrade is finished. Until then, any node can go back to
-the old version. To finish the upgrade, run "holdfast admin upgrade finish". Otherwise it finishes by itself one day after the
-last node was upgraded.`,
+Some new features remain disabled until all nodes run the new version and the upgrade is finished.
+Until then, you can roll back any node to the old version. To finish the upgrade, run
+"holdfast admin upgrade finish". Otherwise, it finishes automatically one day after the last node
+was upgraded.`,
 		Example: `  until holdfast admin upgrade status; do sleep 5; done
   holdfast admin upgrade finish`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "status",
-		Short: "Show the version of each node, the next step, and whether you can stop a node now",
-		Long: `Shows the version and the protocol levels of each node, the next step, and whether you can stop a node now.
+		Short: "Show each node's version, the next step, and whether it is safe to stop a node",
+		Long: `Shows each node's version and supported protocol levels, the next step, and whether it is safe to
+stop a node now.
 
 Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node responds.`,
 		Example: `  holdfast admin upgrade status
@@ -61,9 +64,9 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 		}),
 	}, &cobra.Command{
 		Use:   "finish",
-		Short: "Enable the features of the new version; nodes cannot go back afterwards",
-		Long: `Raises the protocol level of the cluster to the highest that all nodes support. From then on, nodes with older versions cannot
-join. Fails while a node, even a stopped one, still has an older version.`,
+		Short: "Enable the new version's features; nodes cannot be rolled back afterward",
+		Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes
+with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
 		Example: "  holdfast admin upgrade finish",
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {

@@ -37,14 +37,17 @@ func (f *adminFlags) newUsage() *cobra.Command {
 	var byAccount, byUser, asCSV bool
 	cmd := &cobra.Command{
 		Use:   "usage",
-		Short: "Show how much all buckets and accounts use",
-		Long: `Shows the number of objects and versions of each bucket, and their size before encryption and erasure coding, the largest first. The
-figures are exact. Also shows how much they grew in the last 30 days, and when the cluster will be full at that rate.
+		Short: "Show storage usage by bucket, account or user",
+		Long: `Shows the number of objects and versions in each bucket, and their size before encryption and
+erasure coding, largest bucket first. The numbers are exact. Also shows the growth over the last 30
+days, and when the cluster will be full at that rate.
 
-UPLOADS is the size of the parts of incomplete multipart uploads. It is not included in SIZE, but counts toward the quota.
+UPLOADS is the size of incomplete multipart uploads. It is not included in SIZE, but counts toward
+the quota.
 
---by-user shows who stored the objects: users, roles and the roots of accounts. A multipart upload counts for the user who started it.
-The user is not known for objects that came by replication or an import, or were stored before version 0.3.0.`,
+--by-user groups objects by the user, role or root user that stored them. A multipart upload is
+attributed to the user who started it. The user is unknown for objects that were replicated,
+imported, or stored before version 0.3.0.`,
 		Example: `  holdfast admin usage
   holdfast admin usage --by-account
   holdfast admin usage --by-user --prefix backup-
@@ -89,9 +92,9 @@ The user is not known for objects that came by replication or an import, or were
 			return g.print(s.out)
 		}),
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "`prefix` of the bucket names")
-	boolVar(cmd.Flags(), &byAccount, "by-account", false, "add up the buckets of each account")
-	boolVar(cmd.Flags(), &byUser, "by-user", false, "add up what each user stored")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only include buckets whose names have this `prefix`")
+	boolVar(cmd.Flags(), &byAccount, "by-account", false, "show totals per account")
+	boolVar(cmd.Flags(), &byUser, "by-user", false, "show totals per user")
 	boolVar(cmd.Flags(), &asCSV, "csv", false, "print CSV")
 	return cmd
 }

@@ -32,7 +32,7 @@ func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
 	t.Setenv(secret.EnvPassword, "tester-password")
 	full := now.Add(89 * 24 * time.Hour).Local().Format(time.DateOnly) // at 2 KiB per day
 	_, out, errs := tool(t, "usage")
-	for _, want := range []string{"+20.0 KiB", "+1.00 KiB", "-1.00 KiB", ": +20.0 KiB, +2.00 KiB a day. At that rate, the cluster is full around " + full} {
+	for _, want := range []string{"+20.0 KiB", "+1.00 KiB", "-1.00 KiB", ": +20.0 KiB, +2.00 KiB per day. At this rate, the cluster will be full around " + full} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s%s", want, out, errs)
 		}
@@ -41,7 +41,7 @@ func TestUsageTellsHowFastTheClusterGrows(t *testing.T) {
 		t.Error(out)
 	}
 	delete(answers, "usage/days") // simulate an older server
-	if code, out, errs := tool(t, "usage"); code != 0 || strings.Contains(out, "a day") {
+	if code, out, errs := tool(t, "usage"); code != 0 || strings.Contains(out, "per day") {
 		t.Errorf("%d %s%s", code, out, errs)
 	}
 }

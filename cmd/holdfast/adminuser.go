@@ -79,14 +79,15 @@ func (f *adminFlags) newIAMList(use, short, long, example, action string, parame
 }
 
 func (f *adminFlags) newUser() *cobra.Command {
-	return family("user", "Manage users", `Manages the users of the account whose credentials you use. A new user has no permissions: attach a policy to the user, or add the
-user to a group. AWS tools can do the same with the IAM API, at the S3 address.`, `  holdfast admin user create ann
+	return family("user", "Manage users", `Manages the users of the account that your credentials belong to. A new user has no permissions
+until you attach a policy or add the user to a group. You can also manage users with AWS tools,
+through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin key create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
 		f.newIAMList("list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
-		f.newIAM("create NAME", "Create a user", "Creates a user without access keys and without permissions.", "user create ann", "CreateUser", "Created user %s, without access keys and without permissions.", "UserName"),
-		f.newIAMDelete("user", "ann", "User", `Deletes a user. Fails while the user has access keys, policies or groups; with --force, the command removes them first. Objects that
-the user uploaded stay.`, "remove the user's keys, policies and groups first", userPossessions))
+		f.newIAM("create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
+		f.newIAMDelete("user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
+use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userPossessions))
 }
 
 // newIAMDeleteCmd returns a command that deletes a user or a role.
@@ -146,13 +147,13 @@ func (s *session) strip(ctx context.Context, whose, name string, all []possessio
 }
 
 func (f *adminFlags) newGroup() *cobra.Command {
-	return family("group", "Manage groups of users", "Manages groups and their members. Users have the permissions of their groups.", `  holdfast admin group create staff
+	return family("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,
 		f.newIAMList("list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
 		f.newIAMList("show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
-		f.newIAM("create NAME", "Create a group", "Creates a group without users and without permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
-		f.newIAM("delete NAME", "Delete a group", "Deletes a group. Fails while the group has users or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
-		f.newIAM("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user has the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
+		f.newIAM("create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
+		f.newIAM("delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
+		f.newIAM("add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
 		f.newIAM("remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
 }

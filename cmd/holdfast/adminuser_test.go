@@ -48,7 +48,7 @@ func TestUsersAreAdministered(t *testing.T) {
 		t.Helper()
 		_, err := ann.PutObject(t.Context(), "bucket", "key", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		if (err == nil) != want {
-			t.Errorf("ann puts an object: %v, want %v", err, want)
+			t.Errorf("PutObject as ann: got error %v, want success = %v", err, want)
 		}
 	}
 	may(false)
@@ -59,7 +59,7 @@ func TestUsersAreAdministered(t *testing.T) {
 		if err := os.WriteFile(document, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		do("Policy all now has", "policy", "create", "all", document)
+		do("Saved policy all from", "policy", "create", "all", document)
 		do("User ann now has policy all", "policy", "attach", "all", "--user", "ann")
 		may(effect == "Allow")
 	}

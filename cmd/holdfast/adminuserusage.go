@@ -55,7 +55,7 @@ func (s *session) userUsage(ctx context.Context, prefix string, asCSV bool) erro
 		name := r.User
 		switch {
 		case r.UserID == "":
-			name = "(not known)"
+			name = "(unknown)"
 		case name == "":
 			name = r.UserID + " (deleted)"
 		}

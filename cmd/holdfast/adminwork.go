@@ -20,9 +20,9 @@ import (
 func (f *adminFlags) newRebalance() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Show, pause and limit the movement of data between drives",
-		Long: `The cluster moves data when drives are added or drained. It moves as little as possible, at a rate that you can limit. The
-limit does not apply to repair.`,
+		Short: "Monitor, pause and throttle data movement between drives",
+		Long: `The cluster moves data when drives are added or drained. It moves as little as possible, and you can
+limit the rate. The limit does not apply to repairs.`,
 		Example: `  holdfast admin rebalance status --watch
   holdfast admin rebalance rate 200MiB
   holdfast admin rebalance pause`,
@@ -30,8 +30,8 @@ limit does not apply to repair.`,
 	}
 	cmd.AddCommand(
 		f.newView("rebalance", "Show the progress of data movement", printRebalance),
-		f.newSetting("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes, until \"holdfast admin rebalance resume\". Drains wait. Repair continues."),
-		f.newSetting("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes the movement of data where it was paused."),
+		f.newSetting("pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains are also paused. Repairs continue."),
+		f.newSetting("resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
 		f.newRate(),
 	)
 	return cmd
@@ -44,7 +44,7 @@ func (f *adminFlags) newView(what, short string, print func(io.Writer, *operate.
 	cmd := &cobra.Command{
 		Use:     "status",
 		Short:   short,
-		Long:    short + ". Adds up the figures of all nodes that respond. With --json, prints the whole status of the cluster.",
+		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
 		Example: "  holdfast admin " + what + " status\n  holdfast admin " + what + " status --watch\n  holdfast admin " + what + " status --json | jq ." + what,
 		Args:    cobra.NoArgs,
 		RunE: f.run(func(ctx context.Context, s *session, _ []string) error {
@@ -67,8 +67,9 @@ func (f *adminFlags) newRate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rate BYTES-PER-SECOND",
 		Short: "Limit the rate at which each node moves data",
-		Long: `Sets how many bytes per second each node moves, for example 200MiB or 200MB, or "default". Takes effect at once. A lower rate
-leaves more disk and network bandwidth to clients.`,
+		Long: `Sets the maximum number of bytes per second that each node moves, for example 200MiB, 200MB or
+"default". Takes effect immediately. A lower rate leaves more disk and network bandwidth for
+clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
@@ -159,7 +160,7 @@ func printRebalance(w io.Writer, s *operate.Status) error {
 	}
 	line("Moved", moved)
 	if r.WaitingShards > 0 {
-		line("Waiting", plural(r.WaitingShards, "shard")+": no drive can take them; add drives, or bring failed ones back")
+		line("Waiting", plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
 	}
 	if !r.Surveyed {
 		line("", "incomplete: some nodes are still calculating")
@@ -180,18 +181,20 @@ func printRebalance(w io.Writer, s *operate.Status) error {
 func (f *adminFlags) newRepair() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
-		Short: "Show repairs, and set when they start",
-		Long: `The cluster rebuilds damaged or missing shards at once. If a drive is unreachable, the cluster first waits, because the node may
-just be restarting. After that time it treats the drive as lost, and rebuilds its data on other drives.`,
+		Short: "Monitor repairs and configure when they start",
+		Long: `The cluster rebuilds corrupt or missing shards immediately. If a drive is unreachable, the cluster
+waits first, because its node may only be restarting. After that delay, it marks the drive as lost
+and rebuilds its data on other drives.`,
 		Example: `  holdfast admin repair status --watch
   holdfast admin repair after 30m`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(f.newView("repair", "Show the progress of repairs, and unreachable drives", printRepair), &cobra.Command{
+	cmd.AddCommand(f.newView("repair", "Show repair progress and unreachable drives", printRepair), &cobra.Command{
 		Use:   "after DURATION",
 		Short: "Set how long a drive can be unreachable before its data is rebuilt",
-		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m or 2h. The setting applies to
-the whole cluster. "default" restores the --repair-after of each node. Set a longer time before planned maintenance.`,
+		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
+or 2h. The setting applies to the whole cluster. Use "default" to return to each node's
+--repair-after setting. Increase the delay before planned maintenance.`,
 		Example: `  holdfast admin repair after 2h
   holdfast admin repair after default`,
 		Args: cobra.ExactArgs(1),
@@ -245,7 +248,7 @@ func printRepair(w io.Writer, s *operate.Status) error {
 	if len(r.Lost) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "\nLost drives, whose data is being rebuilt\n")
+	fmt.Fprintf(w, "\nLost drives being rebuilt\n")
 	t := newTable("DRIVE", "NODE", "PATH", "REASON")
 	for _, d := range r.Lost {
 		why := "unreachable for too long, or replaced"
@@ -261,16 +264,18 @@ func (f *adminFlags) newScrub() *cobra.Command {
 	var wait, deep bool
 	run := f.run(func(ctx context.Context, s *session, _ []string) error { return s.startScrub(ctx, deep, wait) })
 	flags := func(c *cobra.Command) {
-		boolVar(c.Flags(), &deep, "deep", false, "also read every object that needs no key of a client, and verify its checksum")
-		boolVar(c.Flags(), &wait, "wait", false, "show the progress and return when the scrub is complete")
+		boolVar(c.Flags(), &deep, "deep", false, "also read every object, except SSE-C objects, and verify its checksum")
+		boolVar(c.Flags(), &wait, "wait", false, "show progress and wait until the scrub is complete")
 	}
 	cmd := &cobra.Command{
 		Use:   "scrub",
 		Short: "Verify all stored data",
-		Long: `A scrub reads and verifies every shard, compares the shards of each object with each other, and rebuilds what is damaged, missing or
-wrong. Each node runs one every --scrub-interval, and goes on with it five minutes after a restart. Use these commands to start one now.
+		Long: `A scrub reads and verifies every shard, checks that the shards of each object are consistent, and
+rebuilds any that are corrupt or missing. Each node runs a scrub every --scrub-interval, and resumes
+an interrupted scrub five minutes after a restart. Use these commands to start a scrub now.
 
-Exit status with --wait: 1 if something could not be read, if objects are damaged, or if shards still contradict each other; else 0.`,
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
 		Example: `  holdfast admin scrub start --wait
   holdfast admin scrub --deep
   holdfast admin scrub status`,
@@ -286,17 +291,20 @@ Exit status with --wait: 1 if something could not be read, if objects are damage
 	start := &cobra.Command{
 		Use:   "start",
 		Short: "Start a scrub on all nodes",
-		Long: `Starts a scrub on every node that does not run one already. With --wait, the command shows the progress and returns when all nodes
-are done. If you interrupt it, the scrub continues. With --deep, it also decides where the shards alone do not tell which of them are
-wrong: by the checksums of objects. Those under SSE-C are decided when a client reads them.
+		Long: `Starts a scrub on every node that is not already running one. With --wait, the command shows
+progress until all nodes have finished. If you interrupt the command, the scrub continues.
 
-Exit status with --wait: 1 if something could not be read, if objects are damaged, or if shards still contradict each other; else 0.`,
+With --deep, the scrub also uses object checksums to identify corrupt shards when comparing the
+shards is inconclusive. For SSE-C objects, this happens when a client reads them.
+
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
 		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
 		Args:    cobra.NoArgs,
 		RunE:    run,
 	}
 	flags(start)
-	cmd.AddCommand(start, f.newView("scrub", "Show the progress of scrubs, and when the last one ended", printScrub))
+	cmd.AddCommand(start, f.newView("scrub", "Show scrub progress and when the last scrub finished", printScrub))
 	return cmd
 }
 
@@ -346,16 +354,16 @@ func (s *session) startScrub(ctx context.Context, deep, wait bool) error {
 func scrubGaps(st *operate.Status, started *operate.Started) error {
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operate.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
-		return errors.New("the scrub cannot compare shards on nodes of 0.2.0; repeat it when all nodes are upgraded")
+		return errors.New("the scrub cannot compare shards on nodes running 0.2.0; run it again after all nodes are upgraded")
 	case r.Incomplete:
-		return errors.New("the scrub could not read everything: a drive did not respond, or its corrupt metadata was repaired meanwhile " +
-			`(its node's log says so). Repeat the scrub when "holdfast admin status" shows all drives`)
+		return errors.New("the scrub could not read all data: a drive did not respond, or its corrupt metadata was repaired during the scrub " +
+			`(see its node's log); run the scrub again when "holdfast admin status" shows all drives online`)
 	case len(r.Nodes) < len(started.Nodes):
-		return errors.New("a node stopped responding before its scrub ended; repeat it when all nodes are back")
+		return errors.New("a node stopped responding before its scrub finished; run the scrub again when all nodes are back online")
 	case r.Oldest.IsZero():
-		return errors.New("a node was restarted before its scrub ended: it goes on five minutes after its start, or repeat the scrub now")
+		return errors.New("a node was restarted before its scrub finished; wait for it to resume five minutes after startup, or run the scrub again now")
 	case len(started.Failed) > 0:
-		return fmt.Errorf("the share of %s was not scrubbed; repeat it when all nodes respond", plural(len(started.Failed), "node"))
+		return fmt.Errorf("%s did not start the scrub; run it again when all nodes are reachable", plural(len(started.Failed), "node"))
 	}
 	return nil
 }
@@ -365,16 +373,16 @@ func scrubGaps(st *operate.Status, started *operate.Started) error {
 func scrubDamage(r *operate.ScrubFound, deep bool) error {
 	var damaged, undecided error
 	if r.DamagedObjects > 0 {
-		damaged = fmt.Errorf("the last deep scrub found %s; the logs of the nodes name them: restore them from a backup, write them again, or delete them; then repeat the deep scrub",
-			plural(r.DamagedObjects, "damaged object"))
+		damaged = fmt.Errorf("the last deep scrub found %s (listed in the node logs): restore them from a backup, upload them again, or delete them, then run the deep scrub again",
+			plural(r.DamagedObjects, "corrupt object"))
 	}
 	if r.Undecided > 0 {
-		advice := `run "holdfast admin scrub --deep --wait", which decides by their checksums`
+		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
 		if deep {
-			advice = "read those under SSE-C with their keys (the logs of the nodes name them), enable disabled KMS keys, " +
-				"and complete or abort unfinished uploads; then repeat the scrub"
+			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
+				"and complete or abort unfinished uploads, then run the scrub again"
 		}
-		undecided = fmt.Errorf("the shards of %s still contradict each other; %s", plural(r.Undecided, "object"), advice)
+		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", plural(r.Undecided, "object"), advice)
 	}
 	return errors.Join(damaged, undecided)
 }
@@ -382,22 +390,22 @@ func scrubDamage(r *operate.ScrubFound, deep bool) error {
 func scrubLine(r *operate.ScrubStatus) string {
 	damaged := ""
 	if r.Damaged > 0 {
-		damaged = "; " + plural(r.Damaged, "shard") + " found damaged or missing since the nodes started"
+		damaged = "; " + plural(r.Damaged, "shard") + " found corrupt or missing since the nodes started"
 	}
 	if r.Wrong > 0 {
-		damaged += fmt.Sprintf(" (%s stored with wrong bytes)", countText(r.Wrong))
+		damaged += fmt.Sprintf(" (%s with silent corruption)", countText(r.Wrong))
 	}
 	if r.Undecided > 0 {
-		damaged += "; of " + plural(r.Undecided, "object") + " the shards contradict each other"
+		damaged += "; " + plural(r.Undecided, "object") + " with inconsistent shards"
 	}
 	if r.ReadObjects > 0 {
 		damaged += "; " + plural(r.ReadObjects, "object") + " read"
 	}
 	if r.DamagedObjects > 0 {
-		damaged += "; " + plural(r.DamagedObjects, "object") + " damaged: the logs name them"
+		damaged += "; " + plural(r.DamagedObjects, "object") + " corrupt (see the node logs)"
 	}
 	if r.ClosedObjects > 0 {
-		damaged += "; " + plural(r.ClosedObjects, "object") + " not read: only a client has the key, or the KMS refuses it"
+		damaged += "; " + plural(r.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
 	}
 	if r.UnreadObjects > 0 {
 		damaged += "; " + plural(r.UnreadObjects, "object") + " could not be read"
@@ -411,7 +419,7 @@ func scrubLine(r *operate.ScrubStatus) string {
 	case r.Running:
 		return "running" + damaged
 	case r.Incomplete:
-		return "ended, but not everything could be read: repeat it when all drives respond" + damaged
+		return "finished, but some data could not be read: run it again when all drives are reachable" + damaged
 	case r.Oldest.IsZero():
 		return "not yet completed on all nodes since they started" + damaged
 	}
