@@ -6,8 +6,8 @@ LINT := $(CACHE)/golangci-lint-$(LINT_VERSION)/golangci-lint
 NFPM_VERSION := v2.45.2
 NFPM := $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
-# The packages in which goroutines share most; the race detector costs too much for all. `make race RACE=./...`
-# looks at everything, whole servers too, which takes twenty minutes more.
+# The packages with the most shared state. The race detector is too slow to run on all of them in
+# CI: `make race RACE=./...` takes about 20 minutes longer.
 RACE := ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./exchange/importer ./exchange/replicator ./cluster/outbox
 
 # The packages in scripts, which ./... omits (see go.mod), except those with a module of their own.
@@ -21,7 +21,8 @@ race: export CGO_ENABLED := 1
 # lint already runs vet, and test binaries need no debug information.
 check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 
-# The program knows its version, and its commit by the Go toolchain. VERSION gives a build of your own another one.
+# The version is compiled in, and the Go toolchain records the commit. Set VERSION to label a custom
+# build.
 VERSION ?=
 
 .PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults receivers bytes cluster cluster-all sites rescue compose rolling generate power refill walk worst plants sim seeds seeds-long faults-short faults-long dist dist-check dist-reproduce
@@ -77,28 +78,29 @@ vet:
 lint: $(LINT)
 	$(LINT) run --allow-serial-runners ./... $(SCRIPTS)
 
-# Known vulnerabilities, if their database can be reached.
+# Checks for known vulnerabilities, if the vulnerability database is reachable.
 vulns:
 	scripts/vulns $(CACHE)
 
-# The types in the web console's JavaScript, and its translations: a second, once the compiler is installed.
+# Checks the types and translations of the web console's JavaScript.
 console:
 	scripts/console/check $(CACHE)
 
-# Built from source once a version; without optimisations, which take longer than they save: about a minute on two cores.
+# Builds the linter once per version. Optimizations are off, because they cost more time than they
+# save.
 $(LINT):
 	GOBIN=$(dir $(LINT)) go install -gcflags 'all=-N -l' github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
-# The Helm chart: lint, the types of Kubernetes, and its pods in network namespaces. The versions of Helm and Kubernetes are in
-# scripts/helm/go.mod. They are compiled without optimisations, as the linter.
+# Lints the Helm chart, validates it against the Kubernetes types, and runs its pods in network
+# namespaces. scripts/helm/go.mod pins the versions of Helm and Kubernetes.
 helm:
 	go -C scripts/helm test -count 1 -gcflags 'all=-N -l' .
 
-# Real S3 clients against a fresh server; add MC=/path/to/mc for that one.
+# Runs real S3 clients against a fresh server. Set MC=/path/to/mc to include mc.
 clients:
 	scripts/clients/run
 
-# A server broken on purpose, in short form; `go run ./scripts/faults kill --rounds 50` is the long one.
+# Injects faults into a single server. For a longer run: go run ./scripts/faults kill --rounds 50
 faults:
 	go run ./scripts/faults kill --rounds 3
 	go run ./scripts/faults drives --rounds 1
@@ -106,33 +108,36 @@ faults:
 	go run ./scripts/faults flip --rounds 1
 	go run ./scripts/faults events --rounds 2
 
-# Receivers of events, another site and another kind of store, which fail in turn. Ten rounds have every way of each.
+# Makes event targets and replication destinations fail in turn. Ten rounds cover every failure
+# mode.
 receivers:
 	go run ./scripts/faults receivers --rounds 5
 
-# Bursts of many clients around each fault, and every byte compared.
+# Runs many concurrent clients during each fault, and verifies every byte.
 bytes:
 	go run ./scripts/faults bytes --for 40s
 
-# Six nodes and a front in network namespaces, and the faults that show most in least time. cluster-all has one of
-# each kind; all of them, in half an hour: `go run ./scripts/faults cluster`.
+# Runs six storage nodes and a front node in network namespaces, with the most revealing faults.
+# cluster-all injects one fault of each kind. `go run ./scripts/faults cluster` injects all of them,
+# and takes half an hour.
 cluster:
 	go run ./scripts/faults cluster --short --only damage,add
 
 cluster-all:
 	go run ./scripts/faults cluster --short
 
-# Two clusters that replicate to each other: their link is cut, they are upgraded from the last release, and one is lost.
+# Runs two clusters that replicate to each other, through a network partition, an upgrade from the
+# previous release, and the loss of one site.
 sites:
 	go run ./scripts/faults sites --cut-for 20s
 	go run ./scripts/faults sites --upgrade --writers 2
 	go run ./scripts/faults lost --rounds 1 --writers 2
 
-# A cluster is killed, some of its drives are taken away, and its objects are rescued from the others.
+# Kills a cluster, removes some of its drives, and rescues the objects from the remaining drives.
 rescue:
 	go run ./scripts/faults rescue --rounds 4 --changes 60
 
-# The same cluster on file systems of its own, whose power is cut: one node's, then everybody's at once.
+# Simulates power cuts, first on one node and then on all nodes simultaneously.
 power:
 	go run ./scripts/faults cluster --short --disks
 
@@ -143,25 +148,26 @@ refill:
 worst:
 	go run ./scripts/faults worst --nodes 4 --changes 30
 
-# From the last release to this version, node by node under load, with half of the way back in between.
+# Upgrades from the previous release node by node under load, including a partial rollback.
 rolling:
 	go run ./scripts/faults upgrade --short
 
-# The power goes before each step of an operation; this is a sample of the points.
+# Injects a fault before individual file system calls of an operation, at a sample of the points.
 walk:
 	go run ./scripts/faults walk --short
 
-# Bugs planted one after the other; each must be found by its test. Five minutes.
+# Injects known bugs one at a time, and checks that a test catches each.
 plants:
 	go run ./scripts/faults plants
 
-# Everything that breaks something, in its short form, and a quarter of the planted bugs, every hour another one.
-# go run ./scripts/faults --list says what each proves.
+# Runs the short form of every fault scenario, and a quarter of the planted bugs, chosen by the
+# hour. `go run ./scripts/faults --list` describes each scenario.
 faults-short: faults receivers bytes walk worst cluster-all power refill sites rescue
 	go run ./scripts/faults plants --few
 
-# Whole clusters in one process, with a clock of their own and faults from a seed: make sim SEEDS=1000 SEED0=1. With -bench, buffers are those
-# of a release: a fifth more seeds in the same time. make integration uses the poisoning ones.
+# Simulates whole clusters in one process, with a fake clock and seeded faults: make sim SEEDS=1000
+# SEED0=1. The -bench flag turns off buffer poisoning, which allows a fifth more seeds in the same
+# time. make integration leaves it on.
 sim:
 	go test -tags integration ./internal/sim -run TestClusterSurvives -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
 
@@ -172,27 +178,28 @@ seeds:
 seeds-long:
 	$(MAKE) --no-print-directory sim SEEDS=180 SEED0=31
 
-# The long forms, with other seeds each time, for as long as you like: make faults-long HOURS=8
+# Runs the long fault scenarios with new seeds each time: make faults-long HOURS=8
 faults-long:
 	scripts/faults/long $(or $(HOURS),1)
 
-# Five containers by docker-compose; scripts/compose/run without --short also runs a real S3 client.
+# Runs five containers with docker-compose. Without --short, the script also runs a real S3 client.
 compose:
 	scripts/able docker scripts/compose/run --short
 
-# Archives, packages, bills of materials and checksums, into ./dist. For one platform alone: make dist ONLY=linux/amd64
+# Builds archives, packages, SBOMs and checksums in ./dist. For one platform: make dist
+# ONLY=linux/amd64
 dist: $(NFPM)
 	go run ./scripts/dist --nfpm $(NFPM) $(if $(ONLY),--only $(ONLY))
 
-# Installs the package in a view of this machine, and uses it. Under a minute with a warm build cache.
+# Installs the package in an overlay of this machine's file system, and tests it.
 dist-check: $(NFPM)
 	NFPM=$(NFPM) scripts/able packages scripts/dist/check
 
-# Two builds in two directories give the same bytes.
+# Checks that builds in two different directories are identical.
 dist-reproduce: $(NFPM)
 	NFPM=$(NFPM) scripts/dist/reproduce
 
-# Built from source once a version, as the linter.
+# Builds nfpm once per version, like the linter.
 $(NFPM):
 	GOFLAGS= GOBIN=$(dir $(NFPM)) go install -gcflags 'all=-N -l' github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
