@@ -1,9 +1,10 @@
-// Command awsmodel lists the members that the requests of an AWS service can have, one per line: the operation, the place
-// of the member in the request, and its name there. It reads the service's model as botocore ships it.
+// Command awsmodel lists the request members of an AWS service, one per line: the operation, the
+// member's location in the request, and its wire name. It reads the service model that ships with
+// botocore.
 //
 //	go run ./scripts/awsmodel BOTOCORE/data/s3/2006-03-01 > api/s3/testdata/members.txt
 //
-// The tests of api/s3 and api/iam hold their handlers against these lists.
+// The tests of api/s3 and api/iam check their handlers against these lists.
 package main
 
 import (
@@ -30,7 +31,7 @@ type shape struct {
 	Type, Payload string
 	Flattened     bool
 	Members       map[string]member
-	Member        member // of a list
+	Member        member // element type of a list
 }
 
 type member struct {
@@ -66,7 +67,8 @@ func run(dir string, to io.Writer) error {
 	return w.Flush()
 }
 
-// read takes the model from its file, which newer versions of botocore compress.
+// readModel reads the model from path, or from path.gz, because newer versions of botocore compress
+// it.
 func read(path string) (m model, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +87,8 @@ func read(path string) (m model, err error) {
 	return m, json.NewDecoder(in).Decode(&m)
 }
 
-// botocore finds the version of the installation that a model belongs to.
+// botocoreVersion returns the version of the botocore installation that contains the model
+// directory dir.
 func botocore(dir string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "../../../__init__.py"))
 	if err != nil {
@@ -124,7 +127,7 @@ func (m *model) lines() []string {
 	return slices.Compact(all)
 }
 
-// body lists the elements of an XML body by their paths.
+// appendBodyMembers appends the path of each leaf element of an XML body to all.
 func (m *model) body(all []string, op, path string, mem member, within []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(within, mem.Shape) {
@@ -153,7 +156,8 @@ func (m *model) body(all []string, op, path string, mem member, within []string)
 	return append(all, op+" body "+path)
 }
 
-// form lists the fields of a form, with "member" for each number.
+// appendFormMembers appends the name of each form field to all. List indexes are omitted, so list
+// elements end in ".member".
 func (m *model) form(all []string, op, path string, mem member, within []string) []string {
 	s := m.Shapes[mem.Shape]
 	if slices.Contains(within, mem.Shape) {

@@ -22,7 +22,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// fake is a small S3 server that authenticates, keeps objects in memory and can misbehave.
+// fakeServer is a minimal in-memory S3 server that verifies signatures and supports fault
+// injection.
 type fake struct {
 	t       *testing.T
 	verify  *sigv4.Verifier
@@ -30,7 +31,7 @@ type fake struct {
 	mu      sync.Mutex
 	buckets int
 	objects map[string][]byte
-	keys    map[string]string // SSE-C keys of objects
+	keys    map[string]string // SSE-C key by object key
 	forms   map[sigv4.PayloadKind]int
 }
 
@@ -110,7 +111,8 @@ func (f *fake) do(r *http.Request, key string, body []byte, kind sigv4.PayloadKi
 	return http.StatusOK, nil
 }
 
-// list pages by keys, with tokens that need escaping in XML and in the query.
+// list returns one page of keys. Its continuation tokens need escaping both in XML and in the query
+// string.
 func (f *fake) list(r *http.Request) []byte {
 	q := r.URL.Query()
 	var keys []string
@@ -217,7 +219,7 @@ type writer func([]byte)
 
 func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
-// A server that answers fast and wrong must not look fast.
+// A server that quickly returns incorrect responses must not get a good result.
 func TestWrongAnswersEndTheRun(t *testing.T) {
 	for name, c := range map[string]struct {
 		cases string

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// operation is what a case does over and over.
+// operation is the S3 operation that a case repeats.
 type operation string
 
 const (
@@ -21,7 +21,7 @@ const (
 	opList operation = "list"
 )
 
-// kase is one line of the table.
+// benchCase describes one benchmark case, which is one row of the result table.
 type kase struct {
 	name    string
 	op      operation
@@ -30,7 +30,7 @@ type kase struct {
 	clients int
 }
 
-// cases makes the list, plain before sealed.
+// selectCases returns the cases whose names match filter, with unencrypted cases first.
 func (o *options) cases(filter *regexp.Regexp) ([]kase, error) {
 	small, err := numbers(o.clients)
 	if err != nil {
@@ -81,27 +81,28 @@ func sizeText(n int64) string {
 	return strconv.FormatInt(n, 10) + "B"
 }
 
-// prefix is where the objects lie that a case reads.
+// keyPrefix returns the prefix of the objects that the case reads.
 func (k kase) prefix() string {
 	return sizeText(k.size) + map[bool]string{false: "-plain/", true: "-sse-c/"}[k.sealed]
 }
 
-// worker repeats one case on one connection.
+// worker repeats the operation of a case on one connection.
 type worker struct {
 	b      *bench
 	k      kase
 	c      *conn
 	data   *content
-	count  int // objects to read
+	count  int // number of objects available for reading
 	puts   string
-	made   int // objects of puts that may exist
+	made   int // number of objects under putPrefix that may exist
 	n      int
 	random *rand.Rand
 }
 
 func objectKey(prefix string, n int) string { return prefix + fmt.Sprintf("%07d", n) }
 
-// do makes one operation and returns how many bytes of objects, and entries of listings, it moved.
+// runOperation performs one operation and returns the number of object bytes transferred and the
+// number of objects or listing entries processed.
 func (w *worker) do() (bytes, entries int64, err error) {
 	w.n++
 	switch w.k.op {
@@ -149,7 +150,7 @@ func (w *worker) stat(key string) error {
 	return wrap("stat", key, err)
 }
 
-// list reads all pages of 1000 keys below the prefix.
+// list lists all keys under the case's prefix, in pages of 1000, and returns their number.
 func (w *worker) list() (int64, error) {
 	var keys int64
 	token := ""

@@ -14,9 +14,10 @@ import (
 	"time"
 )
 
-// makeCerts writes a CA (ca.pem) and a certificate for 127.0.0.1 and more addresses into dir, the
-// latter under both pairs of names that servers look for. The CA is in CAs/ as well, where nodes of a
-// cluster look for what to trust.
+// writeCerts writes a CA (ca.pem) and a certificate for 127.0.0.1 and extraIPs to dir. The
+// certificate is written both as cert.pem/key.pem and as public.crt/private.key, because servers
+// expect different names. The CA is also copied to CAs/, where cluster nodes look for trusted
+// roots.
 func makeCerts(dir string, more ...string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "CAs"), 0o700); err != nil {
 		return err

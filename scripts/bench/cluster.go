@@ -18,13 +18,14 @@ import (
 const (
 	s3Port   = "9000"
 	maxNodes = 50
-	// envDir tells the process in the namespaces the directory that the one outside has made.
+	// envDir is the environment variable that passes the working directory to the child process in
+	// the namespaces.
 	envDir = "BENCH_CLUSTER_DIR"
-	// clusterArgs are the --start-args of a cluster's node.
+	// clusterArgs is the default value of --start-args for cluster nodes.
 	clusterArgs = "--log-level warn"
 )
 
-// checkCluster refuses flags that do not go together.
+// validateClusterFlags rejects invalid combinations of the cluster flags.
 func (o *options) checkCluster() error {
 	switch {
 	case o.nodes == 0 && (o.drives != 0 || o.scheme != ""):
@@ -41,14 +42,15 @@ func (o *options) checkCluster() error {
 	return nil
 }
 
-// enter starts this program again in namespaces of its own, in which it returns true. Outside, it
-// returns when that has ended, and leaves nothing.
+// enterNamespaces re-executes this program in new namespaces. It returns true in the child. In the
+// parent, it waits for the child to exit, cleans up and returns false.
 func (o *options) enter() (inside bool, err error) {
 	if dir := os.Getenv(envDir); dir != "" {
 		o.dir = dir
 		return netns.Enter()
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) // so that it does not end before it has cleaned up
+	// Catch signals so that cleanup runs before exit.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir := o.dir
 	if dir == "" {
@@ -66,8 +68,8 @@ func (o *options) enter() (inside bool, err error) {
 	return netns.Enter(envDir + "=" + dir)
 }
 
-// startClusters starts all nodes of both servers, each on a host of its own, and gives the client
-// another. What was started is returned with an error, too.
+// startClusters starts the nodes of both clusters, each on a separate host, and creates another
+// host for the client. It returns the started processes even if it fails.
 func (o *options) startClusters(ctx context.Context, dir string) (started []*process, err error) {
 	network, err := netns.New(ctx)
 	if err != nil {
@@ -153,8 +155,8 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 	return started, nil
 }
 
-// startOtherNodes runs the other server's command once a node. {dir} is the same path on every node,
-// as on machines of their own: it is mounted in the node's namespace.
+// startOtherNodes runs --other-cmd once per node. Each node's data directory is bind-mounted in its
+// namespace, so {dir} is the same path on every node, as it would be on separate machines.
 func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.Host) (started []*process, err error) {
 	certs, data := filepath.Join(dir, "other-certs"), filepath.Join(dir, "other-data")
 	var ips []string
@@ -181,7 +183,7 @@ func (o *options) startOtherNodes(_ context.Context, dir string, hosts []*netns.
 	return started, nil
 }
 
-// expandNode fills in the placeholders of a node's command.
+// expandNodeCommand replaces the placeholders in command with the values for node i.
 func expandNode(command string, hosts []string, i int, dir, certs string) string {
 	var addresses, pairs []string
 	for n, h := range hosts {
@@ -194,7 +196,7 @@ func expandNode(command string, hosts []string, i int, dir, certs string) string
 
 func (o *options) driveCount() int { return max(o.drives, 1) }
 
-// shape says what is compared, "" for single processes.
+// describeCluster returns a description of the cluster layout, or "" for single servers.
 func (o *options) shape() string {
 	if o.nodes == 0 {
 		return ""

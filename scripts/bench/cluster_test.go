@@ -34,7 +34,7 @@ func TestConnectionsGoToAllNodesInTurn(t *testing.T) {
 		endpoints = append(endpoints, args[1])
 	}
 	_, args := newFake(t)
-	args[1] = strings.Join(endpoints, ",") // all have the certificate of the same test server
+	args[1] = strings.Join(endpoints, ",") // All httptest servers share one certificate.
 	o, err := parse(args)
 	if err != nil {
 		t.Fatal(err)

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	callTimeout = 60 * time.Second // for one request
-	bodyBuffer  = 256 << 10        // bytes that one read of a body asks for
-	wireBuffer  = 128 << 10        // bytes that one system call moves
-	maxError    = 4 << 10          // bytes of an error's body that are kept
+	callTimeout = 60 * time.Second // per request
+	bodyBuffer  = 256 << 10        // bytes per read of a response body
+	wireBuffer  = 128 << 10        // bytes per system call
+	maxError    = 4 << 10          // maximum bytes retained from an error response
 )
 
 // dialer opens connections to one endpoint.
@@ -30,8 +30,8 @@ type dialer struct {
 	config        *tls.Config
 }
 
-// wire is a TCP connection that reads and, while held, writes in large pieces: crypto/tls by
-// itself makes a system call of each record of 16 KiB.
+// bufferedConn is a TCP connection that buffers reads, and also writes while buffering is set.
+// Without it, crypto/tls makes one system call per 16 KiB record.
 type wire struct {
 	net.Conn
 	in   *bufio.Reader
@@ -58,28 +58,29 @@ func (w *wire) flush() error {
 	return err
 }
 
-// conn is a connection that makes one call after the other.
+// conn is an HTTP/1.1 connection that sends one request at a time.
 type conn struct {
 	t    *target
 	wire *wire
 	tls  *tls.Conn
 	in   *bufio.Reader
-	req  http.Request // what the signer signs
+	req  http.Request // input for the signer
 	url  url.URL
 	head []byte
 	buf  []byte
 }
 
-// call is one request. The body is given in pieces, so that large ones are not copied.
+// call describes one request. The body is a list of slices, so that large bodies need not be
+// copied.
 type call struct {
 	method, path, query string
-	headers             http.Header // signed as well
+	headers             http.Header // included in the signature
 	body                [][]byte
-	hash                string // x-amz-content-sha256; "" is UNSIGNED-PAYLOAD
-	want                int    // status; 0 is 200
+	hash                string // x-amz-content-sha256; "" means UNSIGNED-PAYLOAD
+	want                int    // 0 means 200
 }
 
-// refused is an answer other than the one that was wanted.
+// statusError reports a response with an unexpected status code.
 type refused struct {
 	status int
 	body   string
@@ -87,7 +88,7 @@ type refused struct {
 
 func (r *refused) Error() string { return fmt.Sprintf("answer %d: %s", r.status, r.body) }
 
-// dial opens a connection to the endpoint whose turn it is.
+// dial opens a connection to the next endpoint in round-robin order.
 func (t *target) dial() (*conn, error) {
 	turn := t.turn.Add(1) - 1
 	return t.dialTo(t.dialers[turn%uint64(len(t.dialers))])
@@ -118,15 +119,15 @@ func (t *target) dialTo(to *dialer) (*conn, error) {
 
 func (c *conn) close() { c.tls.Close() }
 
-// call sends a request and hands the pieces of the answer's body to sink, which may be nil. It
-// returns the Content-Length, -1 for a chunked body.
+// call sends a request and streams the response body to sink, which may be nil. It returns the
+// Content-Length, or -1 for a chunked body.
 func (c *conn) call(q *call, sink func([]byte) error) (int64, error) {
 	if err := c.wire.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return 0, err
 	}
 	if err := c.send(q); err != nil {
 		if _, answer := c.receive(q, nil); errors.As(answer, new(*refused)) {
-			return 0, answer // the server said why before it hung up
+			return 0, answer // The server sent an error response before closing.
 		}
 		return 0, err
 	}
@@ -165,7 +166,7 @@ func (c *conn) send(q *call) error {
 	b = strconv.AppendInt(b, int64(length), 10)
 	b = append(b, "\r\n\r\n"...)
 	c.head = b
-	if length <= 8<<10 { // one record, one system call
+	if length <= 8<<10 { // Send small requests in one TLS record and one system call.
 		for _, piece := range q.body {
 			b = append(b, piece...)
 		}
@@ -186,7 +187,7 @@ func (c *conn) send(q *call) error {
 	return c.wire.flush()
 }
 
-// receive reads an answer.
+// receive reads the response to q and checks its status.
 func (c *conn) receive(q *call, sink func([]byte) error) (int64, error) {
 	status, length, err := c.readHead()
 	if err != nil {
@@ -213,7 +214,8 @@ func (c *conn) receive(q *call, sink func([]byte) error) (int64, error) {
 	return length, c.readBody(length, sink)
 }
 
-// readHead reads status line and headers, and of the latter what frames the body.
+// readHead reads the status line and headers. It returns the status and the body length, which is
+// -1 for a chunked body.
 func (c *conn) readHead() (status int, length int64, err error) {
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
@@ -250,7 +252,7 @@ func (c *conn) readHead() (status int, length int64, err error) {
 	}
 }
 
-// readBody reads a body of a known length, or a chunked one (-1).
+// readBody streams a body of the given length to sink. A length of -1 means chunked encoding.
 func (c *conn) readBody(length int64, sink func([]byte) error) error {
 	if length >= 0 {
 		return c.readPlain(length, sink)

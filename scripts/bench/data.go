@@ -15,10 +15,11 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// headLen is how many bytes of an object depend on its key.
+// headLen is the number of leading bytes of an object that are derived from its key.
 const headLen = sha256.Size
 
-// content is what all objects of one size are made of: a hash of the key, then the same noise.
+// content generates object bodies of one size. Each body is a hash of the key followed by
+// pseudorandom bytes that all objects share.
 type content struct {
 	noise   []byte
 	trailer bool // send as aws-chunked with a CRC32C trailer
@@ -30,7 +31,8 @@ func newContent(size int64, trailer bool) *content {
 	return c
 }
 
-// body gives the pieces of an object's body on the wire, and sets the headers that describe them.
+// body returns the encoded request body for key and its payload hash, and sets the matching headers
+// in h.
 func (c *content) body(key string, h http.Header) (pieces [][]byte, hash string) {
 	head := sha256.Sum256([]byte(key))
 	rest := c.noise[headLen:]
@@ -49,8 +51,9 @@ func (c *content) body(key string, h http.Header) (pieces [][]byte, hash string)
 	return [][]byte{open, rest, []byte("\r\n0\r\nx-amz-checksum-crc32c:" + text + "\r\n\r\n")}, sigv4.StreamingUnsigned
 }
 
-// check returns a sink that holds a body against what was put: its head, or with all every byte.
-// done tells whether it was all there.
+// newVerifier returns a sink that compares a response body with the uploaded content. It compares
+// only the key hash unless fullBody is set. The done function returns an error if the body was
+// truncated.
 func (c *content) check(key string, all bool) (sink func([]byte) error, done func() error) {
 	head := sha256.Sum256([]byte(key))
 	at := 0
@@ -79,7 +82,7 @@ func (c *content) check(key string, all bool) (sink func([]byte) error, done fun
 	}
 }
 
-// customerHeaders are those of an SSE-C key that is made for the run.
+// ssecHeaders returns the SSE-C request headers for key.
 func customerHeaders(key [32]byte) http.Header {
 	sum := md5.Sum(key[:])
 	return http.Header{

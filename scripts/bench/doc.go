@@ -1,36 +1,48 @@
-// Bench measures Put, Get, Stat and List against an S3 endpoint, and against a second one in turns,
-// with what the servers' processes cost meanwhile. What is measured, and how far to trust it:
+// Bench measures Put, Get, Stat and List against an S3 endpoint, along with the CPU and memory that
+// the server uses. It can alternate between two endpoints to compare them.
 //
-// The client is a small HTTP/1.1 client of its own (conn.go) over crypto/tls, with the signer of
-// identity/sigv4. Client and server share the cores, so whatever the client burns, the server lacks,
-// and a heavy client makes all servers look alike. This one spends 30 to 60 microseconds on a small
-// request, most of it in the kernel; the table has the figure. Bodies of Put are sent as
-// UNSIGNED-PAYLOAD, as the MinIO clients do over TLS, or (--payload trailer) as aws-chunked with a
-// CRC32C trailer, as the AWS SDKs do. The same bytes go to both endpoints.
+// # Client
 //
-// Each object begins with a hash of its key; every Get compares that, and one in --verify all of
-// the body. Every answer but 200 is an error and ends the run: a server that refuses fast would
-// otherwise look fast. So is a listing that does not have all keys.
+// The client is a minimal HTTP/1.1 implementation (conn.go) over crypto/tls that signs with
+// identity/sigv4. Client and server share the same cores, so an expensive client would take CPU
+// from the server and hide the differences between servers. This client spends 30 to 60
+// microseconds on a small request, mostly in the kernel; the table reports its cost. Put bodies are
+// sent as UNSIGNED-PAYLOAD, as the MinIO clients do over TLS. With --payload trailer they are sent
+// as aws-chunked with a CRC32C trailer, as the AWS SDKs do. Both endpoints receive the same bytes.
 //
-// A case runs against the endpoints in turns, for some rounds, and medians of the rounds are
-// reported: the machine's own drift then hits both. Before each measurement the program waits for
-// both servers to be idle, so that one does not pay for what the other left to its background
-// work. It begins to count when each client has made one operation, and goes on until there are two of
-// each, however long that takes, so that many clients with large objects are not counted by
-// the burst; the objects of a Put case are deleted after each measurement, which is not measured.
+// # Verification
 //
-// Server CPU is user plus system time of the processes (and their children) from
-// /proc/PID/stat, in ticks of 10 ms; memory is the largest sum of VmRSS and of RssAnon seen in
-// /proc/PID/status, sampled ten times a second. Work that a server does for a case after its end
-// is not counted to it.
+// Each object starts with a hash of its key. Every Get checks that hash, and every nth Get
+// (--verify) checks the whole body. Any status other than 200 aborts the run, because a server that
+// fails quickly would otherwise appear fast. An incomplete listing also aborts the run.
 //
-// With --floor, the second server is this program itself, as a bare net/http server over TLS that answers from memory. Its CPU per
-// operation is what HTTP and TLS of Go cost, so the ratio of the two says how far a server is from the limit.
+// # Method
 //
-// With --nodes, both servers are clusters, and the network is one of namespaces on this machine
-// (scripts/faults/netns): a bridge without delay or limit, with a host for each node and one for the
-// client. Both clusters run for the whole time, as two single servers do, and what the one that is not
-// measured uses counts as the machine's other work. A connection goes to the node whose turn it is and
-// stays there, as behind a load balancer; with 4, 8 or 64 clients, each of four nodes has as many.
-// Server CPU and memory are the sums of all nodes; the idle ones are shown a node, too.
+// Each case alternates between the endpoints for several rounds, and the medians are reported, so
+// that changes in machine load affect both equally. Before each measurement the program waits until
+// both servers are idle, so that neither is slowed by the other's background work. Counting starts
+// once every client has completed one operation, and continues until there are at least two
+// operations per client. This keeps the initial burst from dominating cases with many clients and
+// large objects. The objects of a Put case are deleted after each measurement, outside the timed
+// interval.
+//
+// Server CPU is the user plus system time of the server processes and their children, read from
+// /proc/PID/stat in ticks of 10 ms. Memory is the peak total of VmRSS and of RssAnon in
+// /proc/PID/status, sampled ten times per second. Work that a server defers until after the
+// measurement is not counted.
+//
+// # Baseline
+//
+// With --floor, the second server is this program, running as a bare net/http server over TLS that
+// serves from memory. Its CPU per operation is the cost of Go's HTTP and TLS, so the ratio shows
+// how close a server is to that lower bound.
+//
+// # Clusters
+//
+// With --nodes, both servers are clusters that run in network namespaces on this machine
+// (scripts/faults/netns). A bridge with no added latency or bandwidth limit connects one host per
+// node and one for the client. Both clusters run for the whole benchmark, and the CPU of the one
+// that is not being measured counts as other load on the machine. Connections are assigned to nodes
+// round-robin and stay there, as behind a load balancer, so 4, 8 or 64 clients spread evenly over
+// four nodes. Server CPU and memory are totals over all nodes. Idle CPU is also reported per node.
 package main

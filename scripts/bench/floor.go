@@ -16,18 +16,18 @@ import (
 	"time"
 )
 
-// floorCommand makes this program the floor: `bench floor ADDRESS CERTS`.
+// baselineCommand is the subcommand that runs the baseline server: `bench floor ADDRESS CERTS`.
 const floorCommand = "floor"
 
-// floorServer is the least that a server in Go can do for the requests of the bench: net/http over TLS, with all objects in memory. It
-// checks no signature, encrypts nothing and stores nothing.
+// baselineServer is a minimal Go server for the benchmark's requests. It uses net/http over TLS and
+// keeps all objects in memory, with no signature checks, encryption at rest or disk I/O.
 type floorServer struct {
 	mu      sync.RWMutex
 	objects map[string][]byte // by path
-	pages   map[string][]byte // listings, by query, until something changes
+	pages   map[string][]byte // cached listings by query; cleared on every write
 }
 
-// serveFloor runs until it is killed.
+// serveBaseline runs the baseline server until the process is killed.
 func serveFloor(address, certs string) error {
 	certificate, err := tls.LoadX509KeyPair(filepath.Join(certs, "cert.pem"), filepath.Join(certs, "key.pem"))
 	if err != nil {
@@ -40,7 +40,7 @@ func serveFloor(address, certs string) error {
 	return s.ListenAndServeTLS("", "")
 }
 
-// floor is the command that starts this program as the floor.
+// baselineCommandLine returns the shell command that starts this program as the baseline server.
 func floor() (string, error) {
 	self, err := os.Executable()
 	return "exec '" + self + "' " + floorCommand + " {address} {certs}", err
@@ -56,7 +56,7 @@ func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		f.change(func() { f.objects[r.URL.Path] = body })
-	case r.Method == http.MethodPost: // a deletion of many
+	case r.Method == http.MethodPost: // DeleteObjects
 		var list struct{ Object []struct{ Key string } }
 		if err := xml.NewDecoder(r.Body).Decode(&list); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -70,7 +70,7 @@ func (f *floorServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodDelete:
 		w.WriteHeader(http.StatusNoContent)
 	case strings.HasPrefix(query, "list-type") || strings.HasPrefix(query, "continuation-token"):
-		_, _ = w.Write(f.page(r)) // the client may be gone
+		_, _ = w.Write(f.page(r)) // The client may have disconnected.
 	default:
 		f.mu.RLock()
 		body := f.objects[r.URL.Path]
@@ -89,7 +89,7 @@ func (f *floorServer) change(do func()) {
 	clear(f.pages)
 }
 
-// page is a listing. It is made once.
+// listPage returns the listing page for r, from the cache if possible.
 func (f *floorServer) page(r *http.Request) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -46,7 +46,7 @@ node's, under the same path on all; {certs} is good for all. Server CPU and memo
 
 `
 
-// options are the flags.
+// options holds the command-line flags.
 type options struct {
 	a, b          target
 	start, args   string
@@ -80,7 +80,7 @@ func main() {
 		if errors.Is(err, flag.ErrHelp) {
 			return
 		}
-		if !errors.Is(err, netns.ErrFailed) { // the process inside has said why
+		if !errors.Is(err, netns.ErrFailed) { // The child process has already printed the error.
 			fmt.Fprintln(os.Stderr, "bench:", err)
 		}
 		os.Exit(1)
@@ -179,7 +179,7 @@ func run(args []string, out io.Writer) (err error) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	debug.SetGCPercent(400) // the client shares the cores with what it measures
+	debug.SetGCPercent(400) // Reduce GC work, because the client shares cores with the servers.
 	filter, err := regexp.Compile(o.filter)
 	if err != nil {
 		return err
@@ -221,7 +221,8 @@ func writeJSON(path string, out io.Writer, r *result) error {
 	return os.WriteFile(path, append(text, '\n'), 0o644)
 }
 
-// targets starts or finds the one or two endpoints.
+// openTargets starts or connects to the endpoints and waits until they are ready. The caller must
+// call closeAll, even on error.
 func (o *options) targets(ctx context.Context) (_ []*target, closeAll func(), err error) {
 	var started []*process
 	dir, temporary := o.dir, false
@@ -282,12 +283,13 @@ func numbers(s string) ([]int, error) {
 	return all, nil
 }
 
-// target is one server: an endpoint, or those of all nodes of a cluster, separated by commas.
+// target is a server under test. For a cluster, endpoint is a comma-separated list of all nodes.
 type target struct {
 	name, endpoint, ca, region string
 	creds                      sigv4.Credentials
 	pids                       []int
-	dialers                    []*dialer // one an endpoint; connections go to them in turn
+	dialers                    []*dialer // one per endpoint, used round-robin
 	turn                       atomic.Uint64
-	via                        func(ctx context.Context, network, address string) (net.Conn, error) // nil: from here
+	// nil means dial directly
+	via func(ctx context.Context, network, address string) (net.Conn, error)
 }

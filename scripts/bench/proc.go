@@ -11,12 +11,13 @@ import (
 	"time"
 )
 
-// ticks is USER_HZ: the unit of /proc/PID/stat on every Linux that Go runs on.
+// ticksPerSecond is USER_HZ, the time unit of /proc/PID/stat on every Linux platform that Go
+// supports.
 const ticks = 100
 
 const sampleEvery = 100 * time.Millisecond
 
-// family are the processes of a target and their descendants, as of now.
+// processTree returns pids and all their current descendants.
 func family(pids []int) []int {
 	children := map[int][]int{}
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
@@ -34,8 +35,8 @@ func family(pids []int) []int {
 	return all
 }
 
-// statFields are the fields of a stat file from the third (the state) on; the second, the name in
-// parentheses, may hold anything.
+// statFields returns the fields of a stat file, starting with the third (the state). It skips the
+// process name, which may contain spaces and parentheses.
 func statFields(path string) []string {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -44,7 +45,7 @@ func statFields(path string) []string {
 	return strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
 }
 
-// cpuSeconds is the user and system time of the processes so far.
+// cpuSeconds returns the total user and system time that the processes have used.
 func cpuSeconds(pids []int) float64 {
 	sum := 0.0
 	for _, pid := range pids {
@@ -59,7 +60,8 @@ func cpuSeconds(pids []int) float64 {
 	return sum
 }
 
-// nodesCPU is the same of each process that was given, with its descendants.
+// cpuPerNode returns the CPU seconds used by each of the target's processes, including its
+// descendants.
 func (t *target) nodesCPU() []float64 {
 	var all []float64
 	for _, pid := range t.pids {
@@ -68,7 +70,7 @@ func (t *target) nodesCPU() []float64 {
 	return all
 }
 
-// machineCPU is the time that all cores together were busy so far.
+// machineCPU returns the total busy time of all cores since boot, in seconds.
 func machineCPU() float64 {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -77,7 +79,8 @@ func machineCPU() float64 {
 	line, _, _ := strings.Cut(string(b), "\n")
 	sum := 0.0
 	for i, text := range strings.Fields(line) {
-		// user nice system idle iowait irq softirq steal; what a hypervisor stole is lost, too
+		// The fields are user, nice, system, idle, iowait, irq, softirq and steal. Time stolen by a
+		// hypervisor counts as busy.
 		if i == 0 || i == 4 || i == 5 || i > 8 {
 			continue
 		}
@@ -87,7 +90,8 @@ func machineCPU() float64 {
 	return sum
 }
 
-// ownCPU is the same of this process, exactly.
+// selfCPU returns the CPU seconds used by this process. It uses getrusage, which is more precise
+// than /proc.
 func ownCPU() float64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -96,7 +100,7 @@ func ownCPU() float64 {
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
 }
 
-// memory is the resident and the anonymous memory of the processes, in MiB.
+// memoryUsage returns the total resident and anonymous memory of the processes, in MiB.
 func memory(pids []int) (resident, anonymous float64) {
 	for _, pid := range pids {
 		b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
@@ -117,7 +121,7 @@ func memory(pids []int) (resident, anonymous float64) {
 	return resident, anonymous
 }
 
-// peak watches the memory of processes until it is stopped.
+// memoryWatcher tracks the peak memory usage of a set of processes until it is stopped.
 type peak struct {
 	resident, anonymous float64
 	quit                chan struct{}

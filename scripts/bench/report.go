@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// sample is one measurement.
+// sample holds the raw result of one measurement.
 type sample struct {
 	Operations   int64   `json:"operations"`
 	Bytes        int64   `json:"bytes"`
-	Entries      int64   `json:"entries"` // objects, or keys that were listed
+	Entries      int64   `json:"entries"` // objects accessed or keys listed
 	Seconds      float64 `json:"seconds"`
 	ServerCPU    float64 `json:"server_cpu_seconds"`
 	ClientCPU    float64 `json:"client_cpu_seconds"`
-	OtherCPU     float64 `json:"other_cpu_seconds"` // of all else on the machine
+	OtherCPU     float64 `json:"other_cpu_seconds"` // used by all other processes
 	P50ms        float64 `json:"p50_ms"`
 	P99ms        float64 `json:"p99_ms"`
 	ResidentMiB  float64 `json:"peak_resident_mib"`
 	AnonymousMiB float64 `json:"peak_anonymous_mib"`
 }
 
-// figures are what is compared.
+// metrics holds the derived values that are compared between targets.
 type figures struct {
 	Rate         float64 `json:"rate"`       // in the case's unit
 	ServerCPU    float64 `json:"server_cpu"` // in the case's CPU unit
@@ -37,14 +37,14 @@ type figures struct {
 	AnonymousMiB float64 `json:"peak_anonymous_mib"`
 }
 
-// row is one case.
+// row holds the results of one case.
 type row struct {
 	Case    string      `json:"case"`
 	Unit    string      `json:"unit"`
 	CPUUnit string      `json:"cpu_unit"`
-	Rounds  [][]*sample `json:"rounds"`  // by target, by round
-	Medians []figures   `json:"medians"` // by target
-	// Ratios are those of the medians, the first target's against the second's.
+	Rounds  [][]*sample `json:"rounds"`  // indexed by target, then round
+	Medians []figures   `json:"medians"` // indexed by target
+	// The ratios are the first target's median divided by the second target's.
 	RateRatio float64 `json:"rate_ratio,omitempty"`
 	CPURatio  float64 `json:"cpu_ratio,omitempty"`
 
@@ -52,8 +52,8 @@ type row struct {
 }
 
 type idle struct {
-	CPUPercent      float64   `json:"cpu_percent"`       // of one core
-	CPUPercentNodes []float64 `json:"cpu_percent_nodes"` // the same of each process that was started or given
+	CPUPercent      float64   `json:"cpu_percent"`       // percentage of one core
+	CPUPercentNodes []float64 `json:"cpu_percent_nodes"` // CPUPercent for each server process
 	ResidentMiB     float64   `json:"resident_mib"`
 	AnonymousMiB    float64   `json:"anonymous_mib"`
 }
@@ -76,7 +76,7 @@ func newResult(b *bench) *result {
 	return r
 }
 
-// redact takes the values of secret keys out of a command line.
+// redactSecrets returns a copy of args with the values of secret key flags hidden.
 func redact(args []string) []string {
 	var out []string
 	for i, a := range args {
@@ -102,7 +102,7 @@ func machine() string {
 	return fmt.Sprintf("%s, %d cores, %s/%s, %s", model, runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
 }
 
-// add takes a measurement and keeps the medians.
+// addSample records a measurement and updates the medians of its case.
 func (r *result) add(k kase, target int, s *sample) {
 	if n := len(r.Rows); n == 0 || r.Rows[n-1].Case != k.name {
 		unit, cpu := k.units()
@@ -144,7 +144,8 @@ func median(all []float64) float64 {
 	return (all[n/2-1] + all[n/2]) / 2
 }
 
-// units of a case: large objects count in bytes, listings in keys, the rest in operations.
+// units returns the rate and CPU units of the case. They are based on bytes for large transfers,
+// keys for listings, and operations otherwise.
 func (k kase) units() (rate, cpu string) {
 	switch {
 	case k.op == opList:
@@ -155,7 +156,7 @@ func (k kase) units() (rate, cpu string) {
 	return "op/s", "us/op"
 }
 
-// moves reports whether the bytes are what a case is about.
+// measuresThroughput reports whether the case is measured in bytes rather than operations.
 func (k kase) moves() bool { return k.size >= 1<<20 && (k.op == opPut || k.op == opGet) }
 
 func (s *sample) figures(k kase) figures {
@@ -170,18 +171,19 @@ func (s *sample) figures(k kase) figures {
 		P50ms: s.P50ms, P99ms: s.P99ms, ResidentMiB: s.ResidentMiB, AnonymousMiB: s.AnonymousMiB}
 }
 
-// text is a measurement in a line of progress.
+// formatProgress formats the sample as a line of progress output.
 func (s *sample) text(k kase) string {
 	rate, cpu := k.units()
 	f := s.figures(k)
 	return fmt.Sprintf("%s %s  server %s %s  p50 %.2f ms  p99 %.2f ms  RSS %.0f MiB", number(f.Rate), rate, number(f.ServerCPU), cpu, f.P50ms, f.P99ms, f.ResidentMiB)
 }
 
-// maxOtherCores is how busy the machine may be with other work, in cores; interrupts and
-// the kernel's own threads count to it.
+// maxOtherCores is the unrelated load, in cores, above which the report prints a warning. It
+// includes interrupts and kernel threads.
 const maxOtherCores = 0.25
 
-// otherCores is the median share of the machine that neither client nor server had.
+// otherCores returns the median number of cores used by processes other than the client and the
+// measured server.
 func (r *result) otherCores() float64 {
 	var all []float64
 	for _, row := range r.Rows {
@@ -194,7 +196,7 @@ func (r *result) otherCores() float64 {
 	return median(all)
 }
 
-// number prints three digits or more.
+// formatNumber formats x with zero to two decimals, depending on its magnitude.
 func number(x float64) string {
 	switch {
 	case x >= 100:
@@ -205,7 +207,7 @@ func number(x float64) string {
 	return fmt.Sprintf("%.2f", x)
 }
 
-// table prints the medians. With two targets, each column has both, and the ratio.
+// printTable prints the medians. With two targets, it prints both values and their ratio.
 func (r *result) table(out io.Writer) {
 	fmt.Fprintf(out, "%s; %s\n", r.Machine, r.Date)
 	if r.Cluster != "" {

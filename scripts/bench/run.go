@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// bench runs cases against targets.
+// bench runs the benchmark cases against the targets.
 type bench struct {
 	*options
 	targets  []*target
@@ -30,13 +30,13 @@ type bench struct {
 	contents map[int64]*content
 }
 
-// loaders is how many connections put and delete objects outside of measurements.
+// loaders is the number of connections used to create and delete objects between measurements.
 const loaders = 8
 
-// quietShare is the CPU, in cores, below which servers count as idle.
+// idleCores is the total CPU usage, in cores, below which the servers are considered idle.
 const quietShare = 0.15
 
-// quietNodeShare is the same for each node of clusters.
+// idleCoresPerNode is the idle threshold per node, which applies to clusters.
 const quietNodeShare = 0.05
 
 func (b *bench) run(ctx context.Context) (*result, error) {
@@ -102,7 +102,7 @@ func (b *bench) path(key string) string {
 	return "/" + b.bucket + "/" + key
 }
 
-// fill makes the bucket, and the objects that the cases read.
+// populateBucket creates the bucket and the objects that the cases read.
 func (b *bench) fill(ctx context.Context, t *target) error {
 	c, err := t.dial()
 	if err != nil {
@@ -139,7 +139,7 @@ func (b *bench) fill(ctx context.Context, t *target) error {
 	return nil
 }
 
-// objects is how many objects a case has to read.
+// objectCount returns the number of objects that case k reads from.
 func (b *bench) objects(k kase) int {
 	if k.size == b.large {
 		return b.largeN
@@ -152,7 +152,7 @@ func (b *bench) worker(k kase, c *conn, puts string) *worker {
 		random: mathrand.New(mathrand.NewPCG(mathrand.Uint64(), 0))}
 }
 
-// parallel runs f on n connections and returns the first errors.
+// runParallel calls f concurrently on n new connections and returns one of the errors, if any.
 func (b *bench) parallel(t *target, n int, f func(c *conn) error) error {
 	errs := make([]error, n)
 	var wait sync.WaitGroup
@@ -176,14 +176,15 @@ func (b *bench) parallel(t *target, n int, f func(c *conn) error) error {
 	return nil
 }
 
-// phase of a measurement.
+// Phases of a measurement.
 const (
 	phaseWarm int32 = iota
 	phaseCount
 	phaseOver
 )
 
-// measure runs one case against one target. What a Put case made is deleted before it returns.
+// measure runs one case against one target. It deletes the objects written by a Put case before
+// returning.
 func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*sample, error) {
 	workers := make([]*worker, k.clients)
 	for i := range workers {
@@ -198,8 +199,10 @@ func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*s
 	failed := make(chan error, len(workers))
 	took := make([][]time.Duration, len(workers))
 	bytes, entries := make([]int64, len(workers)), make([]int64, len(workers))
-	warmed := newTally(int64(len(workers)))                 // each made one operation: they are out of step
-	enough := newTally(minOperations * int64(len(workers))) // so that the edges of the window weigh little
+	// After one operation each, the workers are no longer in lockstep.
+	warmed := newTally(int64(len(workers)))
+	// Limits the error from operations at the edges of the interval.
+	enough := newTally(minOperations * int64(len(workers)))
 	var wait sync.WaitGroup
 	for i, w := range workers {
 		took[i] = make([]time.Duration, 0, 1<<14)
@@ -264,7 +267,7 @@ func (b *bench) measure(ctx context.Context, t *target, k kase, puts string) (*s
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// pause waits for a time, or for the first failure.
+// sleepOrFail sleeps for d. It returns early if a worker fails or ctx is done.
 func pause(ctx context.Context, d time.Duration, failed <-chan error) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -278,11 +281,11 @@ func pause(ctx context.Context, d time.Duration, failed <-chan error) error {
 	}
 }
 
-// minOperations is how many operations of each client, on average, a measurement must count; it
-// goes on for as long as that takes.
+// minOperations is the minimum average number of operations per client in a measurement. The
+// measurement is extended until it is reached.
 const minOperations = 2
 
-// tally closes a channel when it has counted to a number.
+// countdown closes a channel when its counter reaches zero.
 type tally struct {
 	left    atomic.Int64
 	reached chan struct{}
@@ -300,7 +303,7 @@ func (t *tally) count() {
 	}
 }
 
-// await waits for something to happen, or for the first failure.
+// waitOrFail waits until done is closed. It returns early if a worker fails or ctx is done.
 func await(ctx context.Context, what <-chan struct{}, failed <-chan error) error {
 	select {
 	case <-what:
@@ -312,7 +315,7 @@ func await(ctx context.Context, what <-chan struct{}, failed <-chan error) error
 	}
 }
 
-// deletePuts removes what the workers of a Put case made.
+// deletePuts deletes the objects written by the workers of a Put case.
 func (b *bench) deletePuts(t *target, workers []*worker) error {
 	var keys []string
 	for _, w := range workers {
@@ -323,7 +326,7 @@ func (b *bench) deletePuts(t *target, workers []*worker) error {
 	return b.deleteKeys(t, keys)
 }
 
-// deleteKeys removes keys, a thousand a request.
+// deleteKeys deletes keys in batches of 1000.
 func (b *bench) deleteKeys(t *target, keys []string) error {
 	const batch = 1000
 	var next atomic.Int64
@@ -355,7 +358,7 @@ func (b *bench) deleteKeys(t *target, keys []string) error {
 	})
 }
 
-// empty removes all that is left, and the bucket.
+// deleteBucket deletes the remaining objects and then the bucket.
 func (b *bench) empty(t *target) error {
 	var keys []string
 	seen := map[string]bool{}
@@ -379,7 +382,7 @@ func (b *bench) empty(t *target) error {
 	})
 }
 
-// settle waits until the servers are idle, for at most b.quiet.
+// waitIdle waits up to b.maxIdleWait for the servers to become idle.
 func (b *bench) settle(ctx context.Context) error {
 	nodes := 0
 	for _, t := range b.targets {
@@ -407,7 +410,7 @@ func (b *bench) serversCPU() float64 {
 	return sum
 }
 
-// measureIdle measures all servers at once with no client.
+// measureIdle measures the CPU and memory usage of all servers while no client is running.
 func (b *bench) measureIdle(ctx context.Context, r *result) error {
 	if err := b.settle(ctx); err != nil {
 		return err

@@ -17,13 +17,13 @@ import (
 	"holdfast/internal/ports"
 )
 
-// Bounds of starting and stopping a server.
+// Timeouts for starting and stopping a server.
 const (
 	readyTimeout = 90 * time.Second
 	stopTimeout  = 30 * time.Second
 )
 
-// process is a server that was started here.
+// process is a server process started by the benchmark.
 type process struct {
 	target *target
 	cmd    *exec.Cmd
@@ -31,7 +31,7 @@ type process struct {
 	done   chan struct{}
 }
 
-// launch runs a command with its output in a log, in a process group of its own.
+// startProcess starts cmd in a new process group and appends its output to the file log.
 func launch(t *target, cmd *exec.Cmd, log string) (*process, error) {
 	f, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -71,7 +71,8 @@ func (p *process) stop() {
 	}
 }
 
-// startSingle starts a server of one process each. What was started is returned with an error, too.
+// startStandalone starts the single-process servers. It returns the started processes even if it
+// fails.
 func (o *options) startSingle(dir string) (started []*process, err error) {
 	if o.start != "" {
 		o.a.pids = nil
@@ -100,7 +101,8 @@ func (o *options) startSingle(dir string) (started []*process, err error) {
 	return started, nil
 }
 
-// defaultCredentials are for a server that is started here.
+// setDefaultCredentials sets root credentials for a server started by the benchmark, unless the
+// user supplied some.
 func (t *target) defaultCredentials() {
 	if t.creds.AccessKey == "" {
 		t.creds.AccessKey, t.creds.SecretKey = "bench", "bench-secret-of-the-harness"
@@ -111,7 +113,7 @@ func (t *target) rootEnv() []string {
 	return append(os.Environ(), "HOLDFAST_ROOT_USER="+t.creds.AccessKey, "HOLDFAST_ROOT_PASSWORD="+t.creds.SecretKey)
 }
 
-// startHoldfast keeps its data and its log in paths that begin with prefix.
+// startHoldfast starts `holdfast dev` with its data in prefix-data and its log in prefix.log.
 func startHoldfast(t *target, binary, args, prefix string) (*process, error) {
 	address, _, err := ports.Reserve("127.0.0.1")
 	if err != nil {
@@ -145,7 +147,8 @@ func startOther(t *target, command, dir string) (*process, error) {
 	return launch(t, exec.Command("sh", "-c", command), filepath.Join(dir, "other.log"))
 }
 
-// open prepares the dialers; a CA that the server is to make may be missing yet.
+// initDialers creates a dialer for each endpoint. It does not load the CA, which the server may not
+// have generated yet.
 func (t *target) open() error {
 	if t.creds.AccessKey == "" || t.creds.SecretKey == "" {
 		return fmt.Errorf("%s: no credentials", t.name)
@@ -165,7 +168,7 @@ func (t *target) open() error {
 	return nil
 }
 
-// trust reads the CA.
+// loadCA configures the dialers to trust the target's CA, if it has not been loaded yet.
 func (t *target) trust() error {
 	if t.ca == "" || t.dialers[0].config.RootCAs != nil {
 		return nil
@@ -184,7 +187,8 @@ func (t *target) trust() error {
 	return nil
 }
 
-// await polls until every endpoint lists the buckets. processes are those that were started here.
+// waitReady polls until ListBuckets succeeds on every endpoint. It fails early if one of the
+// processes exits.
 func (t *target) await(ctx context.Context, processes []*process) error {
 	deadline := time.NewTimer(readyTimeout)
 	defer deadline.Stop()
@@ -229,7 +233,7 @@ func (t *target) ping(d *dialer) error {
 	return err
 }
 
-// tail is the end of a log.
+// logTail returns the last 2000 bytes of a log file.
 func tail(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -10,13 +10,14 @@ import (
 	"time"
 )
 
-// hook counts the events of the first endpoint's bucket.
+// webhookReceiver counts the events sent for the first target's bucket.
 type hook struct {
 	server *http.Server
 	events atomic.Int64
 }
 
-// announce gives the bucket of a Holdfast endpoint a rule by which each new object is announced to a webhook here.
+// startWebhook starts a local webhook receiver and configures t, which must be a Holdfast server,
+// to notify it of every new object.
 func (b *bench) announce(t *target) (*hook, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -28,7 +29,7 @@ func (b *bench) announce(t *target) (*hook, error) {
 			h.events.Add(1)
 		}
 	})}
-	go func() { _ = h.server.Serve(l) }() // ends with Close
+	go func() { _ = h.server.Serve(l) }() // returns when the server is closed
 	c, err := t.dial()
 	if err != nil {
 		return h, err

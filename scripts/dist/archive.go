@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// writeArchive packs a directory into a .tar.gz that depends on nothing but names, contents and the time given.
+// writeArchive writes dir to a reproducible .tar.gz file. The output depends only on the file
+// names, their contents and modTime.
 func writeArchive(path, dir string, at time.Time) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -20,7 +21,8 @@ func writeArchive(path, dir string, at time.Time) error {
 	packed := gzip.NewWriter(f)
 	t := tar.NewWriter(packed)
 	top := filepath.Base(dir)
-	err = filepath.WalkDir(dir, func(file string, e fs.DirEntry, err error) error { // in the order of names
+	// WalkDir visits files in lexical order.
+	err = filepath.WalkDir(dir, func(file string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
@@ -49,7 +51,7 @@ func addFile(t *tar.Writer, file, name string, at time.Time) error {
 	return err
 }
 
-// compressAll replaces each file of a directory by FILE.gz, as manual pages are installed.
+// compressAll replaces each file in dir with FILE.gz, the form in which man pages are installed.
 func compressAll(dir string) error {
 	files, err := os.ReadDir(dir)
 	for _, e := range files {
@@ -67,7 +69,7 @@ func compress(path string) error {
 	if err != nil {
 		return err
 	}
-	packed, err := gzip.NewWriterLevel(f, gzip.BestCompression) // Debian's policy
+	packed, err := gzip.NewWriterLevel(f, gzip.BestCompression) // required by Debian policy
 	if err == nil {
 		_, err = packed.Write(content)
 		err = errors.Join(err, packed.Close())

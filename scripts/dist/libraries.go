@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// libraries are the modules that a binary was linked from, as the binary itself says.
+// libraries lists the modules linked into a binary, according to its embedded build information.
 type libraries struct {
-	sum     [sha256.Size]byte // of the binary
-	version string            // of Go
+	sum     [sha256.Size]byte // SHA-256 of the binary
+	version string
 	modules []*debug.Module
 }
 
@@ -42,7 +42,7 @@ func librariesOf(binary string) (*libraries, error) {
 	return l, nil
 }
 
-// component is one of CycloneDX 1.5, as far as scanners need it.
+// component holds the fields of a CycloneDX 1.5 component that vulnerability scanners need.
 type component struct {
 	Type    string `json:"type"`
 	Name    string `json:"name"`
@@ -56,7 +56,7 @@ type hash struct {
 	Content   string `json:"content"`
 }
 
-// bill is the software bill of materials: CycloneDX 1.5 in JSON.
+// sbom returns the software bill of materials as CycloneDX 1.5 JSON.
 func (l *libraries) bill(b build, system, arch string) ([]byte, error) {
 	type metadata struct {
 		Timestamp string    `json:"timestamp"`
@@ -82,7 +82,7 @@ func (l *libraries) bill(b build, system, arch string) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// licenses are the texts that must accompany the binary.
+// licenseTexts returns the third-party licenses that must be distributed with the binary.
 func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {
@@ -110,7 +110,7 @@ func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
 	return all.Bytes(), nil
 }
 
-// license adds the license files of one module.
+// appendLicense appends the license files of the module in dir to buf.
 func license(to *bytes.Buffer, name, dir string) error {
 	files, err := os.ReadDir(dir)
 	found := false

@@ -1,9 +1,11 @@
-// Command dist makes what a release consists of: binaries, archives, packages, bills of materials and checksums.
+// Command dist builds the release artifacts: binaries, archives, packages, software bills of
+// materials and checksums.
 //
 //	go run ./scripts/dist --nfpm PATH                        # everything, into ./dist
 //	go run ./scripts/dist --nfpm PATH --only linux/amd64     # one platform
 //
-// The same commit and the same Go toolchain give the same bytes; scripts/dist/reproduce shows it.
+// The output is reproducible for a given commit and Go toolchain, which scripts/dist/reproduce
+// verifies.
 package main
 
 import (
@@ -23,15 +25,15 @@ import (
 	"time"
 )
 
-// platforms are those that archives are made for. Packages are made for Linux.
+// platforms lists the platforms that get an archive. Packages are built only for Linux.
 const platforms = "linux/amd64,linux/arm64,darwin/arm64,darwin/amd64"
 
-// builder makes one version.
+// builder builds the artifacts of one version.
 type builder struct {
-	out   string // directory of the results
-	work  string // temporary
-	nfpm  string // program that makes packages
-	forms string // of packages: deb, rpm
+	out   string // output directory
+	work  string // temporary directory
+	nfpm  string // path to the nfpm binary
+	forms string // comma-separated: deb, rpm
 	build build
 }
 
@@ -80,10 +82,10 @@ func run(ctx context.Context, args []string) (err error) {
 	return b.checksums()
 }
 
-// clean makes the directory of the results, and removes what an earlier run left there.
+// cleanOutputDir creates the output directory and removes the artifacts of earlier runs.
 func (b *builder) clean() error {
 	err := os.MkdirAll(b.out, 0o755)
-	old, _ := filepath.Glob(filepath.Join(b.out, "holdfast_*")) // the pattern is a constant
+	old, _ := filepath.Glob(filepath.Join(b.out, "holdfast_*")) // Glob fails only on a malformed pattern.
 	for _, f := range append(old, filepath.Join(b.out, sumsFile)) {
 		if e := os.Remove(f); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
@@ -92,16 +94,18 @@ func (b *builder) clean() error {
 	return err
 }
 
-// compile builds the program for a platform, once.
+// compile builds holdfast for a platform, unless it is already built, and returns the binary's
+// path.
 func (b *builder) compile(ctx context.Context, system, arch string) (program string, err error) {
 	program = filepath.Join(b.work, system, arch, "holdfast")
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
-	// Go stamps the commit in a clone, and not in a work tree beside it: the version has it instead.
+	// Go stamps VCS information in a clone but not in a linked worktree. Disable stamping and put
+	// the commit in the version string instead.
 	flags := "-s -w -X main.version=" + b.build.program
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", flags, "-o", program, "./cmd/holdfast")
-	// Settings of this machine would show in the binary.
+	// Override local Go settings that would change the binary.
 	cmd.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
@@ -110,7 +114,8 @@ func (b *builder) compile(ctx context.Context, system, arch string) (program str
 	return program, nil
 }
 
-// manual has the program write its manual pages and shell completions. They are the same for all platforms.
+// generateDocs runs holdfast to generate its man pages and shell completions, which are the same
+// for all platforms.
 func (b *builder) manual(ctx context.Context) (dir string, err error) {
 	program, err := b.compile(ctx, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
@@ -139,7 +144,7 @@ func (b *builder) manual(ctx context.Context) (dir string, err error) {
 	return dir, nil
 }
 
-// platform makes all files of one platform.
+// buildPlatform builds all artifacts for one platform.
 func (b *builder) platform(ctx context.Context, system, arch, manual string) error {
 	name := strings.Join([]string{"holdfast", b.build.file, system, arch}, "_")
 	stage := filepath.Join(b.work, name)
@@ -177,7 +182,7 @@ func (b *builder) platform(ctx context.Context, system, arch, manual string) err
 	return b.packages(ctx, stage, arch, filepath.Join(b.out, name))
 }
 
-// packages makes a .deb and a .rpm of a stage.
+// buildPackages builds a package in each requested format from the staging directory.
 func (b *builder) packages(ctx context.Context, stage, arch, name string) error {
 	scripts, err := filepath.Glob("deploy/package/*.sh")
 	if err != nil || len(scripts) == 0 {
@@ -210,14 +215,14 @@ func (b *builder) packages(ctx context.Context, stage, arch, name string) error 
 	return nil
 }
 
-// setTimes gives all files of a directory one time, which packages record.
+// setTimes sets the timestamps of all files under dir, because packages record them.
 func setTimes(dir string, at time.Time) error {
 	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
 		return cmp.Or(err, os.Chtimes(path, at, at))
 	})
 }
 
-// sumsFile is as sha256sum --check reads it.
+// checksumsFile is the name of the checksum list, which is in the format of sha256sum --check.
 const sumsFile = "SHA256SUMS"
 
 func (b *builder) checksums() error {

@@ -13,18 +13,20 @@ import (
 	"holdfast/internal/release"
 )
 
-// revisionLen is how much of a commit's hash stands in a version, as in that of the program.
+// revisionLen is the number of commit hash digits in a version. It matches the length that holdfast
+// itself uses.
 const revisionLen = 12
 
-// build says what is built.
+// buildVersion holds the version strings and timestamp of a build.
 type build struct {
-	program  string    // version that the program prints: 0.2.0-dev+8ed484dabcde
-	file     string    // version in names of files: 0.2.0-dev.20261221013000.8ed484dabcde
-	packages string    // the same for dpkg and rpm, which sort what follows a tilde before the release: 0.2.0~dev.…
-	time     time.Time // of the commit; the only time in the results
+	program  string    // printed by holdfast: 0.2.0-dev+8ed484dabcde
+	file     string    // used in file names: 0.2.0-dev.20261221013000.8ed484dabcde
+	packages string    // for dpkg and rpm, where a tilde sorts before the release: 0.2.0~dev.…
+	time     time.Time // commit time, the only timestamp in the artifacts
 }
 
-// thisBuild looks at the checkout in the working directory. SOURCE_DATE_EPOCH replaces the time of the commit.
+// currentVersion returns the version of the checkout in the working directory. SOURCE_DATE_EPOCH
+// overrides the commit time.
 func thisBuild(ctx context.Context) (build, error) {
 	revision, when := "", os.Getenv("SOURCE_DATE_EPOCH")
 	out, err := exec.CommandContext(ctx, "git", "log", "-1", "--format=%H %ct").Output()
@@ -42,11 +44,11 @@ func thisBuild(ctx context.Context) (build, error) {
 	if err != nil {
 		return build{}, fmt.Errorf("SOURCE_DATE_EPOCH: %w", err)
 	}
-	status, _ := exec.CommandContext(ctx, "git", "status", "--porcelain").Output() // empty where there is no git
+	status, _ := exec.CommandContext(ctx, "git", "status", "--porcelain").Output() // empty outside a git checkout
 	return version(release.Version, revision, len(status) > 0, time.Unix(seconds, 0).UTC()), nil
 }
 
-// version names a build. Those between two releases sort by the time of their commits.
+// newBuildVersion derives the version strings of a build. Prerelease builds sort by commit time.
 func version(of, revision string, modified bool, at time.Time) build {
 	b := build{program: of, file: of, packages: of, time: at}
 	number, before, between := strings.Cut(of, "-")

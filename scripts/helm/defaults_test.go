@@ -9,20 +9,21 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestANameWithNothingBehindItIsTheDefault: "replicas:" in a file of values, at every level of values.yaml.
+// TestANameWithNothingBehindItIsTheDefault checks that an empty value, such as "replicas:", selects
+// the default at every level of values.yaml.
 func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(chart, "values.yaml"))
 	must(t, err)
 	var defaults map[string]any
 	must(t, yaml.Unmarshal(text, &defaults))
-	// What is off would not show that its settings are missing.
+	// Enable optional features, because a disabled feature would hide missing settings.
 	on := []string{"tls.issuer.name=a", "monitoring.serviceMonitor.enabled=true", "monitoring.rules.enabled=true", "monitoring.dashboard.enabled=true"}
 	rendered := func(set ...string) map[string]string {
 		files, err := templates(t, "holdfast", values(t, "", append(on, set...)...))
 		if err != nil {
 			t.Fatal(set, err)
 		}
-		delete(files, "holdfast/templates/secret.yaml") // has random ones
+		delete(files, "holdfast/templates/secret.yaml") // contains random values
 		return files
 	}
 	want, names := rendered(), 0
@@ -46,7 +47,7 @@ func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 	}
 }
 
-// turnsOff reports whether a path is of what the test has turned on.
+// turnsOff reports whether setting path to null disables a feature that the test enabled.
 func turnsOff(path string) bool {
 	switch path {
 	case "tls.issuer", "tls.issuer.name", "monitoring.serviceMonitor", "monitoring.serviceMonitor.enabled", "monitoring.rules",

@@ -1,3 +1,4 @@
-// Package helm tests the chart in deploy/helm: what it renders are valid objects of Kubernetes that fit together, and bad values
-// are refused with their cause. `make helm` runs it with the pinned version of Helm.
+// Package helm tests the chart in deploy/helm. It checks that the rendered Kubernetes objects are
+// valid and consistent, and that invalid values are rejected with a clear error. `make helm` runs
+// the tests with the pinned version of Helm.
 package helm

@@ -15,17 +15,18 @@ import (
 	core "k8s.io/api/core/v1"
 )
 
-// pod runs one pod of the StatefulSet as a kubelet does: its volumes with their owners and modes, its variables, its user, a read-only
-// root file system and names of its own. There is no container: it is a process in namespaces.
+// pod emulates how a kubelet runs one pod of the StatefulSet, including volume ownership and modes,
+// environment, user, host names and a read-only root file system. It runs a process in Linux
+// namespaces instead of a container.
 type pod struct {
 	cluster       *pods
 	name, address string
-	dir           string // of its volumes and its root
+	dir           string // holds the volumes and the root file system
 	process       *exec.Cmd
 	done          chan error
 }
 
-// What a kubelet adds to the modes of volumes for the group of fsGroup.
+// Mode bits that a kubelet adds to volumes for the fsGroup.
 const (
 	groupReads  fs.FileMode = 0o440
 	groupWrites             = fs.ModeSetgid | 0o770
@@ -42,7 +43,8 @@ func (p *pod) template() core.PodSpec {
 	return p.cluster.release.statefulSets["holdfast"].Spec.Template.Spec
 }
 
-// volume returns the directory of a volume. Only claims outlive the pod.
+// volume prepares the named volume and returns its directory. Only persistent volume claims keep
+// their contents across restarts.
 func (p *pod) volume(t *testing.T, name string) string {
 	t.Helper()
 	dir, group := filepath.Join(p.dir, name), int(*p.template().SecurityContext.FSGroup)
@@ -72,7 +74,7 @@ func (p *pod) volume(t *testing.T, name string) string {
 		}
 		return dir
 	}
-	if _, err := os.Stat(dir); err != nil { // a new claim: an empty file system
+	if _, err := os.Stat(dir); err != nil { // A new claim starts as an empty file system.
 		must(t, os.MkdirAll(filepath.Join(dir, "lost+found"), 0o700))
 		must(t, os.Chown(dir, 0, group))
 		must(t, os.Chmod(dir, groupWrites))
@@ -80,7 +82,8 @@ func (p *pod) volume(t *testing.T, name string) string {
 	return dir
 }
 
-// environment is that of the container; the zone stands for the label that Kubernetes copies to the pod.
+// environment returns the container's environment variables. It fakes the zone label that
+// Kubernetes copies to the pod.
 func (p *pod) environment(t *testing.T) []string {
 	t.Helper()
 	fields := map[string]string{"metadata.name": p.name, "metadata.labels['topology.kubernetes.io/zone']": "zone-" + p.name[len(p.name)-1:]}
@@ -100,7 +103,8 @@ func (p *pod) environment(t *testing.T) []string {
 	return all
 }
 
-// command is a program of the image in the pod, as by its command or by kubectl exec.
+// command returns a command that runs inside the pod, like the container's entry point or kubectl
+// exec.
 func (p *pod) command(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	root, user := filepath.Join(p.dir, "root"), p.template().SecurityContext
@@ -119,7 +123,7 @@ func (p *pod) command(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// mount returns the lines that mount source at target below the pod's root.
+// mount returns the shell commands that mount source at target under the pod's root.
 func (p *pod) mount(t *testing.T, source, target string, readOnly bool) string {
 	t.Helper()
 	inside := filepath.Join(p.dir, "root", target)
@@ -138,7 +142,7 @@ func (p *pod) mount(t *testing.T, source, target string, readOnly bool) string {
 	return line
 }
 
-// start runs the pod at an address.
+// start starts the pod with the given IP address.
 func (p *pod) start(t *testing.T, address string) {
 	t.Helper()
 	p.address = address
@@ -156,7 +160,8 @@ func (p *pod) start(t *testing.T, address string) {
 	go func() { p.done <- p.process.Wait() }()
 }
 
-// stop ends the pod as its deletion does. It must close its drives within the grace period.
+// stop terminates the pod as Kubernetes does on deletion. The server must exit cleanly within the
+// grace period.
 func (p *pod) stop(t *testing.T) {
 	t.Helper()
 	must(t, p.process.Process.Signal(syscall.SIGTERM))

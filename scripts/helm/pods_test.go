@@ -3,7 +3,7 @@ package helm
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/md5" // of the key, as S3 wants it
+	"crypto/md5" // for the SSE-C key digest
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -21,13 +21,13 @@ import (
 	"time"
 )
 
-// pods is the cluster of the StatefulSet in network namespaces.
+// pods runs the pods of the StatefulSet in network namespaces.
 type pods struct {
 	release *release
 	dir     string
-	binary  string // holdfast
-	hosts   string // file that stands for the DNS of Kubernetes
-	ca      string // file with the CA that clients trust
+	binary  string // path to holdfast
+	hosts   string // hosts file that replaces Kubernetes DNS
+	ca      string // path to the CA certificate that clients trust
 	all     []*pod
 }
 
@@ -40,7 +40,7 @@ func command(t *testing.T, name string, args ...string) {
 	}
 }
 
-// missing says why this machine cannot run pods; "" if it can.
+// missing returns the reason why this machine cannot run pods, or "" if it can.
 func missing(programs ...string) string {
 	if os.Getuid() != 0 {
 		return "only root can make network namespaces"
@@ -53,11 +53,11 @@ func missing(programs ...string) string {
 	return ""
 }
 
-// newPods makes the network: a namespace with a bridge, and one for each pod.
+// newPods creates the network: one namespace with a bridge, and one namespace per pod.
 func newPods(t *testing.T, r *release) *pods {
 	t.Helper()
 	if reason := missing("ip", "curl", "unshare", "hostname"); reason != "" {
-		if os.Getenv("HOLDFAST_MUST_RUN") == "1" { // as in CI
+		if os.Getenv("HOLDFAST_MUST_RUN") == "1" { // set in CI
 			t.Fatal(reason)
 		}
 		t.Skip(reason)
@@ -101,7 +101,7 @@ func newPods(t *testing.T, r *release) *pods {
 
 func (c *pods) namespace(name string) string { return fmt.Sprintf("helm-%d-%s", os.Getpid(), name) }
 
-// connect gives a pod its address, and tells everybody its names.
+// connect assigns the pod's address and updates the shared hosts file.
 func (c *pods) connect(t *testing.T, p *pod) {
 	t.Helper()
 	command(t, "ip", "-n", c.namespace(p.name), "address", "flush", "dev", "eth0")
@@ -113,10 +113,11 @@ func (c *pods) connect(t *testing.T, p *pod) {
 			lines += fmt.Sprintf("%s %s.%s %s %s\n", p.address, p.name, peers, p.name, peers)
 		}
 	}
-	must(t, os.WriteFile(c.hosts, []byte(lines), 0o644)) // in place: it is mounted
+	must(t, os.WriteFile(c.hosts, []byte(lines), 0o644)) // Write in place, because the file is bind-mounted.
 }
 
-// patience is far above what a start takes on a busy machine.
+// patience is the timeout for state changes. It is much longer than a start takes on a busy
+// machine.
 const patience = 3 * time.Minute
 
 // ready waits until the readiness probe of each pod succeeds.
@@ -143,12 +144,13 @@ func (c *pods) ready(t *testing.T) {
 	}
 }
 
-// client runs curl beside the pods.
+// client returns a curl command that runs on the pods' network.
 func (c *pods) client(args ...string) *exec.Cmd {
 	return exec.Command("ip", append([]string{"netns", "exec", c.namespace("net"), "curl", "--silent", "--show-error", "--max-time", "30"}, args...)...)
 }
 
-// request asks a pod by the name of the service, over HTTPS, with the credentials that the chart gives.
+// request sends an HTTPS request to a pod, using the service's host name and the chart's root
+// credentials.
 func (c *pods) request(t *testing.T, p *pod, method, path string, body []byte, headers map[string]string) []byte {
 	t.Helper()
 	const host = "holdfast.storage.svc:9000"
@@ -170,7 +172,8 @@ func (c *pods) request(t *testing.T, p *pod, method, path string, body []byte, h
 	return out
 }
 
-// sign adds the date to headers, and returns the Authorization header of Signature Version 4. curl's own sorts some names wrongly.
+// sign adds the date to headers and returns a Signature Version 4 Authorization header. The signer
+// built into curl sorts some header names incorrectly.
 func (c *pods) sign(method, host, path string, headers map[string]string) string {
 	root := regexp.MustCompile(`_USER=(.*)\n.*_PASSWORD=(.*)\n`).FindSubmatch(c.release.secrets["holdfast"].Data["credentials"])
 	now := time.Now().UTC().Format("20060102T150405Z")
@@ -191,15 +194,16 @@ func (c *pods) sign(method, host, path string, headers map[string]string) string
 	return fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%x", root[1], strings.Join(scope, "/"), signed, key)
 }
 
-// TestPodsServe runs the pods as they are rendered. They form a cluster, keep an object under a client's key, find each other when a pod
-// comes back with another address, and replace what an empty volume lacks.
+// TestPodsServe runs the rendered pods. It checks that they form a cluster, store an SSE-C object,
+// and keep serving it after a pod restarts with a new address or an empty volume.
 func TestPodsServe(t *testing.T) {
 	c := newPods(t, render(t, values(t, "", "shutdownDelay=0")))
 	for i, p := range c.all {
 		p.start(t, fmt.Sprintf("10.0.0.%d", 10+i))
 	}
 	c.ready(t)
-	ca, err := c.all[0].command(t, "/holdfast", "admin", "ca").Output() // as by kubectl exec; it holds for all pods, and for later ones
+	// Like kubectl exec. The CA is valid for all current and future pods.
+	ca, err := c.all[0].command(t, "/holdfast", "admin", "ca").Output()
 	must(t, err)
 	c.ca = filepath.Join(c.dir, "ca.pem")
 	must(t, os.WriteFile(c.ca, ca, 0o644))
@@ -232,12 +236,14 @@ func TestPodsServe(t *testing.T) {
 	last.removeFormer(t)
 }
 
-// removeFormer removes the node that the pod was before it lost its volume, as docs/kubernetes.md says.
+// removeFormer removes the pod's previous node identity after the loss of its volume, as described
+// in docs/kubernetes.md.
 func (p *pod) removeFormer(t *testing.T) {
 	t.Helper()
 	var former [][]byte
 	for deadline := time.Now().Add(patience); former == nil; time.Sleep(200 * time.Millisecond) {
-		status, _ := p.command(t, "/holdfast", "admin", "status", "--all").Output() // it exits with 1 while a node is away
+		// exits with 1 while a node is unreachable
+		status, _ := p.command(t, "/holdfast", "admin", "status", "--all").Output()
 		former = regexp.MustCompile(p.name + ` +(\w+) +zone-3 +active +UNREACHABLE`).FindSubmatch(status)
 		if former == nil && time.Now().After(deadline) {
 			t.Fatalf("the former %s is not unreachable:\n%s", p.name, status)

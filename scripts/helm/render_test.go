@@ -30,10 +30,10 @@ import (
 
 const (
 	chart = "../../deploy/helm"
-	image = "image=registry.example.com/holdfast:test" // the one value that has no default
+	image = "image=registry.example.com/holdfast:test" // the only value without a default
 )
 
-// release is all that the chart renders, by kind and name.
+// release holds all objects that the chart renders, by kind and name.
 type release struct {
 	secrets      map[string]*core.Secret
 	configs      map[string]*core.ConfigMap
@@ -47,7 +47,7 @@ type release struct {
 	networks     map[string]*network.NetworkPolicy
 }
 
-// values are those of a file, if it is not "", and those of --set options.
+// values merges the values file, if any, with the given --set options.
 func values(t *testing.T, file string, set ...string) map[string]any {
 	t.Helper()
 	all := map[string]any{}
@@ -62,7 +62,8 @@ func values(t *testing.T, file string, set ...string) map[string]any {
 	return all
 }
 
-// templates renders the chart as a release of that name. What there is in the cluster already is seen by the function lookup.
+// templates renders the chart under the given release name. The trailing arguments are existing
+// objects that Helm's lookup function can find.
 func templates(t *testing.T, name string, values map[string]any, there ...runtime.Object) (map[string]string, error) {
 	t.Helper()
 	c, err := loader.LoadDir(chart)
@@ -74,7 +75,7 @@ func templates(t *testing.T, name string, values map[string]any, there ...runtim
 	return engine.RenderWithClientProvider(c, full, cluster{dynamic.NewSimpleDynamicClient(scheme.Scheme, there...)})
 }
 
-// cluster answers lookup.
+// cluster is a fake Kubernetes API for Helm's lookup function.
 type cluster struct{ *dynamic.FakeDynamicClient }
 
 // GetClientFor implements engine.ClientProvider.
@@ -83,7 +84,7 @@ func (c cluster) GetClientFor(version, kind string) (client.NamespaceableResourc
 	return c.Resource(group.WithResource(strings.ToLower(kind) + "s")), true, err
 }
 
-// render returns what the chart makes of values, each field known to its type.
+// render renders the chart and strictly decodes the resulting objects.
 func render(t *testing.T, values map[string]any, there ...runtime.Object) *release {
 	t.Helper()
 	files, err := templates(t, "holdfast", values, there...)
@@ -116,7 +117,7 @@ func (r *release) add(t *testing.T, text string) {
 	}
 	name := head.Metadata.Name
 	switch head.APIVersion + " " + head.Kind {
-	case " ": // a template that rendered nothing but comments
+	case " ": // The template rendered only comments.
 	case "v1 Secret":
 		decode(t, text, name, r.secrets)
 	case "v1 ConfigMap":
@@ -142,8 +143,8 @@ func (r *release) add(t *testing.T, text string) {
 	}
 }
 
-// decode reads an object as the API server does with strict validation: it refuses fields that the type does not have, those in the wrong
-// case, and keys that are there twice.
+// decode decodes an object like the API server's strict validation. It rejects unknown fields,
+// fields with the wrong case and duplicate keys.
 func decode[T any](t *testing.T, text, name string, into map[string]*T) {
 	t.Helper()
 	object := new(T)
@@ -159,7 +160,7 @@ func decode[T any](t *testing.T, text, name string, into map[string]*T) {
 	into[name] = object
 }
 
-// valueFiles are those of testdata, each a way to run a cluster.
+// valueFiles returns the values files in testdata. Each describes one deployment configuration.
 func valueFiles(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("testdata/*.yaml")

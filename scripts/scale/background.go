@@ -16,15 +16,18 @@ import (
 )
 
 const (
-	// walkEvery is the interval between lifecycle walks while one is measured: a walk is due soon after the start.
+	// lifecycleIntervalEnv shortens the lifecycle interval, so that a scan begins soon after the
+	// server starts.
 	walkEvery = "HOLDFAST_LIFECYCLE_INTERVAL=1m"
-	// walked is how many objects a walk looks at to see what one costs. It has a rate, and would take long for all.
+	// lifecycleSampleSize is the number of scanned objects to measure. Scans are rate-limited, so a
+	// full scan would take too long.
 	walked = 50_000
-	// cleaners are the clients that delete everything.
+	// deleteConcurrency is the number of clients that empty the bucket.
 	cleaners = 32
 )
 
-// walks has a lifecycle rule look at objects, and delete none.
+// measureLifecycle measures the CPU cost of scanning objects for a lifecycle rule that expires none
+// of them.
 func (m *measurement) walks(ctx context.Context) error {
 	m.Stop()
 	m.Env = []string{walkEvery}
@@ -64,7 +67,7 @@ func (m *measurement) walks(ctx context.Context) error {
 	}
 }
 
-// metric is the value of one without labels.
+// readMetric returns the value of a server metric that has no labels.
 func (m *measurement) metric(ctx context.Context, name string) (float64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Client.EndpointURL().String()+"/-/metrics", nil)
 	if err != nil {
@@ -84,7 +87,7 @@ func (m *measurement) metric(ctx context.Context, name string) (float64, error) 
 	return 0, fmt.Errorf("the server has no metric %s: %s, %w", name, res.Status, lines.Err())
 }
 
-// empties deletes all objects as a client does who wants to be rid of a bucket, and then the bucket.
+// measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.
 func (m *measurement) empties(ctx context.Context) error {
 	began, cpu := time.Now(), m.CPU()
 	err := spread(ctx, cleaners, folders, func(n int) error { return m.deleteFolder(ctx, folder(n)) })
@@ -108,7 +111,8 @@ func (m *measurement) empties(ctx context.Context) error {
 	return nil
 }
 
-// deleteFolder deletes all versions in it: replication needs them, and they stay.
+// deleteFolder deletes all object versions under prefix. The bucket may be versioned, because the
+// replication step enables versioning.
 func (m *measurement) deleteFolder(ctx context.Context, prefix string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -127,7 +131,7 @@ func (m *measurement) deleteFolder(ctx context.Context, prefix string) error {
 	return m.remove(ctx, some)
 }
 
-// remove deletes objects by one request.
+// deleteObjects deletes objects with a single request.
 func (m *measurement) remove(ctx context.Context, objects []minio.ObjectInfo) error {
 	all := make(chan minio.ObjectInfo, len(objects))
 	for _, o := range objects {

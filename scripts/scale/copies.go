@@ -15,12 +15,14 @@ import (
 )
 
 const (
-	// copied is how many objects go to another server to see what one costs.
+	// copySampleSize is the number of objects that are copied to a second server to measure the
+	// cost per object.
 	copied    = 20_000
 	copyLimit = 10 * time.Minute
 )
 
-// imports has another server import the bucket, and ends it after some objects.
+// measureImport measures an import of the bucket by a second server. It stops after copySampleSize
+// objects.
 func (m *measurement) imports(ctx context.Context) error {
 	return m.beside(ctx, func(other *solo.Server) error {
 		root := filepath.Join(other.Dir, "root.env")
@@ -37,7 +39,7 @@ func (m *measurement) imports(ctx context.Context) error {
 	})
 }
 
-// replicas has the server send objects to another one that were there before the rule.
+// measureReplication measures the replication of existing objects to a second server.
 func (m *measurement) replicas(ctx context.Context) error {
 	err := m.beside(ctx, func(other *solo.Server) error {
 		if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
@@ -80,7 +82,8 @@ func (m *measurement) replicas(ctx context.Context) error {
 	return m.quiet(ctx)
 }
 
-// beside runs another server meanwhile, of which nothing is left.
+// withSecondServer starts a temporary second server, calls do, and then removes the server and its
+// data.
 func (m *measurement) beside(ctx context.Context, do func(other *solo.Server) error) error {
 	other := &solo.Server{Binary: m.Binary, Dir: filepath.Join(m.Dir, "other")}
 	if err := os.MkdirAll(other.Dir, 0o700); err != nil {
@@ -94,7 +97,8 @@ func (m *measurement) beside(ctx context.Context, do func(other *solo.Server) er
 	return do(other)
 }
 
-// arrive waits until some objects are at the other server.
+// measureCopyProgress waits until the second server has copySampleSize objects, and records the
+// rate and CPU cost.
 func (m *measurement) arrive(ctx context.Context, other *solo.Server, name string) error {
 	began, cpu, want := time.Now(), m.CPU(), min(copied, m.objects)
 	for have := 0; have < want; {
@@ -118,11 +122,12 @@ func (m *measurement) arrive(ctx context.Context, other *solo.Server, name strin
 	return nil
 }
 
-// count is how many objects the other server has, up to a number.
+// countObjects returns the number of objects on the other server. It stops counting once it reaches
+// limit.
 func count(other *solo.Server, most int) (n int, err error) {
 	for after := ""; n < most; {
 		page, err := other.Client.ListObjectsV2(bucket, "", after, "", "", 1000)
-		if minio.ToErrorResponse(err).Code == minio.NoSuchBucket { // an import makes it
+		if minio.ToErrorResponse(err).Code == minio.NoSuchBucket { // The import has not created the bucket yet.
 			return 0, nil
 		}
 		if err != nil || len(page.Contents) == 0 {

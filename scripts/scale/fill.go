@@ -26,23 +26,24 @@ import (
 
 const (
 	bucket = "scale"
-	// leastObjects has some in each folder that is listed.
+	// minObjects is the smallest supported object count. It ensures that the listed folders are not
+	// empty.
 	leastObjects = 1000
-	// batch is how many objects are written between two notes of how far it is.
+	// checkpointInterval is the number of objects written between updates of the progress file.
 	batch = 50_000
-	// drives and their place are those of `holdfast dev`.
+	// drives is the number of drives that `holdfast dev` creates.
 	drives = 6
-	// folders is how many lie in the bucket, with 256 in each.
+	// folders is the number of top-level folders in the bucket. Each has 256 subfolders.
 	folders = 4096
 )
 
-// filler writes objects into the directory of a `holdfast dev` that does not run.
+// filler writes objects directly into the data directory of a stopped `holdfast dev` server.
 type filler struct {
 	binary, dir   string
 	size, writers int
 }
 
-// key of an object. Neighbours in time are no neighbours in a listing.
+// objectKey returns the key of object n. Consecutive objects are scattered across the key space.
 func key(n int) string {
 	h := uint64(n) * 0x9e3779b97f4a7c15
 	h ^= h >> 32
@@ -51,18 +52,18 @@ func key(n int) string {
 
 func folder(n int) string { return fmt.Sprintf("%03x/", n) }
 
-// note is the file that says how many objects there are.
+// progressFile returns the path of the file that records the number of objects written.
 func (f *filler) note() string { return filepath.Join(f.dir, "objects") }
 
 func (f *filler) data() string { return filepath.Join(f.dir, "data") }
 
-// filled is what it took to write some objects.
+// fillStats holds the elapsed and CPU time spent writing objects.
 type filled struct {
 	objects   int
 	took, cpu time.Duration
 }
 
-// fill writes what is missing to have so many objects.
+// fill writes objects until the bucket holds the given number.
 func (f *filler) fill(ctx context.Context, objects int) (did filled, err error) {
 	note := f.note()
 	have := 0
@@ -108,7 +109,7 @@ func (f *filler) fill(ctx context.Context, objects int) (did filled, err error) 
 	return did, err
 }
 
-// makeBucket asks for it as a client, who then owns it.
+// makeBucket creates the bucket through the S3 API, so that the root account owns it.
 func (f *filler) makeBucket(ctx context.Context) error {
 	s := &solo.Server{Binary: f.binary, Dir: f.dir}
 	if _, err := s.Start(ctx); err != nil {
@@ -121,7 +122,7 @@ func (f *filler) makeBucket(ctx context.Context) error {
 	return s.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{})
 }
 
-// write puts the objects from one number to another, many at the same time.
+// writeObjects concurrently writes the objects numbered [from, to).
 func (f *filler) write(ctx context.Context, engine *object.Engine, from, to int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -144,14 +145,14 @@ func (f *filler) write(ctx context.Context, engine *object.Engine, from, to int)
 	return context.Cause(ctx)
 }
 
-// body begins with the object's number.
+// objectBody returns the content of object n, which starts with its number.
 func (f *filler) body(n int) []byte {
 	b := make([]byte, f.size)
 	copy(b, strconv.Itoa(n))
 	return b
 }
 
-// inside runs a server in this process, and gives its engine to do.
+// withEngine runs a server in this process and calls do with its object engine.
 func (f *filler) inside(ctx context.Context, do func(*object.Engine) error) error {
 	root, err := secret.NewRoot(solo.User, solo.Password)
 	if err != nil {
@@ -186,7 +187,7 @@ func (f *filler) inside(ctx context.Context, do func(*object.Engine) error) erro
 	return errors.Join(failed, err)
 }
 
-// ownCPU is what this process has used.
+// selfCPU returns the CPU time used by this process.
 func ownCPU() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {

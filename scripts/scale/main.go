@@ -1,14 +1,17 @@
-// Scale fills a server with very many objects, and measures at several sizes what the same operations cost then. A cost that
-// grows with what is stored, and not with what was asked for, is a fault.
+// Scale fills a server with a large number of objects and measures the cost of the same operations
+// at several object counts. A cost that grows with the amount of stored data, rather than with the
+// size of the request, is a bug.
 //
 //	go build -o /tmp/holdfast ./cmd/holdfast
 //	go run ./scripts/scale --server /tmp/holdfast --dir /data/scale --objects 100000,1000000,10000000
 //
-// Objects are written through the object engine of a server in this process: encoding, metadata groups, logs and drives are
-// those of every PUT, and HTTP, TLS and signatures are left out. The keys of a bucket are written in no order. What is measured goes
-// through S3, against the binary: CPU is that of the server's process, from /proc/PID/stat, per operation.
+// Objects are written in random key order through the object engine of an in-process server. This
+// exercises the same encoding, metadata groups, logs and drives as a PUT, but skips HTTP, TLS and
+// signatures. The measurements use the S3 API of the given binary. CPU is the server's CPU time per
+// operation, read from /proc/PID/stat.
 //
-// The data stay in --dir, unless --empty deletes them. A run that was interrupted goes on where it stopped, and a size that is there already is only measured.
+// The data is kept in --dir unless --empty is set. An interrupted run resumes where it stopped, and
+// objects that already exist are not written again.
 package main
 
 import (
@@ -47,7 +50,8 @@ func main() {
 	}
 }
 
-// numbers are in order, so that each size is reached from the one before.
+// parseObjectCounts parses the --objects flag. It sorts the counts, so that each fill builds on the
+// previous one.
 func numbers(list string) (all []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(text))
@@ -77,7 +81,7 @@ func run(ctx context.Context, f *filler, levels []int, skip []string, empty bool
 		}
 		err = m.all(ctx, todo)
 		t.add(objects, filled, m.results)
-		fmt.Println(t.String()) // also what there is of a run that was interrupted
+		fmt.Println(t.String()) // Print partial results even if the run failed.
 		if err != nil {
 			return err
 		}

@@ -22,13 +22,14 @@ import (
 
 const (
 	clients = 8
-	// small and pages are how many operations a figure is made from, deletions how many objects are deleted by one request.
+	// smallOpCount and listPageCount are the numbers of requests per measurement. deleteBatchSize
+	// is the number of keys per DeleteObjects request.
 	small, pages, deletions = 4000, 40, 1000
-	// repairLimit is for a drive with everything that is stored.
+	// repairTimeout limits the time to rebuild a lost drive.
 	repairLimit = 6 * time.Hour
 )
 
-// step measures something. The server runs before and after it.
+// step is one named measurement. It starts with the server running and must leave it running.
 type step struct {
 	name string
 	do   func(m *measurement, ctx context.Context) error
@@ -49,7 +50,7 @@ func names() (all []string) {
 	return all
 }
 
-// result is one figure.
+// result is one measured value.
 type result struct {
 	name, unit string
 	value      float64
@@ -87,7 +88,8 @@ func (m *measurement) note(name, unit string, value float64) {
 	m.results = append(m.results, result{name, unit, value})
 }
 
-// quiet waits until the server has done what was left of the start or of the step before.
+// waitIdle waits until the server has finished the background work from its startup or from the
+// previous step.
 func (m *measurement) quiet(ctx context.Context) error {
 	const look, idle, most = 2 * time.Second, 200 * time.Millisecond, 10 * time.Minute
 	for end := time.Now().Add(most); time.Now().Before(end); {
@@ -104,7 +106,8 @@ func (m *measurement) quiet(ctx context.Context) error {
 	return errors.New("the server does not come to rest")
 }
 
-// cost notes the server's CPU per operation, and the median of the time that one takes.
+// measureOperation calls do repeatedly, and records the server's CPU time per operation and the
+// median latency.
 func (m *measurement) cost(ctx context.Context, name string, clients, operations int, do func(n int) error) error {
 	var mu sync.Mutex
 	var took []time.Duration
@@ -128,7 +131,8 @@ func (m *measurement) cost(ctx context.Context, name string, clients, operations
 	return m.quiet(ctx)
 }
 
-// spread calls do for each number below n, by some clients at the same time, until one fails.
+// forEachParallel calls do for 0 through n-1 from the given number of goroutines. It stops at the
+// first error.
 func spread(ctx context.Context, clients, n int, do func(n int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -151,7 +155,7 @@ func spread(ctx context.Context, clients, n int, do func(n int) error) error {
 	return context.Cause(ctx)
 }
 
-// some is an object that is there.
+// randomObject returns the number of a random existing object.
 func (m *measurement) some() int { return rand.IntN(m.objects) }
 
 func (m *measurement) gets(ctx context.Context) error {
@@ -189,7 +193,7 @@ func (m *measurement) put(ctx context.Context, key string) error {
 	return err
 }
 
-// new is the key of an object that is not one of the filler's. They lie among those.
+// extraKey returns a key that the filler does not write, but that sorts among the filler's keys.
 func added(n int) string { return key(n) + "+" }
 
 func (m *measurement) puts(ctx context.Context) error {
@@ -251,7 +255,8 @@ func (m *measurement) lists(ctx context.Context) error {
 func (m *measurement) starts(ctx context.Context) error {
 	m.Stop()
 	err := m.again(ctx, "start after a clean stop")
-	m.note("memory after that", "MiB", float64(m.Memory())/(1<<20)) // later, garbage hides how it grows
+	// Measure now, before garbage obscures the growth.
+	m.note("memory after that", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }
 
@@ -274,7 +279,7 @@ func (m *measurement) again(ctx context.Context, what string) error {
 	return err
 }
 
-// repairs takes a drive away and waits until everything that it had is on a new one.
+// measureRepair deletes a drive and measures the time until full redundancy is restored.
 func (m *measurement) repairs(ctx context.Context) error {
 	m.Stop()
 	if err := os.RemoveAll(filepath.Join(m.filler.data(), "drive3")); err != nil {
@@ -304,7 +309,7 @@ func (m *measurement) repairs(ctx context.Context) error {
 	}
 }
 
-// room is what the server has on disk and in memory.
+// measureSpace records the server's disk usage per object and its memory usage.
 func (m *measurement) room(context.Context) error {
 	var bytes int64
 	err := filepath.WalkDir(m.filler.data(), func(_ string, d fs.DirEntry, err error) error {
@@ -313,7 +318,7 @@ func (m *measurement) room(context.Context) error {
 		}
 		info, err := d.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // merged meanwhile
+			return nil // removed by a concurrent compaction
 		}
 		if err != nil {
 			return err

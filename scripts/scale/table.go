@@ -7,10 +7,10 @@ import (
 	"text/tabwriter"
 )
 
-// table has a column for each number of objects.
+// table holds the results, with one column per object count.
 type table struct {
 	columns []string
-	rows    []string // in the order in which they came
+	rows    []string // in insertion order
 	values  map[string][]string
 }
 
@@ -37,7 +37,7 @@ func (t *table) add(objects int, f filled, results []result) {
 	t.columns = append(t.columns, fmt.Sprint(objects))
 }
 
-// figure has three digits, or all that are before the point.
+// formatValue formats v with about three significant digits, without rounding the integer part.
 func figure(v float64) string {
 	for digits, least := range []float64{100, 10, 1} {
 		if v >= least {
@@ -47,7 +47,7 @@ func figure(v float64) string {
 	return strconv.FormatFloat(v, 'f', 3, 64)
 }
 
-// String is a table in Markdown.
+// String formats the table as Markdown.
 func (t *table) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 1, ' ', 0)
@@ -60,6 +60,6 @@ func (t *table) String() string {
 		}
 		fmt.Fprintf(w, "| %s\t| %s\t|\n", name, strings.Join(cells, "\t| "))
 	}
-	_ = w.Flush() // to memory
+	_ = w.Flush() // Writing to a strings.Builder cannot fail.
 	return b.String()
 }

@@ -14,7 +14,8 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// filler stores things and notes in the set what must be found. After an error it does nothing more.
+// filler writes test data to a server and records the expected state in the set's manifest. After
+// the first error, its methods do nothing.
 type filler struct {
 	ctx context.Context
 	c   *set.Client
@@ -24,7 +25,8 @@ type filler struct {
 	account string // ID of the first account
 }
 
-// fill stores one of everything. Answers are noted at the end, when nothing changes any more.
+// fill stores an example of every kind of data. Listings and other global responses are recorded
+// last, after all writes.
 func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f := &filler{ctx: ctx, c: c, s: s}
 	f.identities()
@@ -50,7 +52,7 @@ func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	return f.err
 }
 
-// send expects success.
+// send sends r and sets f.err if the request fails.
 func (f *filler) send(r set.Request) *set.Response {
 	if f.err != nil {
 		return &set.Response{Header: http.Header{}}
@@ -69,7 +71,8 @@ func (f *filler) send(r set.Request) *set.Response {
 	return resp
 }
 
-// put sends a body with the MD5 that some settings need. header has names and values in turn.
+// put sends a PUT request with a Content-MD5 header, which some bucket settings require. header
+// holds alternating names and values.
 func (f *filler) put(target, body string, header ...string) *set.Response {
 	sum := md5.Sum([]byte(body)) //nolint:gosec // what S3 asks for
 	r := set.Request{Method: "PUT", Target: target, Body: body, Header: pairs(header)}
@@ -85,7 +88,8 @@ func pairs(list []string) map[string]string {
 	return m
 }
 
-// answer notes what the server says to a request. Only fields with one of the prefixes count; without a prefix, all.
+// recordResponse sends r and records the response in the manifest. If prefixes are given, only the
+// fields that match one of them are recorded.
 func (f *filler) answer(r set.Request, prefixes ...string) {
 	if f.err != nil {
 		return
@@ -117,7 +121,7 @@ func (f *filler) answer(r set.Request, prefixes ...string) {
 	f.s.Answers = append(f.s.Answers, set.Answer{Request: r, Status: resp.Status, Fields: fields})
 }
 
-// look notes the successful answer to a GET.
+// recordGet records the response to a GET request, which must succeed.
 func (f *filler) look(target string, prefixes ...string) {
 	f.answer(set.Request{Target: target}, prefixes...)
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status != http.StatusOK {
@@ -125,7 +129,8 @@ func (f *filler) look(target string, prefixes ...string) {
 	}
 }
 
-// refused notes a request that must go on being refused with the same code. Messages may improve.
+// recordRejection records a request that later versions must reject with the same error code. The
+// message is not recorded, so it may change.
 func (f *filler) refused(r set.Request) {
 	f.answer(r, "Error/Code=", "code=")
 	if n := len(f.s.Answers); f.err == nil && f.s.Answers[n-1].Status/100 != 4 {
@@ -133,7 +138,8 @@ func (f *filler) refused(r set.Request) {
 	}
 }
 
-// object stores text of a length under a key and notes it.
+// putObject stores an object with generated content of the given length and records it in the
+// manifest.
 func (f *filler) object(bucket, key string, length int, customerKey bool, header ...string) {
 	r := f.send(set.Request{
 		Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(set.Text(length)), CustomerKey: customerKey, Header: pairs(header),
@@ -141,15 +147,16 @@ func (f *filler) object(bucket, key string, length int, customerKey bool, header
 	f.note(bucket, key, r.Header.Get("X-Amz-Version-Id"), length, customerKey)
 }
 
-// transient are headers that differ from answer to answer.
+// volatileHeaders lists the headers that vary between responses and are not recorded.
 var transient = []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2", "Server", "Connection"}
 
-// note is noteWhole for text.
+// recordObject records an object whose content is generated test data of the given length.
 func (f *filler) note(bucket, key, version string, length int, customerKey bool) {
 	f.noteWhole(bucket, key, version, set.Text(length), customerKey)
 }
 
-// noteWhole notes an object with its content and the headers that it has now.
+// recordObjectContent records an object's size, content hash and current response headers in the
+// manifest.
 func (f *filler) noteWhole(bucket, key, version string, content []byte, customerKey bool) {
 	r := f.send(set.Request{Method: "GET", Target: set.ObjectTarget(bucket, key, version), CustomerKey: customerKey})
 	if f.err != nil {
@@ -167,7 +174,8 @@ func (f *filler) noteWhole(bucket, key, version string, content []byte, customer
 	f.s.Objects = append(f.s.Objects, o)
 }
 
-// upload begins a multipart upload and stores parts by number; it gives the upload's ID and the parts' ETags.
+// startUpload creates a multipart upload and uploads parts with the given lengths, keyed by part
+// number. It returns the upload ID and the parts' ETags.
 func (f *filler) upload(bucket, key string, customerKey bool, lengths map[int]int, header ...string) (id string, tags map[int]string) {
 	r := f.send(set.Request{Method: "POST", Target: set.ObjectTarget(bucket, key, "", "uploads="), CustomerKey: customerKey, Header: pairs(header)})
 	id, tags = value(r, "UploadId"), map[int]string{}
@@ -185,7 +193,7 @@ func errAnswer(a *set.Answer) error {
 	return fmt.Errorf("%s %s %s: %d %q", a.Method, a.Target, a.Body, a.Status, a.Fields)
 }
 
-// value is the first element of that name in an answer.
+// xmlValue returns the text of the first XML element with the given name in the response.
 func value(r *set.Response, name string) string {
 	_, rest, _ := strings.Cut(string(r.Body), "<"+name+">")
 	text, _, _ := strings.Cut(rest, "<")

@@ -9,7 +9,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// query is a request to IAM or STS; pairs are arguments by name.
+// queryRequest builds an IAM or STS request. list holds alternating parameter names and values.
 func query(service, action string, list ...string) set.Request {
 	version := "2010-05-08"
 	if service == "sts" {
@@ -28,12 +28,13 @@ func (f *filler) iam(action string, list ...string) *set.Response {
 	return f.send(query("iam", action, list...))
 }
 
-// allows is a policy with one statement.
+// allowPolicy returns a policy document with a single Allow statement.
 func allows(action, resource string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"` + action + `","Resource":"` + resource + `"}]}`
 }
 
-// identities makes users, groups, roles and policies, and another account with a bucket of its own.
+// createIdentities creates users, groups, roles and policies, and a second account that owns a
+// bucket.
 func (f *filler) identities() {
 	who := f.send(query("sts", "GetCallerIdentity"))
 	f.account = value(who, "Account")
@@ -75,7 +76,7 @@ func (f *filler) identities() {
 	f.send(set.Request{As: "research", Method: "PUT", Target: "/theirs/key", Body: "theirs"})
 }
 
-// export records an export of all accounts.
+// recordExport records an export of all accounts.
 func (f *filler) export() {
 	if f.err != nil {
 		return
@@ -95,13 +96,13 @@ func (f *filler) export() {
 	f.s.Export = export.Sealed
 }
 
-// key makes an access key of a user and keeps it under a name.
+// createAccessKey creates an access key for user and saves it in the set under name.
 func (f *filler) key(name, user string) {
 	r := f.iam("CreateAccessKey", "UserName", user)
 	f.s.Identities[name] = set.Identity{AccessKey: value(r, "AccessKeyId"), SecretKey: value(r, "SecretAccessKey")}
 }
 
-// members notes who there is and what they may do.
+// recordIdentities records the IAM entities and the results of several permission checks.
 func (f *filler) members() {
 	policy := "arn:aws:iam::" + f.account + ":policy/staff/readers"
 	for _, q := range [][]string{

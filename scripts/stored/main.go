@@ -1,9 +1,10 @@
-// Command stored makes data directories as a release writes them, with a manifest of all that later versions must find.
-// TestReleasedDataOpens in cmd/holdfast holds each later version to them.
+// Command stored creates data directories with a release, along with a manifest of the data that
+// later versions must be able to read. TestReleasedDataOpens in cmd/holdfast checks the current
+// version against these data sets.
 //
-//	go run ./scripts/stored make --release 0.4.0                     # a server and a cluster, by the version in this directory
-//	go run ./scripts/stored make --release 0.3.0 --server BINARY     # by another
-//	go run ./scripts/stored check --server BINARY                    # open all sets with that version
+//	go run ./scripts/stored make --release 0.4.0                     # create a server and a cluster set from this checkout
+//	go run ./scripts/stored make --release 0.3.0 --server BINARY     # create them with another binary
+//	go run ./scripts/stored check --server BINARY                    # check all sets with that binary
 package main
 
 import (
@@ -20,7 +21,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// defaultDir holds a directory for each release.
+// defaultDir contains one subdirectory per release.
 const defaultDir = "cmd/holdfast/testdata/released"
 
 func main() {
@@ -75,15 +76,17 @@ func makeSets(ctx context.Context, binary, dir, release string) error {
 	return nil
 }
 
-// shape is what one set is made of. A server that is killed leaves its last commands in the log alone, so that the later
-// version has to apply them; one that ends cleanly leaves them in the tables.
+// setSpec describes the deployment that produces a data set. A killed server leaves its last
+// commands only in the Raft log, so the later version must replay them. A clean shutdown leaves
+// them applied to the tables.
 type shape struct {
 	name          string
 	nodes, drives int
 	end           syscall.Signal
 }
 
-// makeSet fills a new server or cluster, ends it, packs its drives, and checks the result with the same binary.
+// makeSet populates a new server or cluster, stops it, archives its drives, and verifies the result
+// with the same binary.
 func makeSet(ctx context.Context, binary, path, release string, shape shape) error {
 	dir, err := os.MkdirTemp("", "stored")
 	if err != nil {

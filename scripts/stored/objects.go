@@ -8,13 +8,13 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// minPart is the least length of a part that is not the last.
+// minPartSize is the minimum size of every part except the last.
 const minPart = 5 << 20
 
-// forever is when retention ends: no test runs after it.
+// farFuture is a retention date that will not expire while these tests are in use.
 const forever = "2999-01-01T00:00:00Z"
 
-// plain stores objects without encryption: empty, in the record, of one stripe and of several.
+// storePlainObjects stores unencrypted objects: empty, inline, single-stripe and multi-stripe.
 func (f *filler) plain() {
 	f.put("/plain", "")
 	f.object("plain", "empty", 0, false)
@@ -22,7 +22,7 @@ func (f *filler) plain() {
 	f.object("plain", "stripe", 300_000, false, "X-Amz-Checksum-Algorithm", "CRC32C", "X-Amz-Checksum-Crc32c", crc32c(set.Text(300_000)))
 	f.object("plain", "stripes", 3_300_000, false, "Content-Disposition", "attachment")
 	f.object("plain", "a directory/é + & = ?", 100, false, "Content-Encoding", "identity", "Expires", "Wed, 01 Jan 2999 00:00:00 GMT")
-	f.put("/plain/copy", "", "X-Amz-Copy-Source", "/plain/stripes") // shares the stripes
+	f.put("/plain/copy", "", "X-Amz-Copy-Source", "/plain/stripes") // shares the source's stripes
 	f.note("plain", "copy", "", 3_300_000, false)
 	f.finished("plain", "parts", false, minPart, 1000)
 	for _, key := range []string{"inlined", "stripe", "parts"} {
@@ -33,13 +33,16 @@ func (f *filler) plain() {
 	f.look(set.ObjectTarget("plain", "inlined", "", "tagging="))
 }
 
-// sealed stores objects with each kind of encryption: SSE-C has envelope version 1, the others have version 2.
+// storeEncryptedObjects stores objects with each kind of encryption. SSE-C uses envelope version 1,
+// and the others use version 2.
 func (f *filler) sealed() {
 	const sse, keyID = "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"
 	f.put("/sealed", "")
 	large := 70_000 // two chunks
 	if len(f.s.Nodes) > 1 {
-		large = 1_100_000 // two stripes; three drives hold the same bytes, so that the archive has them once
+		// Two stripes. The three drives hold identical bytes, which compress to one copy in the
+		// archive.
+		large = 1_100_000
 	}
 	for _, length := range []int{0, 1000, large} {
 		f.object("sealed", fmt.Sprintf("customer-%d", length), length, true)
@@ -59,7 +62,8 @@ func (f *filler) sealed() {
 	f.refused(set.Request{Method: "PUT", Target: "/sealed/no", Header: map[string]string{sse: "aws:kms", keyID: "disabled"}})
 }
 
-// finished completes a multipart upload of parts with the lengths given; texts among them are headers.
+// storeMultipartObject creates and completes a multipart upload. Integers in args are part lengths,
+// and strings are alternating header names and values.
 func (f *filler) finished(bucket, key string, customerKey bool, args ...any) {
 	lengths, whole := map[int]int{}, []byte(nil)
 	var header []string
@@ -84,8 +88,9 @@ func (f *filler) finished(bucket, key string, customerKey bool, args ...any) {
 	f.noteWhole(bucket, key, "", whole, customerKey)
 }
 
-// uploads leaves multipart uploads open. The missing part is the first, as only the last may be small: sealed bytes do not
-// compress.
+// createOpenUploads creates multipart uploads and leaves them incomplete. It uploads only the last
+// part, which is the only one that may be small. A large encrypted part would not compress in the
+// archive.
 func (f *filler) uploads() {
 	f.put("/open", "")
 	for _, u := range []struct {
@@ -106,7 +111,8 @@ func (f *filler) uploads() {
 	}
 }
 
-// versions stores versions below each other, a delete marker, and null versions from before and after versioning.
+// storeVersions stores several versions of a key, delete markers, and null versions written before
+// versioning was enabled and after it was suspended.
 func (f *filler) versions() {
 	f.put("/versions", "")
 	f.object("versions", "key", 10, false) // the null version
@@ -123,7 +129,7 @@ func (f *filler) versions() {
 	f.object("suspended", "key", 10, false)
 	f.put("/suspended?versioning=", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>")
 	f.object("suspended", "key", 20, false)
-	for i := range f.s.Objects { // the null versions have names only now
+	for i := range f.s.Objects { // Null versions only have a version ID once versioning is configured.
 		if o := &f.s.Objects[i]; o.Version == "" && (o.Bucket == "versions" || o.Bucket == "suspended") {
 			o.Version = "null"
 			o.Header["X-Amz-Version-Id"] = "null"
@@ -131,7 +137,7 @@ func (f *filler) versions() {
 	}
 }
 
-// locked stores versions that cannot be deleted.
+// storeLockedObjects stores versions that are protected by Object Lock.
 func (f *filler) locked() {
 	const mode, until = "X-Amz-Object-Lock-Mode", "X-Amz-Object-Lock-Retain-Until-Date"
 	f.put("/locked", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")

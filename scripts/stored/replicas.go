@@ -9,8 +9,8 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// replicas adds a replication source and delivers a version and a delete marker as that source.
-// Both keep the time that they had at the source (protocol level 3).
+// storeReplicas adds a replication source and delivers a version and a delete marker as that
+// source. Both keep their timestamps from the source (protocol level 3).
 func (f *filler) replicas() {
 	const (
 		version  = "0123456789abcdef0123456789abcdef"
@@ -37,14 +37,16 @@ func (f *filler) replicas() {
 	f.look("/replicas?versions=")
 	f.look(admin("replication/sources"), "sources/")
 
-	// Delivery is idempotent, so repeating it verifies the source's key and its list of buckets.
+	// Delivery is idempotent, so repeating it verifies the source's access key and its allowed
+	// buckets.
 	f.answer(put)
 	put.Target = "/versions/key"
 	f.refused(put)
 	f.refused(set.Request{As: "source", Target: "/replicas/key"})
 }
 
-// replica returns the request with which a source delivers the version that description specifies.
+// replicaRequest returns a request that replicates a version. description is the version's metadata
+// in JSON.
 func replica(target, body, description string) set.Request {
 	return set.Request{
 		As: "source", Method: "PUT", Target: target, Body: body,

@@ -16,7 +16,7 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// patience bounds the start and the stop of a server.
+// readyTimeout limits the wait for a server to become ready.
 const patience = time.Minute
 
 func newSecret(ctx context.Context, binary, path string) error {
@@ -27,8 +27,8 @@ func newSecret(ctx context.Context, binary, path string) error {
 	return nil
 }
 
-// serving runs a process for each node of the set while do speaks to the first. It forms a new
-// cluster if the set has no CA yet, and stops the nodes with the signal end.
+// withServers starts a process for each node of the set, calls do with a client for the first node,
+// and stops the nodes with stopSignal. It forms a new cluster if the set has no CA yet.
 func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Signal, do func(*set.Client) error) (err error) {
 	var addresses []string
 	for range 3 * len(s.Nodes) {
@@ -77,7 +77,8 @@ func serving(ctx context.Context, binary, dir string, s *set.Set, end syscall.Si
 	return do(c)
 }
 
-// arguments start node n of the set on its three of the addresses. form has all nodes make a new cluster.
+// serverArgs returns the command-line arguments for node n. addresses holds three entries per node.
+// If newCluster is set, the nodes form a new cluster.
 func arguments(dir string, s *set.Set, n int, addresses []string, form bool) []string {
 	args := []string{
 		"server", "--cluster-secret-file", filepath.Join(dir, set.SecretName), "--address", addresses[3*n], "--log-level", "warn", "--scrub-interval", "0",

@@ -10,22 +10,23 @@ import (
 	"holdfast/scripts/stored/set"
 )
 
-// crc32c is the value of x-amz-checksum-crc32c.
+// crc32c returns the x-amz-checksum-crc32c header value for b.
 func crc32c(b []byte) string {
 	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))))
 }
 
-// nowhere is where the receivers of events and replicas are: nobody listens there, so all that they should get is stored.
+// unreachableAddr is the address of the event and replication targets. Nothing listens there, so
+// all deliveries stay queued in the data set.
 const nowhere = "127.0.0.1:1"
 
-// receivers are those that settings name.
+// addTargets adds the webhook and replication targets that the bucket settings refer to.
 func (f *filler) receivers() {
 	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=hook&kind=webhook"), Body: `{"url":"http://` + nowhere + `/"}`})
 	f.send(set.Request{Method: "POST", Target: admin("targets/add?target=dr&kind=s3"), Body: `{"url":"https://` + nowhere + `","user":"dr","password":"dr-password"}`})
 	f.admin("POST", "targets/allow?target=dr&account=research&buckets=elsewhere")
 }
 
-// settings gives a bucket one of each kind.
+// configureBucket creates a bucket with every kind of setting and records the settings.
 func (f *filler) settings() {
 	f.put("/settings", "", "X-Amz-Object-Ownership", "ObjectWriter")
 	f.object("settings", "listed", 10, false, "X-Amz-Acl", "public-read")
@@ -66,8 +67,8 @@ func (f *filler) settings() {
 	f.refused(set.Request{As: "alice", Target: "/settings/listed?tagging="})
 }
 
-// accessLog enables access logging for a bucket. The target's contents are not recorded, because
-// every later request to the bucket adds to them.
+// enableAccessLog enables access logging for a bucket. The target's contents are not recorded,
+// because every later request to the bucket adds to them.
 func (f *filler) accessLog() {
 	f.put("/logged", "")
 	f.put("/logs", "")
@@ -79,14 +80,16 @@ func (f *filler) accessLog() {
 	f.s.AccessLog = &set.AccessLog{Bucket: "logged", Target: "logs", Prefix: "logged/"}
 }
 
-// writers stores an object as a user and records the usage per writer (protocol level 3).
+// recordUsageByWriter stores an object as a user and records the usage per writer (protocol level
+// 3).
 func (f *filler) writers() {
 	f.send(set.Request{As: "bob", Method: "PUT", Target: "/plain/bob", Body: string(set.Text(77))})
 	f.note("plain", "bob", "", 77, false)
 	f.look(admin("usage?prefix=plain&users=true"), "buckets/users/")
 }
 
-// auditSearches records searches of the audit log. The upper time limit excludes later lines.
+// recordAuditSearches records the results of audit log searches. The upper time limit excludes
+// later entries.
 func (f *filler) auditSearches() {
 	until := "&until=" + url.QueryEscape(time.Now().UTC().Format(time.RFC3339Nano))
 	for _, filter := range []string{"bucket=versions&key=deleted&changes=true", "user=bob", "operation=iam:PutUserPolicy"} {
@@ -94,7 +97,7 @@ func (f *filler) auditSearches() {
 	}
 }
 
-// operators changes what operators can set, and notes it.
+// applyAdminSettings changes settings through the admin API and records the resulting state.
 func (f *filler) operators() {
 	f.admin("POST", "buckets/quota?name=plain&bytes=1000000000")
 	f.admin("POST", "rebalance/rate?bytes_per_second=12345678")
@@ -117,7 +120,7 @@ func (f *filler) admin(method, call string) *set.Response {
 	return f.send(set.Request{Method: method, Target: admin(call)})
 }
 
-// masterKeys makes those that requests name.
+// createMasterKeys creates the KMS master keys that later requests use.
 func (f *filler) masterKeys() {
 	for _, name := range []string{"payroll", "rotated", "disabled"} {
 		f.admin("POST", "master-keys/create?name="+name)
@@ -125,7 +128,7 @@ func (f *filler) masterKeys() {
 	f.admin("POST", "master-keys/disable?name=disabled")
 }
 
-// listings notes what the listings show.
+// recordListings records the bucket, object and version listings.
 func (f *filler) listings() {
 	f.look("/")
 	for _, bucket := range []string{"plain", "sealed", "versions", "suspended", "locked", "settings"} {

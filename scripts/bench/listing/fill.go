@@ -9,7 +9,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// fill makes a bucket with some objects. One that is there was filled by an earlier run.
+// populateBucket creates a bucket with the given number of objects. An existing bucket is assumed
+// to have been populated by an earlier run.
 func (m *measurement) fill(ctx context.Context, bucket string, versioned bool, objects int, key func(n int) string) error {
 	if there, err := m.Client.BucketExists(ctx, bucket); there || err != nil {
 		return err
@@ -30,10 +31,10 @@ func (m *measurement) put(ctx context.Context, bucket, key string) error {
 	return err
 }
 
-// deleters is how many clients delete at the same time.
+// deleters is the number of clients that delete concurrently.
 const deleters = 6
 
-// empty deletes the objects, 1,000 per request.
+// deleteObjects deletes the generated objects in batches of 1,000.
 func (m *measurement) empty(ctx context.Context, bucket string, key func(n int) string) error {
 	const each = 1000
 	return spread(deleters, (m.objects+each-1)/each, func(part int) (err error) {
@@ -55,10 +56,12 @@ func (m *measurement) empty(ctx context.Context, bucket string, key func(n int) 
 	})
 }
 
-// tries is how often a deletion is asked for: on a machine that is very busy some end with a timeout.
+// maxDeleteAttempts limits the attempts per batch. Deletions can time out on a heavily loaded
+// machine.
 const tries = 10
 
-// spread calls f for each number below n, as many at the same time as there are clients, until one fails.
+// forEachParallel calls f for 0 through n-1 from the given number of goroutines. It stops at the
+// first error.
 func spread(clients, n int, f func(n int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]

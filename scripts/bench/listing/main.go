@@ -1,14 +1,17 @@
-// Listing measures what a page of a listing costs a server: of keys, of common prefixes, and behind many objects that
-// were deleted, beside the same page of a fresh bucket; and how long a start takes with all of that. It starts a server of its
-// own, in a directory that it removes.
+// Listing measures the server's cost per listing page. It compares common prefixes with plain keys,
+// and a bucket with many deleted objects with a fresh bucket. It also measures the startup time
+// with that data. It runs its own server in a temporary directory.
 //
 //	go build -o /tmp/holdfast ./cmd/holdfast
 //	go run ./scripts/bench/listing --server /tmp/holdfast --objects 100000
 //
-// The figures are CPU time of the server's process per page, from /proc/PID/stat, and ratios of one run; the pages of a
-// row and of what it is compared with are asked for in turns. While clients delete, the CPU time is theirs, so the row says how
-// long pages take. The row of the first page is about the very first one after the last deletion. At the end the server is
-// stopped and started again several times. With --dir the data stay, and a later run with --objects 0 measures starts alone.
+// Results are the server's CPU time per page, read from /proc/PID/stat, and ratios within one run.
+// Requests alternate between the two pages being compared. While deletions are running they
+// dominate the CPU time, so that row reports latency instead. The "first page" row measures the
+// first request after the last deletion.
+//
+// Finally, the server is restarted several times. With --dir the data is kept, and a later run with
+// --objects 0 measures only the restarts.
 package main
 
 import (
@@ -42,7 +45,7 @@ func main() {
 	}
 }
 
-// starts is how often the server is started again.
+// restartCount is the number of restarts to measure.
 const starts = 3
 
 func run(ctx context.Context, binary, dir string, cases []string, objects, clients, pages int) (err error) {
@@ -84,13 +87,13 @@ func run(ctx context.Context, binary, dir string, cases []string, objects, clien
 	return nil
 }
 
-// measurement fills buckets and asks for pages.
+// measurement populates buckets and measures listing requests.
 type measurement struct {
 	*solo.Server
 	objects, clients, pages int
 }
 
-// page is one request for a listing, and how many entries it must have.
+// pageRequest is a listing request and the number of entries that it must return.
 type page struct {
 	name string
 	core func(c *minio.Core) (entries int, err error)
@@ -104,7 +107,7 @@ func list(bucket, prefix, delimiter string, limit, want int) page {
 	}}
 }
 
-// versions is a page of one entry of a listing of versions.
+// versionsPage returns a request for the first entry of a version listing.
 func versions(bucket, prefix string) page {
 	return page{name: bucket, want: 1, core: func(c *minio.Core) (entries int, err error) {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -116,7 +119,7 @@ func versions(bucket, prefix string) page {
 	}}
 }
 
-// compare prints what two pages cost, asked for in turns.
+// compareCPU requests a and b alternately and prints the server's CPU time per page for each.
 func (m *measurement) compare(what string, a, b page) error {
 	var cpu [2]time.Duration
 	const turns = 10
@@ -136,7 +139,8 @@ func (m *measurement) compare(what string, a, b page) error {
 	return nil
 }
 
-// prefixed bounds the objects under common prefixes: more change nothing, as a page passes them by a seek.
+// maxPrefixedObjects limits the number of objects under common prefixes. More would not change the
+// result, because a listing seeks past them.
 const prefixed = 100_000
 
 func (m *measurement) prefixes(ctx context.Context) error {
@@ -155,7 +159,8 @@ func (m *measurement) hidden(ctx context.Context) error {
 	return m.behind(ctx, "hidden", true)
 }
 
-// behind empties a bucket but for its last key, and asks for that.
+// measureAfterDeletion deletes all objects in a bucket except the last key, and measures listings
+// of that key during and after the deletion.
 func (m *measurement) behind(ctx context.Context, bucket string, versioned bool) error {
 	fresh := bucket + "-fresh"
 	key := func(n int) string { return fmt.Sprintf("queue/%08d", n) }
@@ -184,13 +189,14 @@ func (m *measurement) behind(ctx context.Context, bucket string, versioned bool)
 	if err := m.compare(fmt.Sprintf("behind %d objects, %s, beside fresh", m.objects, bucket), a, b); err != nil {
 		return err
 	}
-	if versioned { // its versions are there, and first
+	if versioned { // The deleted objects' versions still exist and sort first.
 		return nil
 	}
 	return m.compare(fmt.Sprintf("versions behind %d objects, %s, beside fresh", m.objects, bucket), versions(bucket, "queue/"), versions(fresh, "queue/"))
 }
 
-// during prints how long two pages take, asked for in turns while something goes on: medians.
+// compareLatencyDuring requests a and b alternately while work runs, and prints their median
+// latencies.
 func (m *measurement) during(what string, a, b page, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()

@@ -1,4 +1,4 @@
-// Package solo runs one server for a measurement: a holdfast binary, started with "dev" in a directory of its own.
+// Package solo runs a single `holdfast dev` server for benchmarks.
 package solo
 
 import (
@@ -23,25 +23,25 @@ import (
 )
 
 const (
-	// User and Password are root's.
+	// User and Password are the root credentials.
 	User, Password = "bench", "bench-secret-of-the-harness"
 	readyTimeout   = 10 * time.Minute
 	stopTimeout    = 5 * time.Minute
 	readyPoll      = 20 * time.Millisecond
-	// tick is the unit of /proc/PID/stat on every Linux that Go runs on.
+	// tick is the time unit of /proc/PID/stat on every Linux platform that Go supports.
 	tick = 10 * time.Millisecond
 )
 
 // Server is a holdfast process.
 type Server struct {
 	Binary, Dir string
-	Env         []string     // settings, besides those that every server here has
-	Client      *minio.Core  // of the last start, as root
-	HTTP        *http.Client // the same without signatures
+	Env         []string     // additional environment variables
+	Client      *minio.Core  // authenticated as root; replaced by each Start
+	HTTP        *http.Client // for unsigned requests
 	cmd         *exec.Cmd
 }
 
-// Start returns how long it took until the server was ready. Dir must exist.
+// Start starts the server and returns the time it took to become ready. Dir must exist.
 func (s *Server) Start(ctx context.Context) (time.Duration, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Server) Start(ctx context.Context) (time.Duration, error) {
 	s.cmd = exec.Command(s.Binary, "dev", "--dir", filepath.Join(s.Dir, "data"), "--address", address)
 	s.cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+User, "HOLDFAST_ROOT_PASSWORD="+Password)
 	s.cmd.Env = append(s.cmd.Env, s.Env...)
-	s.cmd.Stderr = log // the standard output is the banner, which has an SSE-C key
+	s.cmd.Stderr = log // Stdout is discarded, because the banner contains an SSE-C key.
 	begin := time.Now()
 	if err := s.cmd.Start(); err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func (s *Server) ready(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// Stop ends the server as an operator does.
+// Stop shuts the server down with SIGTERM, and kills it if it has not exited after stopTimeout.
 func (s *Server) Stop() {
 	if s.cmd == nil || s.cmd.Process == nil {
 		return
@@ -106,18 +106,18 @@ func (s *Server) Stop() {
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	kill := time.AfterFunc(stopTimeout, func() { _ = s.cmd.Process.Kill() })
 	defer kill.Stop()
-	_ = s.cmd.Wait() // how it ended is in its log
+	_ = s.cmd.Wait() // Shutdown errors are in the server's log.
 	s.cmd = nil
 }
 
-// Kill ends the server as a crash does.
+// Kill sends SIGKILL to the server to simulate a crash.
 func (s *Server) Kill() {
 	_ = s.cmd.Process.Kill()
-	_ = s.cmd.Wait() // it was killed
+	_ = s.cmd.Wait() // always reports the kill signal
 	s.cmd = nil
 }
 
-// Memory is what the server has in memory without the pages of its files, in bytes.
+// Memory returns the server's anonymous resident memory in bytes, which excludes mapped files.
 func (s *Server) Memory() int64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
 	if err != nil {
@@ -131,7 +131,7 @@ func (s *Server) Memory() int64 {
 	return kib << 10
 }
 
-// Admin runs `holdfast admin` with the words, and returns what it prints.
+// Admin runs `holdfast admin` with args and returns its standard output.
 func (s *Server) Admin(ctx context.Context, words ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, s.Binary, append([]string{"admin"}, words...)...)
 	cmd.Env = append(os.Environ(), "HOLDFAST_ROOT_USER="+User, "HOLDFAST_ROOT_PASSWORD="+Password, "HOLDFAST_ENDPOINT="+s.Client.EndpointURL().String(), "HOLDFAST_CA="+s.Certificate())
@@ -142,7 +142,7 @@ func (s *Server) Admin(ctx context.Context, words ...string) ([]byte, error) {
 	return out, err
 }
 
-// CPU is the user and system time of the server so far.
+// CPU returns the user and system time that the server has used since it started.
 func (s *Server) CPU() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
 	if err != nil {
@@ -157,5 +157,5 @@ func (s *Server) CPU() time.Duration {
 	return time.Duration(user+system) * tick
 }
 
-// Certificate is the file of the authority that clients trust.
+// CAFile returns the path of the CA certificate that clients must trust.
 func (s *Server) Certificate() string { return filepath.Join(s.Dir, "data", "certs", "ca.pem") }

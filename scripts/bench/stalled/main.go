@@ -1,5 +1,5 @@
-// Stalled measures how long an upload takes beside many that announced 5 MB, sent a part of it, and stopped. It starts a server of
-// its own, in a directory that it removes.
+// Stalled measures the latency of an upload while many other 5 MB uploads are stalled partway
+// through their bodies. It runs its own server in a temporary directory.
 //
 //	go build -o /tmp/holdfast ./cmd/holdfast
 //	go run ./scripts/bench/stalled --server /tmp/holdfast --uploads 2000 --sent 100000
@@ -27,8 +27,8 @@ import (
 
 const (
 	bucket = "stalled"
-	length = 5_000_000 // bytes of every upload
-	// between is the time from one measured upload to the next.
+	length = 5_000_000 // bytes
+	// uploadInterval is the delay between timed uploads.
 	between = time.Second
 )
 
@@ -84,7 +84,7 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 	return nil
 }
 
-// put times an upload.
+// timeUpload uploads one object and prints how long it took.
 func put(ctx context.Context, s *solo.Server, what string) error {
 	begin := time.Now()
 	_, err := s.Client.Client.PutObject(ctx, bucket, "normal", bytes.NewReader(make([]byte, length)), length, minio.PutObjectOptions{})
@@ -95,10 +95,11 @@ func put(ctx context.Context, s *solo.Server, what string) error {
 	return nil
 }
 
-// openers is how many connections are opened at the same time.
+// dialConcurrency is the number of connections that are opened concurrently.
 const openers = 32
 
-// stall opens the connections, each with a request that has sent a part of its body.
+// startStalledUploads opens one connection per upload and sends a PUT request with an incomplete
+// body on each.
 func stall(ctx context.Context, s *solo.Server, uploads, sent int) (conns []net.Conn, err error) {
 	ca, err := os.ReadFile(s.Certificate())
 	if err != nil {

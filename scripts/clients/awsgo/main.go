@@ -1,5 +1,5 @@
-// Command awsgo is the aws-sdk-go-v2 client of the matrix in scripts/clients: its argument is the
-// step, the rest comes from environment variables (see c_go.py).
+// Command awsgo is the aws-sdk-go-v2 client for the compatibility matrix in scripts/clients. Its
+// argument names the step to run. All other settings come from environment variables (see c_go.py).
 package main
 
 import (
@@ -27,10 +27,11 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// customer is an SSE-C key as the SDK wants it: three strings, all nil for plain objects.
+// ssecKey holds an SSE-C key in the form that the SDK expects. All fields are nil if SSE-C is not
+// used.
 type customer struct{ algorithm, key, md5 *string }
 
-// managed is SSE-S3 or SSE-KMS as the SDK wants it; without either it asks for nothing.
+// managedEncryption holds SSE-S3 or SSE-KMS settings. The zero value requests neither.
 type managed struct {
 	algorithm types.ServerSideEncryption
 	master    *string
@@ -41,7 +42,7 @@ type client struct {
 	http      *http.Client
 	bucket    *string
 	key, key2 customer
-	// encryption of the objects that are put, and of copies
+	// encryption applies to uploads, and encryption2 to copies.
 	encryption, encryption2 managed
 }
 
@@ -146,7 +147,8 @@ func (c *client) makeBucket(ctx context.Context) error {
 	return err
 }
 
-// put uses a different checksum algorithm each time: all of them must be known.
+// put uploads each object with a different checksum algorithm, to check that the server supports
+// all of them.
 func (c *client) put(ctx context.Context) error {
 	for name, sum := range map[string]types.ChecksumAlgorithm{
 		"empty": types.ChecksumAlgorithmSha256, "tiny": types.ChecksumAlgorithmCrc32c, "mid": types.ChecksumAlgorithmCrc64nvme,
@@ -304,7 +306,7 @@ func (c *client) presign(ctx context.Context) error {
 	return err
 }
 
-// do sends a presigned request with the headers that its signature covers.
+// sendPresigned sends a presigned request with its signed headers and returns the response body.
 func (c *client) do(signed *v4.PresignedHTTPRequest, body []byte) ([]byte, error) {
 	req, err := http.NewRequest(signed.Method, signed.URL, bytes.NewReader(body))
 	if err != nil {

@@ -17,8 +17,9 @@ import (
 	tmtypes "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager/types"
 )
 
-// transfers are the steps by the SDK's transfer manager: many parts and ranges at a time, each with
-// a checksum, and whole directories. Its copies and presigned URLs are those of the plain client.
+// transferClient implements the steps with the SDK's transfer manager, which transfers checksummed
+// parts and ranges concurrently and can download whole directories. The manager adds nothing for
+// copies and presigned URLs, so those steps are omitted.
 type transfers struct {
 	*client
 	manager *tm.Client
@@ -33,7 +34,7 @@ func transferSteps(c *client) map[string]func(context.Context) error {
 	}
 }
 
-// onlyReader hides that a file can be sought in, as a pipe cannot.
+// unseekableReader hides a reader's Seek method, so that it behaves like a pipe.
 type onlyReader struct{ io.Reader }
 
 func (t *transfers) upload(ctx context.Context, key string, body io.Reader) (*tm.UploadObjectOutput, error) {
@@ -47,9 +48,10 @@ func (t *transfers) upload(ctx context.Context, key string, body io.Reader) (*tm
 	return out, nil
 }
 
-// download writes the object into memory, by the parts that it was uploaded in or by ranges.
+// download reads an object into memory, either by its uploaded parts or by ranges.
 func (t *transfers) download(ctx context.Context, key string, how tmtypes.GetObjectType, byteRange *string) ([]byte, error) {
-	into := tmtypes.NewWriteAtBuffer(make([]byte, 0, 100<<20)) // which grows by each block otherwise
+	// Preallocate, or the buffer is reallocated for every block.
+	into := tmtypes.NewWriteAtBuffer(make([]byte, 0, 100<<20))
 	_, err := t.manager.DownloadObject(ctx, &tm.DownloadObjectInput{Bucket: t.bucket, Key: &key, WriterAt: into, Range: byteRange,
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5,
 	}, func(o *tm.Options) { o.GetObjectType = how })
@@ -59,7 +61,7 @@ func (t *transfers) download(ctx context.Context, key string, how tmtypes.GetObj
 	return into.Bytes(), nil
 }
 
-// both downloads in both ways.
+// verifyDownloads downloads an object by parts and by ranges, and compares both results with want.
 func (t *transfers) both(ctx context.Context, key string, want []byte) error {
 	for _, how := range []tmtypes.GetObjectType{tmtypes.GetObjectParts, tmtypes.GetObjectRanges} {
 		got, err := t.download(ctx, key, how, nil)
@@ -99,7 +101,7 @@ func (t *transfers) ranged(ctx context.Context) error {
 	return err
 }
 
-// head is what the manager says before it has read anything: it asks by HeadObject.
+// head checks the metadata that the manager fetches with HeadObject before it reads the body.
 func (t *transfers) head(ctx context.Context) error {
 	r, err := t.manager.GetObject(ctx, &tm.GetObjectInput{Bucket: t.bucket, Key: aws.String("mid"),
 		SSECustomerAlgorithm: t.key.algorithm, SSECustomerKey: t.key.key, SSECustomerKeyMD5: t.key.md5})
@@ -112,7 +114,8 @@ func (t *transfers) head(ctx context.Context) error {
 	return nil
 }
 
-// multipart sends what it cannot seek in, reads it back in three ways, and a range over many parts.
+// multipart uploads an unseekable stream and reads it back by parts, by ranges and as a stream. It
+// then reads a range that spans several parts.
 func (t *transfers) multipart(ctx context.Context) error {
 	big := payload("big")
 	out, err := t.upload(ctx, "big", onlyReader{bytes.NewReader(big)})
@@ -144,14 +147,14 @@ func (t *transfers) multipart(ctx context.Context) error {
 	return err
 }
 
-// customers puts the key into what the manager asks for the files of a directory.
+// ssecRequestUpdater adds the SSE-C key to each request of a directory download.
 type customers struct{ customer }
 
 func (k customers) UpdateRequest(in *tm.GetObjectInput) {
 	in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = k.algorithm, k.key, k.md5
 }
 
-// list downloads a directory of the list bucket, which the manager lists first.
+// list downloads one directory of the listing bucket, which requires the manager to list it.
 func (t *transfers) list(ctx context.Context) error {
 	into, err := os.MkdirTemp(os.Getenv("HF_SCRATCH"), "dir-")
 	if err != nil {

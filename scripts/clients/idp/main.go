@@ -1,9 +1,9 @@
-// Command idp is an identity provider for tests on this machine. It signs the tokens that its arguments ask for, prints its issuer, and publishes
-// its key until its standard input ends:
+// Command idp is a local OpenID Connect provider for tests. It writes a signed token for each
+// argument, prints its issuer URL, and serves its public key until standard input is closed:
 //
 //	idp [--address 127.0.0.1:0] [--path /realms/test] FILE=CLAIMS…
 //
-// CLAIMS are JSON; iss, iat and exp are added.
+// CLAIMS is a JSON object. The iss, iat and exp claims are added automatically.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// lifetime of the tokens.
+// tokenLifetime is the validity period of the issued tokens.
 const lifetime = 2 * time.Hour
 
 func main() {
@@ -59,7 +59,7 @@ func run(address, path string, tokens []string) error {
 	answer := func(v any) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(v) // the client may be gone
+			_ = json.NewEncoder(w).Encode(v) // The client may have disconnected.
 		}
 	}
 	mux := http.NewServeMux()

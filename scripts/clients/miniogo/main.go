@@ -1,5 +1,5 @@
-// Command miniogo is the minio-go client of the matrix in scripts/clients: its argument is the
-// step, the rest comes from environment variables (see c_go.py).
+// Command miniogo is the minio-go client for the compatibility matrix in scripts/clients. Its
+// argument names the step to run. All other settings come from environment variables (see c_go.py).
 package main
 
 import (
@@ -29,8 +29,8 @@ type client struct {
 	*minio.Core
 	http      *http.Client
 	bucket    string
-	key, key2 encrypt.ServerSide // SSE-C, which all requests for an object need; else nil
-	// encryption of the objects that are put, and of copies; nil: plain
+	key, key2 encrypt.ServerSide // SSE-C keys, sent with every object request; nil without SSE-C
+	// encryption applies to uploads, and encryption2 to copies. Nil means unencrypted.
 	encryption, encryption2 encrypt.ServerSide
 }
 
@@ -82,7 +82,7 @@ func connect() (*client, error) {
 	return c, err
 }
 
-// managed is SSE-S3 or SSE-KMS if one of them is asked for, else the customer's key.
+// selectEncryption returns SSE-S3 or SSE-KMS if algorithm is set, and the customer key otherwise.
 func managed(customer encrypt.ServerSide, algorithm, master string) (encrypt.ServerSide, error) {
 	switch algorithm {
 	case "":
@@ -127,7 +127,7 @@ func (c *client) read(ctx context.Context, key string, sse encrypt.ServerSide, f
 	return io.ReadAll(body)
 }
 
-// same reads an object with a key and compares it.
+// verifyObject reads an object and compares its content with want.
 func (c *client) same(ctx context.Context, key string, sse encrypt.ServerSide, want []byte) error {
 	got, err := c.read(ctx, key, sse, 0, 0)
 	if err != nil {
@@ -234,7 +234,7 @@ func (c *client) multipart(ctx context.Context) error {
 	return c.composed(ctx, big)
 }
 
-// composed makes an object of ranges of another: UploadPartCopy.
+// composeFromRanges tests UploadPartCopy by building an object from two ranges of another.
 func (c *client) composed(ctx context.Context, big []byte) error {
 	part := func(first, last int64) minio.CopySrcOptions {
 		return minio.CopySrcOptions{Bucket: c.bucket, Object: "big", Encryption: c.key, MatchRange: true, Start: first, End: last}
@@ -293,8 +293,8 @@ func (c *client) list(ctx context.Context) error {
 	return nil
 }
 
-// presign signs the SSE-C headers into the URL's list of signed headers; the key itself is sent
-// as a header with the request.
+// presign tests presigned PUT and GET. The URL's signature covers the SSE-C headers, and the key
+// itself is sent as a request header.
 func (c *client) presign(ctx context.Context) error {
 	headers := http.Header{}
 	if c.encryption != nil {

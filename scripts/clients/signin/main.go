@@ -1,5 +1,6 @@
-// Command signin is a program as it runs in a pod: it has no access key, and the AWS SDK for Go finds all settings in the environment. It puts an
-// object into the bucket that its argument names, and reads it back.
+// Command signin simulates an application in a Kubernetes pod. It has no access key, and the AWS
+// SDK for Go reads all its settings from the environment. It uploads an object to the bucket named
+// by its argument and reads it back.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command probe stores an object with SSE-C and reads it back, as scripts/dist/check asks of an installed server. It takes the
-// root credentials from the environment.
+// Command probe stores an object with SSE-C and reads it back. scripts/dist/check uses it to test
+// an installed server. It reads the root credentials from the environment.
 //
 //	probe ADDRESS CA.pem FILE
 package main

@@ -15,16 +15,17 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// archiveSuffix follows the path of a set.
+// archiveSuffix is appended to the path of a set to form the name of its archive.
 const archiveSuffix = ".tar.zst"
 
-// fullSize is the length of a file with the zeros at its end, which the archive leaves out: databases take room ahead.
+// fullSizeRecord is the PAX record that holds a file's original size. The archive omits trailing
+// zeros, because databases preallocate their files.
 const fullSize = "HOLDFAST.size"
 
-// window lets the compressor find the copies of a shard on other drives.
+// zstdWindowSize is large enough for the compressor to match identical shards on different drives.
 const window = 64 << 20
 
-// pack writes the names below dir, with all that is in them, to the archive at path.
+// pack recursively writes the named entries of dir to the archive for path.
 func pack(path, dir string, names []string) (err error) {
 	f, err := os.Create(path + archiveSuffix)
 	if err != nil {
@@ -77,7 +78,7 @@ func add(t *tar.Writer, dir, path string, d fs.DirEntry) error {
 	return err
 }
 
-// unpack writes the archive at path into dir.
+// unpack extracts the archive for path into dir.
 func unpack(path, dir string) error {
 	f, err := os.Open(path + archiveSuffix)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"strings"
 )
 
-// ObjectTarget is the path of an object, with its version and the query given.
+// ObjectTarget returns the escaped request path of an object, including the optional version ID and
+// query parameters.
 func ObjectTarget(bucket, key, version string, query ...string) string {
 	segments := strings.Split(key, "/")
 	for i, s := range segments {
@@ -30,7 +31,7 @@ func ObjectTarget(bucket, key, version string, query ...string) string {
 	return target
 }
 
-// Check compares a server with all objects and answers of the set.
+// Check verifies all objects and recorded responses of the set against a server.
 func (s *Set) Check(ctx context.Context, c *Client) error {
 	var errs []error
 	for _, o := range s.Objects {
@@ -45,7 +46,7 @@ func (s *Set) Check(ctx context.Context, c *Client) error {
 	return errors.Join(errs...)
 }
 
-// Check reads the object to its end.
+// Check downloads the object and verifies its content and headers.
 func (o *Object) Check(ctx context.Context, c *Client) error {
 	what := fmt.Sprintf("GET %s/%s version %q", o.Bucket, o.Key, o.Version)
 	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: ObjectTarget(o.Bucket, o.Key, o.Version), CustomerKey: o.CustomerKey})
@@ -81,7 +82,7 @@ func (a *Answer) check(ctx context.Context, c *Client) error {
 		return fmt.Errorf("%s: status %d, was %d: %s", what, r.Status, a.Status, strings.Join(got, ", "))
 	}
 	var errs []error
-	for _, want := range a.Fields { // the same order, with anything in between
+	for _, want := range a.Fields { // The fields must appear in order, but new fields may come between them.
 		i := slices.Index(got, want)
 		if i < 0 {
 			errs = append(errs, fmt.Errorf("%s: the answer lacks %s, or has it in another order", what, want))
@@ -92,7 +93,7 @@ func (a *Answer) check(ctx context.Context, c *Client) error {
 	return errors.Join(errs...)
 }
 
-// Finish uploads the missing part, completes the upload, and returns the object that must be there from then on.
+// Finish uploads the missing part, completes the upload, and returns the expected object.
 func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	query := "uploadId=" + url.QueryEscape(u.ID)
 	part := Request{
@@ -119,7 +120,8 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 	return &Object{Bucket: u.Bucket, Key: u.Key, CustomerKey: u.CustomerKey, Size: u.Size, SHA256: u.SHA256}, nil
 }
 
-// Put stores text of a length, sealed with the customer key.
+// Put stores an SSE-C object with generated content of the given length, and returns its
+// description.
 func Put(ctx context.Context, c *Client, bucket, key string, length int) (*Object, error) {
 	text := Text(length)
 	r, err := c.Do(ctx, Request{As: Root, Method: "PUT", Target: ObjectTarget(bucket, key, ""), Body: string(text), CustomerKey: true})
@@ -143,9 +145,10 @@ func (c *Client) Level(ctx context.Context) (int, error) {
 	return upgrade.Level, err
 }
 
-// failure is the error of a request that was not carried out.
+// responseError returns err if it is not nil, or an error if r reports a failure.
 func failure(r *Response, err error) error {
-	if err == nil && (r.Status != http.StatusOK || strings.Contains(string(r.Body), "<Error>")) { // CompleteMultipartUpload fails with status 200
+	// CompleteMultipartUpload can fail with status 200.
+	if err == nil && (r.Status != http.StatusOK || strings.Contains(string(r.Body), "<Error>")) {
 		err = fmt.Errorf("status %d: %s", r.Status, r.Body)
 	}
 	return err

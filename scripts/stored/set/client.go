@@ -22,18 +22,18 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Request is a signed request.
+// Request describes a request that a Client signs and sends.
 type Request struct {
-	As          string            `json:"as"`                // an identity
-	Service     string            `json:"service,omitempty"` // default s3
+	As          string            `json:"as"`                // name of the signing identity
+	Service     string            `json:"service,omitempty"` // defaults to s3
 	Method      string            `json:"method"`
-	Target      string            `json:"target"` // path and query, as on the wire
+	Target      string            `json:"target"` // escaped path and query
 	Header      map[string]string `json:"header,omitempty"`
-	CustomerKey bool              `json:"customer_key,omitempty"` // adds the headers of SSE-C with CustomerKey
+	CustomerKey bool              `json:"customer_key,omitempty"` // whether to add SSE-C headers for CustomerKey
 	Body        string            `json:"body,omitempty"`
 }
 
-// Response is an answer in full.
+// Response is an HTTP response with its complete body.
 type Response struct {
 	Status int
 	Header http.Header
@@ -47,17 +47,19 @@ type Client struct {
 	identities map[string]Identity
 }
 
-// Client speaks to address (host:port) over TLS with the identities of the set, and trusts its CA alone.
+// Client returns a TLS client for address (host:port). It uses the set's identities and trusts only
+// the set's CA.
 func (s *Set) Client(address string) *Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.CA))
 	return &Client{address, &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}, s.Identities}
 }
 
-// Close ends the connections.
+// Close closes the client's idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// readTries is how often a read is sent that gets status 503, as while a busy cluster elects a leader.
+// maxReadAttempts limits the attempts for a read that fails with status 503, which can happen
+// during a leader election.
 const readTries = 5
 
 // Do signs and sends a request.
@@ -103,8 +105,8 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 	return &Response{resp.StatusCode, resp.Header, body}, err
 }
 
-// Fields are the values of an answer in XML or JSON, one a line with the names above it: "Contents/Key=a". Identifiers
-// of the request are left out.
+// Fields flattens an XML or JSON response into path=value strings, such as "Contents/Key=a".
+// Request IDs are omitted.
 func (r *Response) Fields() ([]string, error) {
 	switch kind := r.Header.Get("Content-Type"); {
 	case len(r.Body) == 0:

@@ -1,10 +1,12 @@
-// Package set describes data directories that a released version has written: an archive of the directories, and a
-// manifest of everything that a later version must find in them.
+// Package set reads and writes compatibility data sets. A set consists of an archive of the data
+// directories written by a release, and a manifest of the data that later versions must find in
+// them.
 //
-// The manifest holds objects with the hash of their content, open uploads, and the release's answers to requests. A
-// later version may add to an answer, but must repeat all that the release said.
+// The manifest lists objects with their content hashes, incomplete multipart uploads, and the
+// release's responses to requests. A later version may add fields to a response, but must return
+// all recorded fields.
 //
-// All keys and passwords in a set are made for it and protect nothing.
+// All keys and passwords in a set are generated for testing and are not secret.
 package set
 
 import (
@@ -18,21 +20,22 @@ import (
 	"strings"
 )
 
-// Root is the identity of the server's root credentials; their text is the same in all sets.
+// The name and credentials of the root identity, which are the same in all sets.
 const (
 	Root         = "root"
 	RootUser     = "tester"
 	RootPassword = "tester-password"
 )
 
-// Files in an archive beside the drives. The access keys are not in the manifest, as programs that look for leaked keys
-// would report them.
+// Files that an archive contains in addition to the drives. Access keys are kept out of the
+// manifest, because secret scanners would report them.
 const (
 	SecretName     = "cluster.secret"
 	identitiesName = "identities.json"
 )
 
-// CustomerKey is the key of all SSE-C objects in a set: the bytes 0 to 31, so that nobody takes it for a client's.
+// CustomerKey returns the key of all SSE-C objects in a set. It consists of the bytes 0 to 31, so
+// that it cannot be mistaken for a real key.
 func CustomerKey() []byte {
 	key := make([]byte, 32)
 	for i := range key {
@@ -41,7 +44,7 @@ func CustomerKey() []byte {
 	return key
 }
 
-// ExportKey returns the private X25519 key that opens Set.Export: the bytes 32 to 63.
+// ExportKey returns the private X25519 key that decrypts Set.Export. It consists of the bytes 32 to 63.
 func ExportKey() []byte {
 	key := CustomerKey()
 	for i := range key {
@@ -50,13 +53,13 @@ func ExportKey() []byte {
 	return key
 }
 
-// Set is the manifest.
+// Set is the manifest of a data set.
 type Set struct {
 	Release string `json:"release"`
 	Warning string `json:"warning"`
-	// CA is the certificate (PEM) that clients of the server trust. They go on doing so after an upgrade.
+	// CA is the PEM certificate that clients trust. It must remain valid after an upgrade.
 	CA string `json:"ca"`
-	// Nodes are the directories of each node's drives, relative to the archive's root.
+	// Nodes lists the drive directories of each node, relative to the archive's root.
 	Nodes [][]string `json:"nodes"`
 
 	// The fields of this group are absent from the sets of 0.1.0 and 0.2.0.
@@ -71,10 +74,10 @@ type Set struct {
 	AuditLines []int `json:"audit_lines,omitempty"`
 	// AccessLog names a bucket with access logging, and its target.
 	AccessLog *AccessLog `json:"access_log,omitempty"`
-	// Export is an export of all accounts, sealed for ExportKey.
+	// Export is an export of all accounts, encrypted to ExportKey.
 	Export []byte `json:"export,omitempty"`
 
-	// Identities are the access keys by the names that requests use.
+	// Identities maps the identity names used in requests to their access keys.
 	Identities map[string]Identity `json:"-"`
 	Objects    []Object            `json:"objects"`
 	Uploads    []Upload            `json:"uploads"`
@@ -111,13 +114,13 @@ type Object struct {
 	Bucket      string            `json:"bucket"`
 	Key         string            `json:"key"`
 	Version     string            `json:"version,omitempty"`
-	CustomerKey bool              `json:"customer_key,omitempty"` // sealed with CustomerKey
+	CustomerKey bool              `json:"customer_key,omitempty"` // encrypted with CustomerKey
 	Size        int               `json:"size"`
 	SHA256      string            `json:"sha256"`
-	Header      map[string]string `json:"header"` // of the answer to GET
+	Header      map[string]string `json:"header"` // headers of the GET response
 }
 
-// Upload is a multipart upload that the release left open.
+// Upload is a multipart upload that the release left incomplete.
 type Upload struct {
 	Bucket      string         `json:"bucket"`
 	Key         string         `json:"key"`
@@ -125,19 +128,20 @@ type Upload struct {
 	CustomerKey bool           `json:"customer_key,omitempty"`
 	Parts       map[int]string `json:"parts"`   // ETags by part number
 	Missing     int            `json:"missing"` // number of the part that is still to be uploaded
-	Length      int            `json:"length"`  // of that part, which is Text(Length)
-	Size        int            `json:"size"`    // of the whole object
+	Length      int            `json:"length"`  // length of the missing part, whose data is Content(Length)
+	Size        int            `json:"size"`    // size of the completed object
 	SHA256      string         `json:"sha256"`
 }
 
-// Answer is a request and what the release said to it.
+// Answer holds a request and the release's response to it.
 type Answer struct {
 	Request
 	Status int      `json:"status"`
 	Fields []string `json:"fields,omitempty"` // see Response.Fields
 }
 
-// Text is n bytes of test content. It compresses well, and blocks in the wrong order change it.
+// Content returns n bytes of test data. The data compresses well, but varies enough to reveal
+// reordered blocks.
 func Text(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -146,7 +150,8 @@ func Text(n int) []byte {
 	return b
 }
 
-// Find lists the sets below a directory, each by the path of its manifest without ".json".
+// Find returns the paths of the sets under dir. A set's path is the path of its manifest without
+// ".json".
 func Find(dir string) ([]string, error) {
 	found, err := filepath.Glob(filepath.Join(dir, "*", "*.json"))
 	for i, f := range found {
@@ -156,7 +161,8 @@ func Find(dir string) ([]string, error) {
 	return found, err
 }
 
-// Open unpacks a set into dir. path is as Find has it.
+// Open extracts a set into dir and returns its manifest. path must be in the form that Find
+// returns.
 func Open(path, dir string) (*Set, error) {
 	if err := unpack(path, dir); err != nil {
 		return nil, err
@@ -176,7 +182,7 @@ func read(path string, v any) error {
 	return nil
 }
 
-// NodeDir is the directory with the drives of a node, and the certificates that it made.
+// NodeDir returns the directory that holds the drives and generated certificates of node n.
 func (s *Set) NodeDir(n int) string { return filepath.Dir(s.Nodes[n][0]) }
 
 // AuditDir returns the directory of a node's audit log, relative to the archive's root.
@@ -187,7 +193,7 @@ func (s *Set) AuditFiles(dir string, n int) ([]string, error) {
 	return filepath.Glob(filepath.Join(dir, s.AuditDir(n), "audit-*.log"))
 }
 
-// Save packs the directories of all nodes, which are below dir, and writes the manifest beside the archive.
+// Save archives the node directories under dir and writes the manifest next to the archive.
 func (s *Set) Save(path, dir string) error {
 	text, err := json.Marshal(s.Identities)
 	if err != nil {
@@ -206,7 +212,8 @@ func (s *Set) Save(path, dir string) error {
 	return s.saveManifest(path + ".json")
 }
 
-// saveManifest writes one object, upload or answer on a line, so that versions of the file can be compared.
+// saveManifest writes the manifest with one object, upload or response per line, to keep diffs
+// readable.
 func (s *Set) saveManifest(path string) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -219,7 +226,7 @@ func (s *Set) saveManifest(path string) error {
 		head, rest, _ := strings.Cut(text, list)
 		text = head + "\n" + list + "\n" + rest
 	}
-	for _, first := range []string{`{"bucket":`, `{"as":`} { // of an element
+	for _, first := range []string{`{"bucket":`, `{"as":`} { // first key of a list element
 		text = strings.ReplaceAll(text, "},"+first, "},\n"+first)
 	}
 	return os.WriteFile(path, []byte(text), 0o644)
