@@ -97,7 +97,7 @@ func botocore(dir string) (string, error) {
 	_, after, ok := strings.Cut(string(text), "__version__ = '")
 	version, _, closed := strings.Cut(after, "'")
 	if !ok || !closed {
-		return "", errors.New("botocore/__init__.py names no version")
+		return "", errors.New("no version found in botocore/__init__.py")
 	}
 	return version, nil
 }

@@ -173,7 +173,7 @@ func TestEveryCaseRunsAndLeavesNothing(t *testing.T) {
 			}
 		}
 		if bytes.Contains(text, []byte(testSecret)) || strings.Contains(out.String(), testSecret) {
-			t.Fatal("the report has the secret")
+			t.Fatal("report contains the secret key")
 		}
 	}
 }
@@ -226,12 +226,12 @@ func TestWrongAnswersEndTheRun(t *testing.T) {
 		spoil func(op, key string, body []byte) (int, []byte)
 		want  string
 	}{
-		"put refused": {"^put/4", func(op, key string, _ []byte) (int, []byte) {
+		"put rejected": {"^put/4", func(op, key string, _ []byte) (int, []byte) {
 			if op == "PUT" && strings.HasSuffix(key, "3") {
 				return http.StatusServiceUnavailable, []byte("SlowDown")
 			}
 			return 0, nil
-		}, "answer 503: SlowDown"},
+		}, "status 503: SlowDown"},
 		"get of another object": {"^get/4", func(op, _ string, b []byte) (int, []byte) {
 			if op == "GET" {
 				b[5]++
@@ -245,8 +245,8 @@ func TestWrongAnswersEndTheRun(t *testing.T) {
 				return 200, b
 			}
 			return 0, nil
-		}, "differs from what was put"},
-		"get cut": {"^get/4", func(op, _ string, b []byte) (int, []byte) {
+		}, "differs from the uploaded content"},
+		"get truncated": {"^get/4", func(op, _ string, b []byte) (int, []byte) {
 			if op == "GET" {
 				return 200, b[:len(b)-1]
 			}
@@ -263,19 +263,19 @@ func TestWrongAnswersEndTheRun(t *testing.T) {
 				return http.StatusPartialContent, b
 			}
 			return 0, nil
-		}, "answer 206"},
+		}, "status 206"},
 		"stat with another 2xx": {"^stat/4", func(op, _ string, b []byte) (int, []byte) {
 			if op == "HEAD" {
 				return http.StatusNonAuthoritativeInfo, b
 			}
 			return 0, nil
-		}, "answer 203"},
+		}, "status 203"},
 		"stat of another size": {"^stat/4", func(op, _ string, b []byte) (int, []byte) {
 			if op == "HEAD" {
 				return 200, b[1:]
 			}
 			return 0, nil
-		}, "4095 bytes, 4096 were put"},
+		}, "got 4095 bytes, want 4096"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, args := newFake(t)
@@ -297,7 +297,7 @@ func TestListingMustHaveAllKeys(t *testing.T) {
 		return 0, nil
 	}
 	err := run(slices.Concat(args, quick, []string{"--cases", "^list", "--small-objects", "5"}), io.Discard)
-	if err == nil || !strings.Contains(err.Error(), "4 keys of 5") {
+	if err == nil || !strings.Contains(err.Error(), "got 4 keys, want 5") {
 		t.Fatal(err)
 	}
 }

@@ -145,7 +145,7 @@ func (w *worker) get(key string) error {
 func (w *worker) stat(key string) error {
 	n, err := w.c.call(&call{method: "HEAD", path: w.b.path(key), headers: w.headers()}, nil)
 	if err == nil && n != w.k.size {
-		err = fmt.Errorf("%d bytes, %d were put", n, w.k.size)
+		err = fmt.Errorf("got %d bytes, want %d", n, w.k.size)
 	}
 	return wrap("stat", key, err)
 }
@@ -174,12 +174,12 @@ func (w *worker) list() (int64, error) {
 		}
 		_, after, _ := strings.Cut(text, "<NextContinuationToken>")
 		if token, _, _ = strings.Cut(after, "<"); token == "" {
-			return 0, fmt.Errorf("list %s: a truncated page without a token", w.k.prefix())
+			return 0, fmt.Errorf("list %s: truncated page has no continuation token", w.k.prefix())
 		}
 		token = strings.NewReplacer("&amp;", "&", "&#34;", `"`, "&quot;", `"`, "&#39;", "'", "&lt;", "<", "&gt;", ">").Replace(token)
 	}
 	if keys != int64(w.count) {
-		return 0, fmt.Errorf("list %s: %d keys of %d", w.k.prefix(), keys, w.count)
+		return 0, fmt.Errorf("list %s: got %d keys, want %d", w.k.prefix(), keys, w.count)
 	}
 	return keys, nil
 }

@@ -29,15 +29,15 @@ const (
 func (o *options) checkCluster() error {
 	switch {
 	case o.nodes == 0 && (o.drives != 0 || o.scheme != ""):
-		return errors.New("--drives and --scheme are those of --nodes; without it, --start-args has them")
+		return errors.New("--drives and --scheme require --nodes; for a single server, pass them in --start-args")
 	case o.nodes == 0:
 		return nil
 	case o.nodes < 2 || o.nodes > maxNodes:
-		return fmt.Errorf("--nodes %d: 2 to %d", o.nodes, maxNodes)
+		return fmt.Errorf("invalid --nodes %d: must be between 2 and %d", o.nodes, maxNodes)
 	case o.drives < 0:
-		return fmt.Errorf("--drives %d: at least one", o.drives)
+		return fmt.Errorf("invalid --drives %d: must be at least 1", o.drives)
 	case o.start == "" || o.b.endpoint != "":
-		return errors.New("--nodes wants --start, and --other-cmd for the other server: nothing else can be reached from its network")
+		return errors.New("--nodes requires --start, and --other-cmd for a second server, because external endpoints are unreachable from the cluster's network")
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (o *options) startNodes(ctx context.Context, dir string, hosts []*netns.Hos
 	o.a.defaultCredentials()
 	secret, err := exec.CommandContext(ctx, binary, "secret", "new").Output()
 	if err != nil {
-		return nil, fmt.Errorf("make a cluster secret: %w", err)
+		return nil, fmt.Errorf("generate cluster secret: %w", err)
 	}
 	secretFile := filepath.Join(dir, "holdfast.secret")
 	if err := os.WriteFile(secretFile, secret, 0o600); err != nil {
@@ -201,7 +201,7 @@ func (o *options) shape() string {
 	if o.nodes == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("%d nodes, drives each: %d", o.nodes, o.driveCount())
+	text := fmt.Sprintf("%d nodes, drives per node: %d", o.nodes, o.driveCount())
 	if o.scheme != "" {
 		text += ", scheme " + o.scheme
 	}

@@ -53,12 +53,12 @@ func TestConnectionsGoToAllNodesInTurn(t *testing.T) {
 		}
 		got = append(got, "https://"+c.wire.RemoteAddr().String())
 		if "https://"+c.req.Host != got[len(got)-1] {
-			t.Fatalf("a connection to %s says Host: %s", got[len(got)-1], c.req.Host)
+			t.Fatalf("connection to %s uses Host: %s", got[len(got)-1], c.req.Host)
 		}
 		c.close()
 	}
 	if !slices.Equal(got, slices.Concat(endpoints, endpoints)) {
-		t.Fatalf("%v of %v", got, endpoints)
+		t.Fatalf("dialed %v, want two passes over %v", got, endpoints)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestAllEndpointsMustBeReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	for last, want := range map[string]string{"": "", ",https://" + nobody: "ended"} {
+	for last, want := range map[string]string{"": "", ",https://" + nobody: "exited"} {
 		o, err := parse(slices.Concat(args, []string{"--endpoint", args[1] + last}))
 		if err != nil {
 			t.Fatal(err)
@@ -120,7 +120,7 @@ func TestClusterFlagsMustFit(t *testing.T) {
 		}
 	}
 	o, err := parse([]string{"--start", "a", "--nodes", "4", "--drives", "2", "--scheme", "5+3"})
-	if err != nil || strings.Contains(o.args, "scheme") || o.shape() != "4 nodes, drives each: 2, scheme 5+3" {
+	if err != nil || strings.Contains(o.args, "scheme") || o.shape() != "4 nodes, drives per node: 2, scheme 5+3" {
 		t.Fatal(err, o)
 	}
 	if o, err = parse([]string{"--start", "a", "--nodes", "4", "--start-args", "--log-level info"}); err != nil || o.args != "--log-level info" {

@@ -86,7 +86,7 @@ type refused struct {
 	body   string
 }
 
-func (r *refused) Error() string { return fmt.Sprintf("answer %d: %s", r.status, r.body) }
+func (r *refused) Error() string { return fmt.Sprintf("unexpected status %d: %s", r.status, r.body) }
 
 // dial opens a connection to the next endpoint in round-robin order.
 func (t *target) dial() (*conn, error) {
@@ -222,7 +222,7 @@ func (c *conn) readHead() (status int, length int64, err error) {
 		return 0, 0, err
 	}
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.1 ")) {
-		return 0, 0, fmt.Errorf("no answer in HTTP/1.1: %q", line)
+		return 0, 0, fmt.Errorf("malformed HTTP/1.1 status line: %q", line)
 	}
 	if status, err = strconv.Atoi(string(line[9:12])); err != nil {
 		return 0, 0, err
@@ -274,7 +274,7 @@ func (c *conn) readBody(length int64, sink func([]byte) error) error {
 			return err
 		}
 		if len(bytes.TrimSpace(line)) > 0 {
-			return fmt.Errorf("a chunk of the answer ends in %q", line)
+			return fmt.Errorf("unexpected data after response chunk: %q", line)
 		}
 		if n == 0 {
 			return nil
@@ -292,7 +292,7 @@ func (c *conn) readPlain(length int64, sink func([]byte) error) error {
 			}
 		}
 		if err != nil && length > 0 {
-			return fmt.Errorf("%d bytes of the answer are missing: %w", length, err)
+			return fmt.Errorf("response body is missing %d bytes: %w", length, err)
 		}
 	}
 	return nil

@@ -61,22 +61,22 @@ func (c *content) check(key string, all bool) (sink func([]byte) error, done fun
 		if at < headLen {
 			n := min(len(b), headLen-at)
 			if !bytes.Equal(b[:n], head[at:at+n]) {
-				return errors.New("the body is that of another object")
+				return errors.New("body belongs to another object")
 			}
 			b, at = b[n:], at+n
 		}
 		if at+len(b) > len(c.noise) {
-			return fmt.Errorf("the body is longer than the %d bytes that were put", len(c.noise))
+			return fmt.Errorf("body is longer than the %d bytes uploaded", len(c.noise))
 		}
 		if all && !bytes.Equal(b, c.noise[at:at+len(b)]) {
-			return errors.New("the body differs from what was put")
+			return errors.New("body differs from the uploaded content")
 		}
 		at += len(b)
 		return nil
 	}
 	return sink, func() error {
 		if at != len(c.noise) {
-			return fmt.Errorf("the body has %d of %d bytes", at, len(c.noise))
+			return fmt.Errorf("body is truncated: got %d of %d bytes", at, len(c.noise))
 		}
 		return nil
 	}

@@ -22,27 +22,27 @@ import (
 	"holdfast/scripts/faults/netns"
 )
 
-const usage = `Measure an S3 endpoint, and a second one in turns (A B A B), over TLS.
+const usage = `Benchmark an S3 endpoint over TLS, optionally alternating with a second one (A B A B).
 
   go run ./scripts/bench --start ./holdfast
-  go run ./scripts/bench --start ./holdfast --other-start ./holdfast-of-the-commit-before
+  go run ./scripts/bench --start ./holdfast --other-start ./holdfast-previous
   go run ./scripts/bench --start ./holdfast --other-cmd 'env … peer --address {address} --certs {certs} {dir}' \
       --other-access-key … --other-secret-key …
   go run ./scripts/bench --start ./holdfast --floor
   go run ./scripts/bench --endpoint https://127.0.0.1:9000 --ca ca.pem --access-key … --secret-key … --pids 123
 
-Client and server share the machine's cores, so only ratios of one run count, and the servers' CPU
-seconds, which are read from /proc/PID/stat. Every answer but 200 ends the run. In --other-cmd,
+Client and server share the same cores, so rely only on ratios within one run and on server CPU
+time, which is read from /proc/PID/stat. Any status other than 200 aborts the run. In --other-cmd,
 {address} is a free address to listen on, {dir} an empty directory, {certs} a directory with a
 certificate for 127.0.0.1 (cert.pem and key.pem, the same as public.crt and private.key) and ca.pem.
 
   go run ./scripts/bench --nodes 4 --drives 2 --scheme 5+3 --start ./holdfast \
       --other-cmd 'env … peer --address {address} --certs {certs} https://{host1}:9000{dir} …' …
 
-starts clusters: each node on a host of its own in network namespaces (which takes root), the client
-on another, its connections to all nodes in turn. --other-cmd is run once a node: {address} is this
-node's, {addresses} those of all, separated by blanks, {host1} to {hostN} their hosts; {dir} is this
-node's, under the same path on all; {certs} is good for all. Server CPU and memory are sums of all nodes.
+starts clusters. Each node and the client get a separate network namespace, which requires root.
+Connections go to the nodes round-robin. --other-cmd runs once per node: {address} is the node's address,
+{addresses} all addresses separated by spaces, {host1} to {hostN} the hosts, and {dir} the node's directory
+(the same path on every node). {certs} is valid for all nodes. Server CPU and memory are totals over all nodes.
 
 `
 
@@ -92,45 +92,45 @@ func parse(args []string) (*options, error) {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.Usage = func() { fmt.Fprint(fs.Output(), usage); fs.PrintDefaults() }
 	bind := func(t *target, prefix, env string) {
-		fs.StringVar(&t.endpoint, prefix+"endpoint", "", "https://HOST:PORT of the server; those of a cluster's nodes separated by commas")
+		fs.StringVar(&t.endpoint, prefix+"endpoint", "", "https://HOST:PORT of the server, or a comma-separated list of cluster nodes")
 		fs.StringVar(&t.ca, prefix+"ca", "", "PEM `file` of the CA to trust")
 		fs.StringVar(&t.creds.AccessKey, prefix+"access-key", os.Getenv(env+"_USER"), "access key; default $"+env+"_USER")
 		fs.StringVar(&t.creds.SecretKey, prefix+"secret-key", os.Getenv(env+"_PASSWORD"), "secret key; default $"+env+"_PASSWORD")
 		fs.StringVar(&t.region, prefix+"region", "us-east-1", "region to sign for")
-		fs.Func(prefix+"pids", "comma-separated process IDs of the server, for its CPU and memory; children count too", func(s string) (err error) {
+		fs.Func(prefix+"pids", "comma-separated process IDs of the server, used to measure CPU and memory (including child processes)", func(s string) (err error) {
 			t.pids, err = numbers(s)
 			return err
 		})
 	}
 	bind(&o.a, "", "HOLDFAST_ROOT")
 	bind(&o.b, "other-", "BENCH_OTHER")
-	fs.StringVar(&o.b.name, "other-name", "other", "what the table calls the other endpoint")
+	fs.StringVar(&o.b.name, "other-name", "other", "name of the second endpoint in the table")
 	fs.StringVar(&o.start, "start", "", "start this holdfast `binary` (as `holdfast dev`) instead of using --endpoint")
-	fs.StringVar(&o.args, "start-args", "--drives 6 --scheme 4+2 --log-level warn", "more arguments for --start; those of --nodes are "+clusterArgs+" by default")
-	fs.IntVar(&o.nodes, "nodes", 0, "start a cluster of `n` nodes (as `holdfast server`) on a network of its own; see above")
-	fs.IntVar(&o.drives, "drives", 0, "drives of each of --nodes; default 1")
-	fs.StringVar(&o.scheme, "scheme", "", "k+m of the cluster; default what holdfast chooses for its drives")
+	fs.StringVar(&o.args, "start-args", "--drives 6 --scheme 4+2 --log-level warn", "extra arguments for --start; with --nodes they are "+clusterArgs+" by default")
+	fs.IntVar(&o.nodes, "nodes", 0, "start a cluster of `n` nodes (as `holdfast server`) on a private network; see above")
+	fs.IntVar(&o.drives, "drives", 0, "drives per node with --nodes; default 1")
+	fs.StringVar(&o.scheme, "scheme", "", "erasure coding scheme (k+m) of the cluster; by default holdfast chooses one")
 	fs.StringVar(&o.otherStart, "other-start", "", "start this holdfast `binary` as the other server, to compare two builds")
-	fs.BoolVar(&o.webhook, "webhook", false, "announce each new object of the first server to a webhook, to see what events cost; not with --nodes")
+	fs.BoolVar(&o.webhook, "webhook", false, "send an event to a webhook for each new object on the first server, to measure the cost of events; not supported with --nodes")
 	fs.StringVar(&o.otherCmd, "other-cmd", "", "start the other server with this shell `command`; see above")
-	fs.BoolVar(&o.floor, "floor", false, "the other server is the least that one in Go can do: net/http over TLS that answers from memory")
-	fs.StringVar(&o.dir, "dir", "", "directory for what is started; default a temporary one, removed at the end")
+	fs.BoolVar(&o.floor, "floor", false, "compare with a minimal baseline server: net/http over TLS, serving from memory")
+	fs.StringVar(&o.dir, "dir", "", "working directory for started servers (default: a temporary directory, removed on exit)")
 	fs.StringVar(&o.json, "json", "", "write all rounds and medians as JSON to this `file` (- for standard output)")
 	fs.StringVar(&o.filter, "cases", ".", "`regexp` of the cases to run; names are as in the table, e.g. ^put/4KiB")
-	fs.StringVar(&o.clients, "clients", "8,64", "numbers of clients for small objects")
-	fs.StringVar(&o.largeClients, "large-clients", "4", "numbers of clients for large objects (4,64 shows the memory under load)")
+	fs.StringVar(&o.clients, "clients", "8,64", "comma-separated client counts for small objects")
+	fs.StringVar(&o.largeClients, "large-clients", "4", "comma-separated client counts for large objects (use 4,64 to measure memory under load)")
 	fs.IntVar(&o.listClients, "list-clients", 4, "number of clients for List")
-	fs.DurationVar(&o.seconds, "for", 4*time.Second, "time for one case, one endpoint and one round")
-	fs.DurationVar(&o.warm, "warm", 500*time.Millisecond, "time before that, which does not count")
-	fs.DurationVar(&o.quiet, "quiet", 5*time.Second, "longest wait for both servers to be idle before a measurement")
-	fs.DurationVar(&o.idle, "idle", 5*time.Second, "time to measure the idle servers for, at the end; 0 for not at all")
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds of each case; the table has medians")
-	fs.Int64Var(&o.small, "small", 4<<10, "bytes of a small object")
-	fs.Int64Var(&o.large, "large", 10<<20, "bytes of a large object")
-	fs.IntVar(&o.smallN, "small-objects", 2000, "small objects to read, stat and list; plain and SSE-C each")
-	fs.IntVar(&o.largeN, "large-objects", 12, "large objects to read; plain and SSE-C each")
-	fs.StringVar(&o.payload, "payload", "unsigned", "form of bodies: unsigned (UNSIGNED-PAYLOAD), trailer (aws-chunked with a CRC32C trailer)")
-	fs.IntVar(&o.sample, "verify", 16, "compare every `n`th body of Get in full; the first bytes are always compared")
+	fs.DurationVar(&o.seconds, "for", 4*time.Second, "duration of each measurement (one case, endpoint and round)")
+	fs.DurationVar(&o.warm, "warm", 500*time.Millisecond, "warm-up time before each measurement")
+	fs.DurationVar(&o.quiet, "quiet", 5*time.Second, "maximum time to wait for both servers to become idle before a measurement")
+	fs.DurationVar(&o.idle, "idle", 5*time.Second, "duration of the final idle measurement; 0 skips it")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of rounds per case; the table shows medians")
+	fs.Int64Var(&o.small, "small", 4<<10, "size of a small object in bytes")
+	fs.Int64Var(&o.large, "large", 10<<20, "size of a large object in bytes")
+	fs.IntVar(&o.smallN, "small-objects", 2000, "number of small objects to read, stat and list, for each of plain and SSE-C")
+	fs.IntVar(&o.largeN, "large-objects", 12, "number of large objects to read, for each of plain and SSE-C")
+	fs.StringVar(&o.payload, "payload", "unsigned", "request body encoding: unsigned (UNSIGNED-PAYLOAD) or trailer (aws-chunked with a CRC32C trailer)")
+	fs.IntVar(&o.sample, "verify", 16, "verify the full body of every `n`th Get; the first bytes are always verified")
 	if err := fs.Parse(args); err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func parse(args []string) (*options, error) {
 	}
 	if o.floor {
 		if o.otherCmd != "" || o.b.endpoint != "" || o.nodes > 0 {
-			return nil, errors.New("--floor is the other server, beside a single one")
+			return nil, errors.New("--floor cannot be combined with --other-cmd, --other-endpoint or --nodes")
 		}
 		var err error
 		if o.otherCmd, err = floor(); err != nil {
@@ -154,15 +154,15 @@ func parse(args []string) (*options, error) {
 	case fs.NArg() > 0:
 		return nil, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	case (o.start == "") == (o.a.endpoint == ""):
-		return nil, errors.New("give one of --start and --endpoint (--help says more)")
+		return nil, errors.New("exactly one of --start and --endpoint is required (see --help)")
 	case o.otherCmd != "" && o.b.endpoint != "", o.otherStart != "" && (o.otherCmd != "" || o.b.endpoint != ""):
-		return nil, errors.New("give one of --other-start, --other-cmd and --other-endpoint")
+		return nil, errors.New("--other-start, --other-cmd and --other-endpoint are mutually exclusive")
 	case o.otherStart != "" && o.nodes > 0:
-		return nil, errors.New("--other-start starts a single server; a cluster takes --other-cmd")
+		return nil, errors.New("--other-start cannot be combined with --nodes; use --other-cmd for a cluster")
 	case o.payload != "unsigned" && o.payload != "trailer":
-		return nil, fmt.Errorf("--payload %s: unsigned or trailer", o.payload)
+		return nil, fmt.Errorf("invalid --payload %s: must be unsigned or trailer", o.payload)
 	case o.rounds < 1 || o.smallN < 1 || o.largeN < 1 || o.sample < 1 || o.small < headLen || o.large < headLen:
-		return nil, fmt.Errorf("numbers must be positive, and objects of %d bytes or more", headLen)
+		return nil, fmt.Errorf("counts must be positive and object sizes at least %d bytes", headLen)
 	}
 	return o, o.checkCluster()
 }
@@ -276,7 +276,7 @@ func numbers(s string) ([]int, error) {
 	for part := range strings.SplitSeq(s, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(part))
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("%q is no list of positive numbers", s)
+			return nil, fmt.Errorf("%q is not a list of positive integers", s)
 		}
 		all = append(all, n)
 	}

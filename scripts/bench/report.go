@@ -211,9 +211,9 @@ func number(x float64) string {
 func (r *result) table(out io.Writer) {
 	fmt.Fprintf(out, "%s; %s\n", r.Machine, r.Date)
 	if r.Cluster != "" {
-		fmt.Fprintf(out, "%s; server CPU and memory are sums of all nodes\n", r.Cluster)
+		fmt.Fprintf(out, "%s; server CPU and memory are totals over all nodes\n", r.Cluster)
 	}
-	fmt.Fprintf(out, "medians of the rounds, in turns")
+	fmt.Fprintf(out, "medians of alternating rounds")
 	if len(r.Targets) > 1 {
 		fmt.Fprintf(out, "; %s | %s, ratio of the first to the second", r.Targets[0], r.Targets[1])
 	}
@@ -243,13 +243,13 @@ func (r *result) table(out io.Writer) {
 	}
 	w.Flush()
 	if busy := r.otherCores(); busy > maxOtherCores {
-		fmt.Fprintf(out, "\nWARNING: other processes used %.1f cores during the median measurement: do not quote these figures.\n", busy)
+		fmt.Fprintf(out, "\nWARNING: other processes used a median of %.1f cores during the measurements; these results are unreliable.\n", busy)
 	}
 	for i, idle := range r.Idle {
 		if idle != nil {
 			fmt.Fprintf(out, "\n%s idle: %.1f %% of a core, RSS %.0f MiB, anonymous %.0f MiB", r.Targets[i], idle.CPUPercent, idle.ResidentMiB, idle.AnonymousMiB)
 			if r.Cluster != "" {
-				fmt.Fprint(out, "; a node:")
+				fmt.Fprint(out, "; per node:")
 				for _, percent := range idle.CPUPercentNodes {
 					fmt.Fprintf(out, " %.1f", percent)
 				}

@@ -51,7 +51,7 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 		}
 	}
 	for _, t := range b.targets {
-		fmt.Fprintf(b.progress, "filling %s at %s\n", t.name, t.endpoint)
+		fmt.Fprintf(b.progress, "populating %s at %s\n", t.name, t.endpoint)
 		if err := b.fill(ctx, t); err != nil {
 			return nil, fmt.Errorf("%s: %w", t.name, err)
 		}
@@ -64,7 +64,7 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer func() { fmt.Fprintf(b.progress, "the webhook got %d events\n", h.events.Load()) }()
+		defer func() { fmt.Fprintf(b.progress, "webhook received %d events\n", h.events.Load()) }()
 	}
 	r := newResult(b)
 	for _, k := range b.cases {
@@ -110,7 +110,7 @@ func (b *bench) fill(ctx context.Context, t *target) error {
 	}
 	defer c.close()
 	if _, err := c.call(&call{method: "PUT", path: b.path("")}, nil); err != nil {
-		return fmt.Errorf("make bucket: %w", err)
+		return fmt.Errorf("create bucket: %w", err)
 	}
 	done := map[string]bool{}
 	for _, k := range b.cases {

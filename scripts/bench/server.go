@@ -156,7 +156,7 @@ func (t *target) open() error {
 	for endpoint := range strings.SplitSeq(t.endpoint, ",") {
 		u, err := url.Parse(endpoint)
 		if err != nil || u.Scheme != "https" || u.Host == "" {
-			return fmt.Errorf("%s: the endpoint %q is no https://HOST:PORT", t.name, endpoint)
+			return fmt.Errorf("%s: invalid endpoint %q: must be https://HOST:PORT", t.name, endpoint)
 		}
 		d := &dialer{host: u.Host, address: u.Host}
 		if u.Port() == "" {
@@ -179,7 +179,7 @@ func (t *target) trust() error {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("%s: %s has no certificate", t.name, t.ca)
+		return fmt.Errorf("%s: no certificate found in %s", t.name, t.ca)
 	}
 	for _, d := range t.dialers {
 		d.config.RootCAs = pool
@@ -204,7 +204,7 @@ func (t *target) await(ctx context.Context, processes []*process) error {
 		}
 		for _, p := range processes {
 			if p.ended() {
-				return fmt.Errorf("%s ended (%s); its output is\n%s", t.name, p.cmd.ProcessState, tail(p.log))
+				return fmt.Errorf("%s exited (%s); output:\n%s", t.name, p.cmd.ProcessState, tail(p.log))
 			}
 		}
 		select {

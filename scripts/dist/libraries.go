@@ -97,11 +97,11 @@ func (l *libraries) licenses(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 	var all bytes.Buffer
-	all.WriteString("Holdfast is linked from these Go modules. The Go module proxy serves their source by name and version.\n")
+	all.WriteString("Holdfast includes the following Go modules. Their source code is available from the Go module proxy.\n")
 	for line := range strings.Lines("Go " + l.version + " " + string(root) + string(listed)) {
 		parts := strings.SplitN(strings.TrimSpace(line), " ", 3)
 		if len(parts) < 3 {
-			return nil, fmt.Errorf("the source of %s is not on this machine: run go mod download", parts[0])
+			return nil, fmt.Errorf("source of %s is not in the module cache; run go mod download", parts[0])
 		}
 		if err := license(&all, parts[0]+" "+parts[1], parts[2]); err != nil {
 			return nil, err

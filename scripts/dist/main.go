@@ -48,10 +48,10 @@ func main() {
 
 func run(ctx context.Context, args []string) (err error) {
 	fs := flag.NewFlagSet("dist", flag.ContinueOnError)
-	out := fs.String("out", "dist", "directory of the results; files of other versions in it are removed")
-	nfpm := fs.String("nfpm", "", "nfpm, which makes packages; without it there are archives alone")
-	forms := fs.String("packages", "deb,rpm", "formats of packages, separated by commas")
-	only := fs.String("only", platforms, "platforms, separated by commas")
+	out := fs.String("out", "dist", "output directory; artifacts from earlier runs are removed")
+	nfpm := fs.String("nfpm", "", "path to nfpm; if unset, only archives are built")
+	forms := fs.String("packages", "deb,rpm", "comma-separated package formats")
+	only := fs.String("only", platforms, "comma-separated platforms to build")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (b *builder) manual(ctx context.Context) (dir string, err error) {
 		return "", err
 	}
 	if out, err := exec.CommandContext(ctx, program, "man", pages).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("manual pages: %w: %s", err, out)
+		return "", fmt.Errorf("generate man pages: %w: %s", err, out)
 	}
 	if err := compressAll(pages); err != nil {
 		return "", err
@@ -138,7 +138,7 @@ func (b *builder) manual(ctx context.Context) (dir string, err error) {
 			err = os.WriteFile(filepath.Join(completions, file), text, 0o644)
 		}
 		if err != nil {
-			return "", fmt.Errorf("completion for %s: %w", shell, err)
+			return "", fmt.Errorf("generate %s completion: %w", shell, err)
 		}
 	}
 	return dir, nil
@@ -186,7 +186,7 @@ func (b *builder) platform(ctx context.Context, system, arch, manual string) err
 func (b *builder) packages(ctx context.Context, stage, arch, name string) error {
 	scripts, err := filepath.Glob("deploy/package/*.sh")
 	if err != nil || len(scripts) == 0 {
-		return errors.Join(errors.New("no scripts in deploy/package: run this in the root of the source"), err)
+		return errors.Join(errors.New("no scripts found in deploy/package; run this command from the repository root"), err)
 	}
 	for _, f := range append(scripts, "deploy/package/nfpm.yaml") {
 		if err := copyFile(f, stage); err != nil {

@@ -61,6 +61,6 @@ func TestArchivesHaveNoTraceOfTheMachine(t *testing.T) {
 		}
 	}
 	if len(archives[0]) == 0 || !bytes.Equal(archives[0], archives[1]) {
-		t.Error("modes or times of files show in the archive")
+		t.Error("archive depends on file modes or timestamps")
 	}
 }

@@ -38,7 +38,7 @@ func thisBuild(ctx context.Context) (build, error) {
 		}
 	}
 	if when == "" {
-		return build{}, errors.New("not a git checkout: set SOURCE_DATE_EPOCH to the time of the release, in seconds")
+		return build{}, errors.New("not a git checkout: set SOURCE_DATE_EPOCH to the release time in Unix seconds")
 	}
 	seconds, err := strconv.ParseInt(when, 10, 64)
 	if err != nil {

@@ -35,7 +35,7 @@ func TestObjectsFitTogether(t *testing.T) {
 			r := render(t, values(t, file))
 			set := r.statefulSets["holdfast"]
 			if set == nil || r.configs["holdfast"] == nil || r.services["holdfast"] == nil || r.services[set.Spec.ServiceName] == nil {
-				t.Fatal("the chart lacks its StatefulSet, its configuration or a service")
+				t.Fatal("StatefulSet, ConfigMap or Service is missing")
 			}
 			pod, c := set.Spec.Template.Spec, set.Spec.Template.Spec.Containers[0]
 			var volumes, mounts, ports []string
@@ -62,7 +62,7 @@ func TestObjectsFitTogether(t *testing.T) {
 				}
 				for _, p := range s.Spec.Ports {
 					if !slices.Contains(ports, p.TargetPort.StrVal) {
-						t.Errorf("service %s leads to port %s, the container has %v", name, p.TargetPort.StrVal, ports)
+						t.Errorf("service %s targets port %s, but the container has %v", name, p.TargetPort.StrVal, ports)
 					}
 				}
 			}
@@ -77,10 +77,10 @@ func TestOnlyNodesReachNodes(t *testing.T) {
 		r := render(t, values(t, file))
 		set, p := r.statefulSets["holdfast"], r.networks["holdfast"]
 		if p == nil {
-			t.Fatalf("%s: there is no policy", file)
+			t.Fatalf("%s: no network policy", file)
 		}
 		if !reflect.DeepEqual(p.Spec.PodSelector.MatchLabels, set.Spec.Selector.MatchLabels) {
-			t.Errorf("%s: the policy is for %v", file, p.Spec.PodSelector)
+			t.Errorf("%s: policy selects %v", file, p.Spec.PodSelector)
 		}
 		open := map[string]bool{} // reports by port whether it is open to all sources
 		for _, rule := range p.Spec.Ingress {
@@ -89,7 +89,7 @@ func TestOnlyNodesReachNodes(t *testing.T) {
 			}
 			for _, from := range rule.From {
 				if from.PodSelector == nil || !reflect.DeepEqual(from.PodSelector.MatchLabels, set.Spec.Selector.MatchLabels) || from.NamespaceSelector != nil {
-					t.Errorf("%s: strangers reach the nodes' ports: %v", file, from)
+					t.Errorf("%s: peer ports are open to other sources: %v", file, from)
 				}
 			}
 		}
@@ -101,7 +101,7 @@ func TestOnlyNodesReachNodes(t *testing.T) {
 		}
 	}
 	if r := render(t, values(t, "", "networkPolicy.enabled=false")); len(r.networks) > 0 {
-		t.Error("the policy cannot be switched off")
+		t.Error("networkPolicy.enabled=false still renders a policy")
 	}
 }
 
@@ -118,7 +118,7 @@ func TestPodsAreRestricted(t *testing.T) {
 			t.Errorf("%s: %s", file, sum.ForbiddenDetail())
 		}
 		if c := pod.Spec.Containers[0].SecurityContext; c.ReadOnlyRootFilesystem == nil || !*c.ReadOnlyRootFilesystem {
-			t.Errorf("%s: the root file system can be written", file)
+			t.Errorf("%s: root file system is writable", file)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestStopHasTime(t *testing.T) {
 		t.Errorf("the grace period is %d s", got)
 	}
 	if config["shutdown-delay"] != "45s" || config["drain-timeout"] != "300s" {
-		t.Errorf("the server has %v and %v", config["shutdown-delay"], config["drain-timeout"])
+		t.Errorf("shutdown-delay = %v, drain-timeout = %v", config["shutdown-delay"], config["drain-timeout"])
 	}
 }
 
@@ -191,10 +191,10 @@ func TestScalingRestartsNothing(t *testing.T) {
 	}
 	before := template()
 	if !reflect.DeepEqual(before, template("replicas=8")) {
-		t.Error("the pods of a larger cluster differ")
+		t.Error("scaling changed the pod template")
 	}
 	if reflect.DeepEqual(before, template("settings.log-level=debug")) {
-		t.Error("pods with other settings do not differ")
+		t.Error("changing a setting did not change the pod template")
 	}
 }
 
@@ -227,7 +227,7 @@ func TestSecretsAreKept(t *testing.T) {
 		t.Fatalf("%d secrets, immutable: %v", len(first.Data), first.Immutable)
 	}
 	if other := render(t, values(t, "")).secrets["holdfast"]; reflect.DeepEqual(first.Data, other.Data) {
-		t.Error("two clusters have one secret")
+		t.Error("two installations generated the same secrets")
 	}
 	first.Namespace = "storage"
 	if again := render(t, values(t, ""), first).secrets["holdfast"]; !reflect.DeepEqual(first.Data, again.Data) {
@@ -235,7 +235,7 @@ func TestSecretsAreKept(t *testing.T) {
 	}
 	first.Name = "mine"
 	if r := render(t, values(t, "", "existingSecret=mine"), first); len(r.secrets) != 0 {
-		t.Error("there is a Secret beside the existing one")
+		t.Error("a Secret was rendered although existingSecret is set")
 	}
 	delete(first.Data, "metrics.token")
 	if _, err := templates(t, "holdfast", values(t, "", "existingSecret=mine"), first); err == nil || !strings.Contains(err.Error(), "mine lacks the key metrics.token") {
@@ -260,7 +260,7 @@ func TestAlertsAreThose(t *testing.T) {
 	other, err := templates(t, "other", values(t, "", "monitoring.rules.enabled=true"))
 	must(t, err)
 	if text := other["holdfast/templates/monitoring.yaml"]; !strings.Contains(text, `job="other"`) || strings.Contains(text, `job="holdfast"`) {
-		t.Errorf("the alerts of another release are\n%s", text)
+		t.Errorf("alerts do not use the release's job name:\n%s", text)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestAlertsAreThose(t *testing.T) {
 func TestDashboardAsksForDocumentedMetrics(t *testing.T) {
 	text := render(t, values(t, "", "monitoring.dashboard.enabled=true")).configs["holdfast-dashboard"].Data["holdfast.json"]
 	if !json.Valid([]byte(text)) {
-		t.Error("it is no JSON")
+		t.Error("dashboard is not valid JSON")
 	}
 	page, err := os.ReadFile("../../docs/monitoring.md")
 	if err != nil {
@@ -282,7 +282,7 @@ func TestDashboardAsksForDocumentedMetrics(t *testing.T) {
 		}
 	}
 	if len(asked) == 0 {
-		t.Error("it asks for no metric")
+		t.Error("dashboard queries no metrics")
 	}
 }
 

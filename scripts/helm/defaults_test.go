@@ -33,7 +33,7 @@ func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 			if path := prefix + name; path != "image" && path != "tls" && path != "monitoring" {
 				names++
 				if got := rendered(path + "=null"); !maps.Equal(got, want) && !turnsOff(path) {
-					t.Errorf("%s: without a value is not %v", path, value)
+					t.Errorf("%s: null does not select the default %v", path, value)
 				}
 			}
 			if inner, ok := value.(map[string]any); ok && name != "resources" && name != "podSecurityContext" && name != "labels" {
@@ -43,7 +43,7 @@ func TestANameWithNothingBehindItIsTheDefault(t *testing.T) {
 	}
 	check("", defaults)
 	if names < 40 {
-		t.Errorf("%d names are looked at", names)
+		t.Errorf("only %d keys were checked", names)
 	}
 }
 

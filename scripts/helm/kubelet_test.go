@@ -94,7 +94,7 @@ func (p *pod) environment(t *testing.T) []string {
 		if v.ValueFrom != nil {
 			found := false
 			if value, found = fields[v.ValueFrom.FieldRef.FieldPath]; !found {
-				t.Fatalf("%s has %s, which this test does not know", v.Name, v.ValueFrom.FieldRef.FieldPath)
+				t.Fatalf("%s uses unsupported field %s", v.Name, v.ValueFrom.FieldRef.FieldPath)
 			}
 		}
 		known[v.Name] = value
@@ -171,7 +171,7 @@ func (p *pod) stop(t *testing.T) {
 			t.Errorf("%s: %v", p.name, err)
 		}
 	case <-time.After(time.Duration(*p.template().TerminationGracePeriodSeconds) * time.Second):
-		t.Errorf("%s runs on after its grace period", p.name)
+		t.Errorf("%s is still running after its grace period", p.name)
 		_ = p.process.Process.Kill()
 		<-p.done
 	}

@@ -43,7 +43,7 @@ func command(t *testing.T, name string, args ...string) {
 // missing returns the reason why this machine cannot run pods, or "" if it can.
 func missing(programs ...string) string {
 	if os.Getuid() != 0 {
-		return "only root can make network namespaces"
+		return "creating network namespaces requires root"
 	}
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {
@@ -134,7 +134,7 @@ func (c *pods) ready(t *testing.T) {
 			select {
 			case err := <-p.done:
 				p.done <- err
-				t.Fatalf("%s ended: %v", p.name, err)
+				t.Fatalf("%s exited: %v", p.name, err)
 			case <-time.After(200 * time.Millisecond):
 			}
 			if time.Now().After(deadline) {
@@ -229,7 +229,7 @@ func TestPodsServe(t *testing.T) {
 		c.ready(t)
 		for _, p := range c.all {
 			if !bytes.Equal(c.request(t, p, "GET", "/vault/object", nil, sealed), object) {
-				t.Errorf("%s returns another object", p.name)
+				t.Errorf("%s returned different content", p.name)
 			}
 		}
 	}

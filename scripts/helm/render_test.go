@@ -139,7 +139,7 @@ func (r *release) add(t *testing.T, text string) {
 	case "rbac.authorization.k8s.io/v1 ClusterRoleBinding":
 		decode(t, text, name, r.bindings)
 	default:
-		t.Errorf("the chart has a %s %s, which no test looks at", head.APIVersion, head.Kind)
+		t.Errorf("chart renders %s %s, which no test covers", head.APIVersion, head.Kind)
 	}
 }
 
@@ -155,7 +155,7 @@ func decode[T any](t *testing.T, text, name string, into map[string]*T) {
 		t.Errorf("%s: %v in\n%s", name, err, text)
 	}
 	if name == "" || into[name] != nil {
-		t.Errorf("%T %q has no name, or that of another", object, name)
+		t.Errorf("%T %q has an empty or duplicate name", object, name)
 	}
 	into[name] = object
 }
@@ -165,7 +165,7 @@ func valueFiles(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("%d files of values, %v", len(files), err)
+		t.Fatalf("found %d values files: %v", len(files), err)
 	}
 	return files
 }

@@ -50,7 +50,7 @@ func (m *measurement) walks(ctx context.Context) error {
 		case done == 0:
 			cpu = m.CPU()
 		case done >= float64(min(walked, m.objects)):
-			m.note("lifecycle rules", "µs of CPU an object", float64((m.CPU()-cpu).Microseconds())/done)
+			m.note("lifecycle rules", "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/done)
 			if err := m.Client.SetBucketLifecycle(ctx, bucket, lifecycle.NewConfiguration()); err != nil {
 				return err
 			}
@@ -84,7 +84,7 @@ func (m *measurement) metric(ctx context.Context, name string) (float64, error) 
 			return strconv.ParseFloat(value, 64)
 		}
 	}
-	return 0, fmt.Errorf("the server has no metric %s: %s, %w", name, res.Status, lines.Err())
+	return 0, fmt.Errorf("metric %s not found: %s, %w", name, res.Status, lines.Err())
 }
 
 // measureBucketDeletion measures how long a client takes to delete all objects and then the bucket.
@@ -102,12 +102,12 @@ func (m *measurement) empties(ctx context.Context) error {
 	}
 	const name = "deletion of the bucket with all objects"
 	m.note(name, "s", time.Since(began).Seconds())
-	m.note(name, "µs of CPU an object", float64((m.CPU()-cpu).Microseconds())/float64(m.objects))
+	m.note(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(m.objects))
 	began = time.Now()
 	if err := m.quiet(ctx); err != nil {
 		return err
 	}
-	m.note("work that is left after that", "s", time.Since(began).Seconds())
+	m.note("background work after deletion", "s", time.Since(began).Seconds())
 	return nil
 }
 

@@ -108,15 +108,15 @@ func (m *measurement) arrive(ctx context.Context, other *solo.Server, name strin
 		case <-time.After(time.Second):
 		}
 		if time.Since(began) > copyLimit {
-			return fmt.Errorf("%s: %d of %d objects after %s", name, have, want, copyLimit)
+			return fmt.Errorf("%s: only %d of %d objects copied after %s", name, have, want, copyLimit)
 		}
 		var err error
 		if have, err = count(other, want); err != nil {
 			return err
 		}
 		if have >= want {
-			m.note(name, "objects a second", float64(have)/time.Since(began).Seconds())
-			m.note(name, "µs of CPU an object", float64((m.CPU()-cpu).Microseconds())/float64(have))
+			m.note(name, "objects per second", float64(have)/time.Since(began).Seconds())
+			m.note(name, "µs of CPU per object", float64((m.CPU()-cpu).Microseconds())/float64(have))
 		}
 	}
 	return nil

@@ -78,7 +78,7 @@ func (f *filler) fill(ctx context.Context, objects int) (did filled, err error) 
 		}
 	}
 	if have > objects {
-		return did, fmt.Errorf("%s has %d objects already: use another --dir for %d", f.dir, have, objects)
+		return did, fmt.Errorf("%s already has %d objects; use a different --dir for %d", f.dir, have, objects)
 	}
 	if have == objects {
 		return did, nil
@@ -101,7 +101,7 @@ func (f *filler) fill(ctx context.Context, objects int) (did filled, err error) 
 			}
 			took := time.Since(began)
 			left := time.Duration(float64(took) / float64(have-from) * float64(objects-have))
-			fmt.Fprintf(os.Stderr, "%d of %d objects, %.0f a second, %s left\n", have, objects, float64(have-from)/took.Seconds(), left.Round(time.Second))
+			fmt.Fprintf(os.Stderr, "%d of %d objects, %.0f per second, %s left\n", have, objects, float64(have-from)/took.Seconds(), left.Round(time.Second))
 		}
 		did = filled{objects - from, time.Since(began), ownCPU() - cpu}
 		return nil

@@ -27,19 +27,19 @@ import (
 )
 
 func main() {
-	binary := flag.String("server", "", "holdfast binary")
-	dir := flag.String("dir", "", "directory for the data, which stay there")
-	objects := flag.String("objects", "10000,100000", "numbers of objects at which to measure, separated by commas")
-	size := flag.Int("size", 16, "bytes of each object")
-	writers := flag.Int("writers", 512, "objects that are written at the same time")
-	skip := flag.String("skip", "", "what not to measure, separated by commas: "+strings.Join(names(), ","))
+	binary := flag.String("server", "", "path to the holdfast binary")
+	dir := flag.String("dir", "", "data directory, kept after the run")
+	objects := flag.String("objects", "10000,100000", "comma-separated object counts at which to measure")
+	size := flag.Int("size", 16, "size of each object in bytes")
+	writers := flag.Int("writers", 512, "number of concurrent writers")
+	skip := flag.String("skip", "", "comma-separated steps to skip: "+strings.Join(names(), ","))
 	empty := flag.Bool("empty", false, "at the end, measure how long it takes to delete everything")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	levels, err := numbers(*objects)
 	if err == nil && (*binary == "" || *dir == "" || *size < 0 || *writers < 1) {
-		err = errors.New("--server and --dir are needed, --size is at least 0, and --writers at least 1")
+		err = errors.New("--server and --dir are required, --size must not be negative, and --writers must be at least 1")
 	}
 	if err == nil {
 		err = run(ctx, &filler{binary: *binary, dir: *dir, size: *size, writers: *writers}, levels, strings.Split(*skip, ","), *empty)
@@ -56,7 +56,7 @@ func numbers(list string) (all []int, err error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil || n < leastObjects {
-			return nil, fmt.Errorf("--objects %s: each number is at least %d", list, leastObjects)
+			return nil, fmt.Errorf("invalid --objects %s: each count must be at least %d", list, leastObjects)
 		}
 		all = append(all, n)
 	}

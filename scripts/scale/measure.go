@@ -103,7 +103,7 @@ func (m *measurement) quiet(ctx context.Context) error {
 			return nil
 		}
 	}
-	return errors.New("the server does not come to rest")
+	return errors.New("timed out waiting for the server to become idle")
 }
 
 // measureOperation calls do repeatedly, and records the server's CPU time per operation and the
@@ -174,7 +174,7 @@ func (m *measurement) gets(ctx context.Context) error {
 			have += more
 		}
 		if string(got[:have]) != string(m.filler.body(n)) {
-			return fmt.Errorf("%s has other bytes than were written: %q, %w", key(n), got[:have], err)
+			return fmt.Errorf("%s: content mismatch: got %q, %w", key(n), got[:have], err)
 		}
 		return nil
 	})
@@ -216,7 +216,7 @@ func (m *measurement) lists(ctx context.Context) error {
 		return func(int) error {
 			r, err := m.Client.ListObjectsV2(bucket, prefix, after(), "", delimiter, page)
 			if got := len(r.Contents) + len(r.CommonPrefixes); err == nil && got < least {
-				err = fmt.Errorf("a page has %d entries", got)
+				err = fmt.Errorf("listing page has only %d entries", got)
 			}
 			return err
 		}
@@ -227,9 +227,9 @@ func (m *measurement) lists(ctx context.Context) error {
 		do   func(int) error
 	}{
 		{"list 1,000 keys from the start", list("", "", begin, min(page, m.objects))},
-		{"list 1,000 keys from anywhere", list("", "", func() string { return key(m.some())[:1] }, 1)},
+		{"list 1,000 keys from a random position", list("", "", func() string { return key(m.some())[:1] }, 1)},
 		{"list 1,000 folders", list("", "/", begin, min(page, m.objects/8))},
-		{"list a folder of one folder", func(n int) error { return list(key(m.some())[:7], "/", begin, 1)(n) }},
+		{"list one subfolder", func(n int) error { return list(key(m.some())[:7], "/", begin, 1)(n) }},
 		{"list 1,000 versions", func(int) error {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
@@ -256,7 +256,7 @@ func (m *measurement) starts(ctx context.Context) error {
 	m.Stop()
 	err := m.again(ctx, "start after a clean stop")
 	// Measure now, before garbage obscures the growth.
-	m.note("memory after that", "MiB", float64(m.Memory())/(1<<20))
+	m.note("memory after start", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }
 
@@ -275,7 +275,7 @@ func (m *measurement) again(ctx context.Context, what string) error {
 	}
 	m.note(what, "s until ready", took.Seconds())
 	err = m.quiet(ctx)
-	m.note(what, "s of CPU until quiet", m.CPU().Seconds())
+	m.note(what, "s of CPU until idle", m.CPU().Seconds())
 	return err
 }
 
@@ -303,7 +303,7 @@ func (m *measurement) repairs(ctx context.Context) error {
 			m.note("repair of a lost drive", "s of CPU", m.CPU().Seconds())
 			return m.quiet(ctx)
 		case ctx.Err() != nil || time.Since(began) > repairLimit:
-			return fmt.Errorf("there is no full redundancy after %s: %w", time.Since(began), errors.Join(err, ctx.Err()))
+			return fmt.Errorf("full redundancy not restored after %s: %w", time.Since(began), errors.Join(err, ctx.Err()))
 		}
 		time.Sleep(time.Second)
 	}
@@ -326,7 +326,7 @@ func (m *measurement) room(context.Context) error {
 		bytes += info.Sys().(*syscall.Stat_t).Blocks * 512
 		return nil
 	})
-	m.note("on all drives", "bytes an object", float64(bytes)/float64(m.objects))
+	m.note("on all drives", "bytes per object", float64(bytes)/float64(m.objects))
 	m.note("memory", "MiB", float64(m.Memory())/(1<<20))
 	return err
 }

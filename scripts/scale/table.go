@@ -17,7 +17,7 @@ type table struct {
 func (t *table) add(objects int, f filled, results []result) {
 	if f.objects > 0 {
 		results = append([]result{
-			{"fill", "objects a second", float64(f.objects) / f.took.Seconds()}, {"fill", "µs of CPU an object", float64(f.cpu.Microseconds()) / float64(f.objects)},
+			{"fill", "objects per second", float64(f.objects) / f.took.Seconds()}, {"fill", "µs of CPU per object", float64(f.cpu.Microseconds()) / float64(f.objects)},
 		}, results...)
 	}
 	if t.values == nil {

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/md5" //nolint:gosec // what S3 asks for
+	"crypto/md5" //nolint:gosec // S3 requires MD5
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -74,7 +74,7 @@ func (f *filler) send(r set.Request) *set.Response {
 // put sends a PUT request with a Content-MD5 header, which some bucket settings require. header
 // holds alternating names and values.
 func (f *filler) put(target, body string, header ...string) *set.Response {
-	sum := md5.Sum([]byte(body)) //nolint:gosec // what S3 asks for
+	sum := md5.Sum([]byte(body)) //nolint:gosec // S3 requires MD5
 	r := set.Request{Method: "PUT", Target: target, Body: body, Header: pairs(header)}
 	r.Header["Content-MD5"] = base64.StdEncoding.EncodeToString(sum[:])
 	return f.send(r)
@@ -115,7 +115,7 @@ func (f *filler) answer(r set.Request, prefixes ...string) {
 			return !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(field, p) })
 		})
 		if len(fields) == 0 {
-			f.err = fmt.Errorf("%s %s %s has none of %q: %d %s", r.Method, r.Target, r.Body, prefixes, resp.Status, resp.Body)
+			f.err = fmt.Errorf("%s %s %s: no response field matches %q: %d %s", r.Method, r.Target, r.Body, prefixes, resp.Status, resp.Body)
 		}
 	}
 	f.s.Answers = append(f.s.Answers, set.Answer{Request: r, Status: resp.Status, Fields: fields})

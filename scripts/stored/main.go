@@ -35,17 +35,17 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 || args[0] != "make" && args[0] != "check" {
-		return errors.New("give a command: make or check")
+		return errors.New("a command is required: make or check")
 	}
 	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
-	binary := fs.String("server", "", "holdfast binary; default: build it")
+	binary := fs.String("server", "", "path to the holdfast binary (default: build it from this checkout)")
 	release := fs.String("release", "", "name of the release, such as 0.2.0")
-	dir := fs.String("dir", defaultDir, "directory with all releases")
+	dir := fs.String("dir", defaultDir, "directory that holds the data sets of all releases")
 	if err := fs.Parse(args[1:]); err != nil {
 		return err
 	}
 	if args[0] == "make" && *release == "" {
-		return errors.New("--release is missing")
+		return errors.New("--release is required")
 	}
 	if *binary == "" {
 		dir, err := os.MkdirTemp("", "stored")
@@ -131,7 +131,7 @@ func makeSet(ctx context.Context, binary, path, release string, shape shape) err
 func checkSets(ctx context.Context, binary, dir string) error {
 	all, err := set.Find(dir)
 	if err == nil && len(all) == 0 {
-		err = fmt.Errorf("there is no set below %s", dir)
+		err = fmt.Errorf("no data sets found in %s", dir)
 	}
 	for _, path := range all {
 		if err == nil {
@@ -154,6 +154,6 @@ func checkSet(ctx context.Context, binary, path string) error {
 	if err := serving(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	fmt.Printf("%s: %d objects, %d uploads and %d answers of release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)
+	fmt.Printf("%s: verified %d objects, %d uploads and %d responses from release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)
 	return nil
 }

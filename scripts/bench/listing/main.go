@@ -30,12 +30,12 @@ import (
 )
 
 func main() {
-	binary := flag.String("server", "", "holdfast binary")
-	objects := flag.Int("objects", 100_000, "objects in each bucket")
-	clients := flag.Int("clients", 64, "concurrent requests that fill and empty buckets")
-	pages := flag.Int("pages", 100, "pages per figure")
-	dir := flag.String("dir", "", "directory for the data, which stay there (default: a temporary one)")
-	cases := flag.String("cases", "prefixes,deleted,hidden", "what to measure besides starts")
+	binary := flag.String("server", "", "path to the holdfast binary")
+	objects := flag.Int("objects", 100_000, "number of objects per bucket")
+	clients := flag.Int("clients", 64, "number of concurrent requests used to populate buckets")
+	pages := flag.Int("pages", 100, "number of pages per measurement")
+	dir := flag.String("dir", "", "data directory, kept after the run (default: a temporary directory)")
+	cases := flag.String("cases", "prefixes,deleted,hidden", "comma-separated cases to run in addition to the restarts")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -67,7 +67,7 @@ func run(ctx context.Context, binary, dir string, cases []string, objects, clien
 	for _, name := range cases {
 		step := steps[name]
 		if step == nil {
-			return fmt.Errorf("there is no case %q", name)
+			return fmt.Errorf("unknown case %q", name)
 		}
 		if objects == 0 {
 			break
@@ -82,7 +82,7 @@ func run(ctx context.Context, binary, dir string, cases []string, objects, clien
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%-48s %8.2f s   of CPU %8.2f s\n", "ready after a clean stop", took.Seconds(), s.CPU().Seconds())
+		fmt.Printf("%-48s %8.2f s   CPU %8.2f s\n", "ready after a clean stop", took.Seconds(), s.CPU().Seconds())
 	}
 	return nil
 }
@@ -128,14 +128,14 @@ func (m *measurement) compare(what string, a, b page) error {
 			before := m.CPU()
 			for range max(1, m.pages/turns) {
 				if got, err := p.core(m.Client); err != nil || got != p.want {
-					return fmt.Errorf("%s: a page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
+					return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
 				}
 			}
 			cpu[n] += m.CPU() - before
 		}
 	}
 	each := func(d time.Duration) float64 { return d.Seconds() * 1e3 / float64(turns*max(1, m.pages/turns)) }
-	fmt.Printf("%-48s %8.1f ms  beside %8.1f ms  %6.2f times\n", what, each(cpu[0]), each(cpu[1]), each(cpu[0])/max(each(cpu[1]), 0.01))
+	fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times\n", what, each(cpu[0]), each(cpu[1]), each(cpu[0])/max(each(cpu[1]), 0.01))
 	return nil
 }
 
@@ -148,7 +148,7 @@ func (m *measurement) prefixes(ctx context.Context) error {
 		return err
 	}
 	want := min(1000, m.objects)
-	return m.compare("1,000 common prefixes beside 1,000 keys", list("prefixes", "", "/", 1000, want), list("prefixes", "", "", 1000, want))
+	return m.compare("1,000 common prefixes versus 1,000 keys", list("prefixes", "", "/", 1000, want), list("prefixes", "", "", 1000, want))
 }
 
 func (m *measurement) deleted(ctx context.Context) error {
@@ -184,15 +184,15 @@ func (m *measurement) behind(ctx context.Context, bucket string, versioned bool)
 		if _, err := p.core(m.Client); err != nil {
 			return err
 		}
-		fmt.Printf("%-48s %8.1f ms  of CPU %8.1f ms\n", "first page after that, "+p.name, time.Since(start).Seconds()*1e3, (m.CPU()-before).Seconds()*1e3)
+		fmt.Printf("%-48s %8.1f ms  CPU %8.1f ms\n", "first page after deletion, "+p.name, time.Since(start).Seconds()*1e3, (m.CPU()-before).Seconds()*1e3)
 	}
-	if err := m.compare(fmt.Sprintf("behind %d objects, %s, beside fresh", m.objects, bucket), a, b); err != nil {
+	if err := m.compare(fmt.Sprintf("after %d objects, %s, versus fresh", m.objects, bucket), a, b); err != nil {
 		return err
 	}
 	if versioned { // The deleted objects' versions still exist and sort first.
 		return nil
 	}
-	return m.compare(fmt.Sprintf("versions behind %d objects, %s, beside fresh", m.objects, bucket), versions(bucket, "queue/"), versions(fresh, "queue/"))
+	return m.compare(fmt.Sprintf("versions after %d objects, %s, versus fresh", m.objects, bucket), versions(bucket, "queue/"), versions(fresh, "queue/"))
 }
 
 // compareLatencyDuring requests a and b alternately while work runs, and prints their median
@@ -210,14 +210,14 @@ func (m *measurement) during(what string, a, b page, do func() error) error {
 			slices.Sort(took[0])
 			slices.Sort(took[1])
 			x, y := took[0][len(took[0])/2].Seconds()*1e3, took[1][len(took[1])/2].Seconds()*1e3
-			fmt.Printf("%-48s %8.1f ms  beside %8.1f ms  %6.2f times, no CPU time\n", what, x, y, x/y)
+			fmt.Printf("%-48s %8.1f ms  versus %8.1f ms  %6.2f times (latency, not CPU)\n", what, x, y, x/y)
 			return nil
 		default:
 		}
 		for n, p := range []page{a, b} {
 			start := time.Now()
 			if got, err := p.core(m.Client); err != nil || got != p.want {
-				return fmt.Errorf("%s: a page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
+				return fmt.Errorf("%s: page of %s has %d entries, want %d: %v", what, p.name, got, p.want, err)
 			}
 			took[n] = append(took[n], time.Since(start))
 		}

@@ -33,9 +33,9 @@ const (
 )
 
 func main() {
-	binary := flag.String("server", "", "holdfast binary")
+	binary := flag.String("server", "", "path to the holdfast binary")
 	uploads := flag.Int("uploads", 2000, "number of uploads that stall")
-	sent := flag.Int("sent", 100_000, "bytes that each of them sends before")
+	sent := flag.Int("sent", 100_000, "number of bytes that each upload sends before it stalls")
 	measured := flag.Int("measured", 5, "number of uploads to time")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -76,7 +76,7 @@ func run(ctx context.Context, binary string, uploads, sent, measured int) error 
 		return err
 	}
 	for n := range measured {
-		if err := put(ctx, s, fmt.Sprintf("upload %d beside %d stalled ones", n+1, uploads)); err != nil {
+		if err := put(ctx, s, fmt.Sprintf("upload %d with %d stalled uploads", n+1, uploads)); err != nil {
 			return err
 		}
 		time.Sleep(between)

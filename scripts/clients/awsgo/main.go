@@ -67,7 +67,7 @@ func run(ctx context.Context, step string) error {
 	}
 	do, known := steps[step]
 	if !known {
-		return fmt.Errorf("no step %q", step)
+		return fmt.Errorf("unknown step %q", step)
 	}
 	return do(ctx)
 }
@@ -134,7 +134,7 @@ func (c *client) same(ctx context.Context, key string, k customer, want []byte) 
 		return fmt.Errorf("read %s: %w", key, err)
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("%s: %d bytes read, not the %d that were put", key, len(got), len(want))
+		return fmt.Errorf("%s: content mismatch: read %d bytes, uploaded %d", key, len(got), len(want))
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (c *client) get(ctx context.Context) error {
 func (c *client) ranged(ctx context.Context) error {
 	got, err := c.read(ctx, "mid", c.key, aws.String("bytes=65000-66199"))
 	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
-		err = fmt.Errorf("range: wrong bytes (%d)", len(got))
+		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
 }
@@ -255,7 +255,7 @@ func (c *client) rotate(ctx context.Context) error {
 		}
 		var refused smithy.APIError
 		if _, err := c.read(ctx, name, c.key, nil); !errors.As(err, &refused) || refused.ErrorCode() != "AccessDenied" {
-			return fmt.Errorf("the old key: got %v, want AccessDenied", err)
+			return fmt.Errorf("read with the old key: got %v, want AccessDenied", err)
 		}
 	}
 	return nil
@@ -301,7 +301,7 @@ func (c *client) presign(ctx context.Context) error {
 	}
 	got, err := c.do(get, nil)
 	if err == nil && !bytes.Equal(got, body) {
-		err = errors.New("presigned GET: wrong bytes")
+		err = errors.New("presigned GET: content mismatch")
 	}
 	return err
 }

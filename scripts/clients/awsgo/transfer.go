@@ -66,7 +66,7 @@ func (t *transfers) both(ctx context.Context, key string, want []byte) error {
 	for _, how := range []tmtypes.GetObjectType{tmtypes.GetObjectParts, tmtypes.GetObjectRanges} {
 		got, err := t.download(ctx, key, how, nil)
 		if err == nil && !bytes.Equal(got, want) {
-			err = fmt.Errorf("%s by %s: %d bytes, not the %d that were put", key, how, len(got), len(want))
+			err = fmt.Errorf("%s by %s: content mismatch: read %d bytes, uploaded %d", key, how, len(got), len(want))
 		}
 		if err != nil {
 			return err
@@ -96,7 +96,7 @@ func (t *transfers) get(ctx context.Context) error {
 func (t *transfers) ranged(ctx context.Context) error {
 	got, err := t.download(ctx, "mid", tmtypes.GetObjectRanges, aws.String("bytes=65000-66199"))
 	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
-		err = fmt.Errorf("range: wrong bytes (%d)", len(got))
+		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
 }
@@ -123,7 +123,7 @@ func (t *transfers) multipart(ctx context.Context) error {
 		return err
 	}
 	if want := (len(big) + 10<<20 - 1) / (10 << 20); len(out.CompletedParts) != want {
-		return fmt.Errorf("%d parts were sent, not %d", len(out.CompletedParts), want)
+		return fmt.Errorf("uploaded %d parts, want %d", len(out.CompletedParts), want)
 	}
 	if err := t.both(ctx, "big", big); err != nil {
 		return err
@@ -138,11 +138,11 @@ func (t *transfers) multipart(ctx context.Context) error {
 		return fmt.Errorf("read big: %w", err)
 	}
 	if want := sha256.Sum256(big); !bytes.Equal(sum.Sum(nil), want[:]) {
-		return errors.New("big as a stream: wrong bytes")
+		return errors.New("streaming read of big: content mismatch")
 	}
 	got, err := t.download(ctx, "big", tmtypes.GetObjectRanges, aws.String("bytes=5000000-24999999"))
 	if err == nil && !bytes.Equal(got, big[5_000_000:25_000_000]) {
-		err = errors.New("a range over many parts: wrong bytes")
+		err = errors.New("range across several parts: content mismatch")
 	}
 	return err
 }

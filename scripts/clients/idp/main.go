@@ -74,7 +74,7 @@ func run(address, path string, tokens []string) error {
 		_ = server.Close()
 	}()
 	fmt.Println(issuer)
-	if err := server.Serve(l); err != http.ErrServerClosed { //nolint:errorlint // Serve returns it as it is
+	if err := server.Serve(l); err != http.ErrServerClosed { //nolint:errorlint // Serve does not wrap this error
 		return err
 	}
 	return nil

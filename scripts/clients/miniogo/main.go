@@ -134,7 +134,7 @@ func (c *client) same(ctx context.Context, key string, sse encrypt.ServerSide, w
 		return fmt.Errorf("read %s: %w", key, err)
 	}
 	if sha256.Sum256(got) != sha256.Sum256(want) {
-		return fmt.Errorf("%s: %d bytes read, not the %d that were put", key, len(got), len(want))
+		return fmt.Errorf("%s: content mismatch: read %d bytes, uploaded %d", key, len(got), len(want))
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (c *client) makeBucket(ctx context.Context) error {
 	}
 	found, err := c.BucketExists(ctx, c.bucket)
 	if err == nil && !found {
-		err = errors.New("the bucket is not there")
+		err = errors.New("bucket does not exist after creation")
 	}
 	return err
 }
@@ -175,7 +175,7 @@ func (c *client) get(ctx context.Context) error {
 func (c *client) ranged(ctx context.Context) error {
 	got, err := c.read(ctx, "mid", c.key, 65000, 66199)
 	if err == nil && !bytes.Equal(got, payload("mid")[65000:66200]) {
-		err = fmt.Errorf("range: wrong bytes (%d)", len(got))
+		err = fmt.Errorf("range: content mismatch (got %d bytes)", len(got))
 	}
 	return err
 }
@@ -256,7 +256,7 @@ func (c *client) rotate(ctx context.Context) error {
 			return err
 		}
 		if _, err := c.read(ctx, name, c.key, 0, 0); minio.ToErrorResponse(err).Code != "AccessDenied" {
-			return fmt.Errorf("the old key: got %v, want AccessDenied", err)
+			return fmt.Errorf("read with the old key: got %v, want AccessDenied", err)
 		}
 	}
 	return nil
@@ -316,7 +316,7 @@ func (c *client) presign(ctx context.Context) error {
 	}
 	got, err := c.do("GET", u, headers, nil)
 	if err == nil && !bytes.Equal(got, body) {
-		err = errors.New("presigned GET: wrong bytes")
+		err = errors.New("presigned GET: content mismatch")
 	}
 	return err
 }

@@ -41,7 +41,7 @@ func run(ctx context.Context, bucket string) error {
 	defer got.Body.Close()
 	text, err := io.ReadAll(got.Body)
 	if err == nil && string(text) != content {
-		err = errors.New("the object has other content")
+		err = errors.New("downloaded content differs from the upload")
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if len(os.Args) != 4 {
-		fmt.Fprintln(os.Stderr, "probe: want ADDRESS CA.pem FILE")
+		fmt.Fprintln(os.Stderr, "usage: probe ADDRESS CA.pem FILE")
 		os.Exit(2)
 	}
 	if err := probe(ctx, os.Args[1], os.Args[2], os.Args[3]); err != nil {
@@ -56,26 +56,26 @@ func probe(ctx context.Context, address, ca, file string) error {
 		return err
 	}
 	var key [32]byte
-	rand.Read(key[:]) //nolint:errcheck // it cannot fail: crypto/rand ends the process instead
+	rand.Read(key[:]) //nolint:errcheck // crypto/rand.Read never returns an error
 	sse, err := encrypt.NewSSEC(key[:])
 	if err != nil {
 		return err
 	}
 	if err := client.MakeBucket(ctx, "first", minio.MakeBucketOptions{}); err != nil {
-		return fmt.Errorf("make a bucket: %w", err)
+		return fmt.Errorf("create bucket: %w", err)
 	}
 	if _, err := client.PutObject(ctx, "first", "object", bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: sse}); err != nil {
-		return fmt.Errorf("store an object: %w", err)
+		return fmt.Errorf("put object: %w", err)
 	}
 	got, err := read(ctx, client, sse)
 	if err != nil {
-		return fmt.Errorf("read the object: %w", err)
+		return fmt.Errorf("get object: %w", err)
 	}
 	if !bytes.Equal(got, body) {
-		return fmt.Errorf("read %d other bytes than the %d stored", len(got), len(body))
+		return fmt.Errorf("content mismatch: read %d bytes, uploaded %d", len(got), len(body))
 	}
 	if _, err := read(ctx, client, nil); minio.ToErrorResponse(err).StatusCode != http.StatusBadRequest {
-		return errors.Join(errors.New("the object was not refused without its key"), err)
+		return errors.Join(errors.New("read without the SSE-C key did not fail with status 400"), err)
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func unpack(path, dir string) error {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		if !filepath.IsLocal(h.Name) {
-			return fmt.Errorf("%s: %q is no name in an archive", path, h.Name)
+			return fmt.Errorf("%s: invalid file name %q in archive", path, h.Name)
 		}
 		if err := extract(t, h, filepath.Join(dir, h.Name)); err != nil {
 			return err
@@ -116,7 +116,7 @@ func extract(r io.Reader, h *tar.Header, path string) error {
 	}
 	size, err := strconv.ParseInt(h.PAXRecords[fullSize], 10, 64)
 	if err != nil {
-		return fmt.Errorf("%s: its size: %w", h.Name, err)
+		return fmt.Errorf("%s: invalid size record: %w", h.Name, err)
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, fs.FileMode(h.Mode))
 	if err != nil {

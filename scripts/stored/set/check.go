@@ -57,12 +57,12 @@ func (o *Object) Check(ctx context.Context, c *Client) error {
 		return fmt.Errorf("%s: status %d: %s", what, r.Status, r.Body)
 	}
 	if sum := sha256.Sum256(r.Body); len(r.Body) != o.Size || hex.EncodeToString(sum[:]) != o.SHA256 {
-		return fmt.Errorf("%s: %d bytes with SHA-256 %x; stored were %d with %s", what, len(r.Body), sum, o.Size, o.SHA256)
+		return fmt.Errorf("%s: got %d bytes with SHA-256 %x, want %d bytes with %s", what, len(r.Body), sum, o.Size, o.SHA256)
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(o.Header)) {
 		if got := r.Header.Get(name); got != o.Header[name] {
-			errs = append(errs, fmt.Errorf("%s: header %s is %q, was %q", what, name, got, o.Header[name]))
+			errs = append(errs, fmt.Errorf("%s: header %s is %q, want %q", what, name, got, o.Header[name]))
 		}
 	}
 	return errors.Join(errs...)
@@ -79,13 +79,13 @@ func (a *Answer) check(ctx context.Context, c *Client) error {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if r.Status != a.Status {
-		return fmt.Errorf("%s: status %d, was %d: %s", what, r.Status, a.Status, strings.Join(got, ", "))
+		return fmt.Errorf("%s: got status %d, want %d: %s", what, r.Status, a.Status, strings.Join(got, ", "))
 	}
 	var errs []error
 	for _, want := range a.Fields { // The fields must appear in order, but new fields may come between them.
 		i := slices.Index(got, want)
 		if i < 0 {
-			errs = append(errs, fmt.Errorf("%s: the answer lacks %s, or has it in another order", what, want))
+			errs = append(errs, fmt.Errorf("%s: response field %s is missing or out of order", what, want))
 			continue
 		}
 		got = got[i+1:]
@@ -115,7 +115,7 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 		Body: "<CompleteMultipartUpload>" + b.String() + "</CompleteMultipartUpload>",
 	})
 	if err := failure(r, err); err != nil {
-		return nil, fmt.Errorf("complete the upload of %s: %w", u.Key, err)
+		return nil, fmt.Errorf("complete upload of %s: %w", u.Key, err)
 	}
 	return &Object{Bucket: u.Bucket, Key: u.Key, CustomerKey: u.CustomerKey, Size: u.Size, SHA256: u.SHA256}, nil
 }

@@ -3,7 +3,7 @@ package set
 import (
 	"bytes"
 	"context"
-	"crypto/md5" //nolint:gosec // what S3 asks for
+	"crypto/md5" //nolint:gosec // S3 requires MD5
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -81,14 +81,14 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 		q.Header.Set(name, value)
 	}
 	if r.CustomerKey {
-		sum := md5.Sum(CustomerKey()) //nolint:gosec // what S3 asks for
+		sum := md5.Sum(CustomerKey()) //nolint:gosec // S3 requires MD5
 		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Algorithm", "AES256")
 		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key", base64.StdEncoding.EncodeToString(CustomerKey()))
 		q.Header.Set("X-Amz-Server-Side-Encryption-Customer-Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	who, ok := c.identities[r.As]
 	if !ok {
-		return nil, fmt.Errorf("there is no identity %q", r.As)
+		return nil, fmt.Errorf("unknown identity %q", r.As)
 	}
 	service := r.Service
 	if service == "" {
