@@ -1,4 +1,5 @@
-# golangci-lint, version 2. `make lint` runs it. Which package may import which is in internal/tidy.
+# Configuration for golangci-lint version 2, run by `make lint`. Import layering is checked
+# separately, in internal/repolint.
 version: "2"
 
 run:
@@ -7,8 +8,8 @@ run:
 linters:
   default: none
   enable:
-    - bodyclose        # a response body left open keeps its connection
-    - depguard         # packages that nobody uses
+    - bodyclose        # an unclosed response body leaks its connection
+    - depguard         # bans the packages listed below
     - errcheck
     - errorlint        # wrapped errors are compared with errors.Is and errors.As
     - gochecknoinits
@@ -21,10 +22,10 @@ linters:
     - unused
   settings:
     errorlint:
-      comparison: false # io.Reader's contract is a bare io.EOF, and hot paths ask for it at each read
+      comparison: false # io.Reader returns io.EOF unwrapped, and hot paths compare it on every read
     errcheck:
       exclude-functions:
-        # Closing or removing what was only read, or what failed already, has nobody to tell.
+        # Errors from read-only files and from cleanup after a failure are not actionable.
         - (io.Closer).Close
         - (*os.File).Close
         - (io.ReadCloser).Close
@@ -39,8 +40,8 @@ linters:
     staticcheck:
       checks:
         - all
-        - -ST1016 # a method that only tests add may name its receiver as they do
-        - -ST1003 # names: initialisms are as the neighbouring code has them
+        - -ST1016 # methods defined in test files may use a different receiver name
+        - -ST1003 # initialisms follow the surrounding code
         - -QF*
     depguard:
       rules:
@@ -51,9 +52,9 @@ linters:
             - pkg: io/ioutil
               desc: use io and os
             - pkg: math/rand$
-              desc: use math/rand/v2, or crypto/rand for what must not be guessed
+              desc: use math/rand/v2, or crypto/rand for values that must be unpredictable
             - pkg: log$
-              desc: use log/slog, by Config
+              desc: use the log/slog logger passed in Config
             - pkg: github.com/pkg/errors
               desc: use errors and fmt.Errorf
   exclusions:
@@ -61,7 +62,7 @@ linters:
     presets: [comments, std-error-handling]
     rules:
       - path: internal/vfs/os
-        linters: [unconvert] # these fields have other sizes on other systems
+        linters: [unconvert] # the types of these fields differ between platforms
       - path: (_test\.go|test/[a-z]+\.go)$
         linters: [bodyclose, errcheck, unconvert]
       - path: ^scripts/

@@ -1,4 +1,4 @@
-# Holdfast as an image with nothing else in it. docker-compose.yml runs five of them.
+# Builds a minimal Holdfast image. docker-compose.yml runs a five-node cluster from it.
 #
 #   docker build --tag holdfast .
 FROM golang:1.26 AS build
@@ -12,16 +12,18 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}"
 
 FROM scratch
 COPY --from=build /out/holdfast /holdfast
-# Whom --vault-address is believed by, where --vault-ca names nobody.
+# Root certificates for verifying --vault-address when --vault-ca is not set.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-# A volume mounted here takes over the owner: the server runs without any privilege.
+# A volume mounted here inherits this owner, so the server can run unprivileged.
 COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532
-# Drives go beside it, as in --data /data/drive1. Nothing else is written, so the root file system may be read-only.
+# Put drives under /data too, as in --data /data/drive1. The server writes nowhere else, so the root
+# file system can be read-only.
 ENV HOLDFAST_CERTS_DIR=/data/certs
 VOLUME /data
 EXPOSE 9000 9001 9002
-# Live and not ready: some orchestrators restart what is unhealthy, and that does not help a node that waits for others.
+# Check liveness rather than readiness. Some orchestrators restart unhealthy containers, which does
+# not help a node that is waiting for its peers.
 HEALTHCHECK --start-period=30s --interval=15s --timeout=6s CMD ["/holdfast", "health", "live"]
 ENTRYPOINT ["/holdfast"]
 CMD ["server"]

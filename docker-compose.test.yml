@@ -1,5 +1,6 @@
-# For machines that cannot pull a Go image: the same image from a binary that scripts/compose/run
-# has built on the host, beside scripts/compose/Dockerfile in HOLDFAST_CONTEXT.
+# Override for machines that cannot pull the Go image. It builds the image from a binary that
+# scripts/compose/run compiles on the host and places in HOLDFAST_CONTEXT, along with
+# scripts/compose/Dockerfile.
 #
 #   docker-compose -f docker-compose.yml -f docker-compose.test.yml up
 

@@ -1,15 +1,16 @@
-# A Holdfast cluster on one machine: four storage nodes and one front without drives, S3 on each.
+# A Holdfast cluster on one machine: four storage nodes and one front node without drives. Every
+# node serves S3.
 #
-#   scripts/compose/env               # root credentials and the cluster secret, once: writes .env
+#   scripts/compose/env               # run once: writes root credentials and the cluster secret to .env
 #   docker-compose up -d              # or: docker compose up -d
 #   docker cp "$(docker-compose ps -q front)":/data/certs/ca.pem .
 #   aws --endpoint-url https://127.0.0.1:9000 --ca-bundle ca.pem s3 mb s3://first
 #
-# The scheme is 2+2 then: any one node may be lost, for reads and for writes. For real use each
-# node belongs on a machine of its own.
+# The cluster uses 2+2 erasure coding, so reads and writes survive the loss of any one node. In
+# production, run each node on a separate machine.
 
 x-node: &node
-  # n1 builds the image, and the others use it: five builds of one tag at a time fail.
+  # Only n1 builds the image, because concurrent builds of the same tag fail.
   image: holdfast
   pull_policy: never
   command: server

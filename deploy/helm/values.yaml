@@ -1,26 +1,29 @@
-# Values of the Holdfast chart. docs/kubernetes.md explains how to run a cluster with it.
+# Default values for the Holdfast chart. See docs/kubernetes.md for how to run a cluster.
 
-# Image that you built and pushed, with its tag. Required.
+# Required. The image that you built and pushed, including its tag.
 image: ""
 imagePullSecrets: []
 
-# Storage nodes, one pod each: 1, or 3 and more. With 4, any one may fail. The data scheme is chosen at the first start.
+# Number of storage nodes, one pod each. Must be 1, or at least 3. With 4, any one node can fail.
+# The erasure coding scheme is chosen at the first start.
 replicas: 4
 
-# Volumes of each pod, one per drive. Kubernetes cannot change them in a StatefulSet that exists.
+# Persistent volumes for each pod, one per drive. Kubernetes does not allow changing them after the
+# StatefulSet is created.
 drives:
   count: 1
   size: 100Gi
-  storageClass: ""            # "" is the default class of the cluster
+  storageClass: ""            # "" selects the cluster's default storage class
 
-# Secret with the keys cluster.secret, credentials and metrics.token. Without it, the chart makes one at the first installation.
-# Tools that only render charts, such as Argo CD, need it.
+# Name of a Secret with the keys cluster.secret, credentials and metrics.token. If empty, the chart
+# generates one on first installation. Required with tools that only render charts, such as Argo CD.
 existingSecret: ""
 
-# Other settings of the server, by the names in deploy/package/holdfast.yaml. Example: {scheme: 4+2, region: eu-central-1}
+# Additional server settings, named as in deploy/package/holdfast.yaml.
+# Example: {scheme: 4+2, region: eu-central-1}
 settings: {}
 
-# Host names below which the first label is a bucket: BUCKET.s3.example.com
+# Domains for virtual-hosted-style requests, such as BUCKET.s3.example.com.
 domains: []
 
 # Service for clients. HTTPS and HTTP share the port.
@@ -29,35 +32,41 @@ service:
   port: 9000
   annotations: {}
 
-# Certificate for clients. Without secret and issuer, the server issues its own.
+# Certificate presented to clients. If neither secret nor issuer is set, the server issues its own.
 tls:
   secret: ""                  # existing Secret with tls.crt and tls.key
-  issuer:                     # of cert-manager, which then makes the Secret
+  issuer:                     # cert-manager issuer that creates the Secret
     name: ""
     kind: Issuer              # or ClusterIssuer
-  dnsNames: []                # in the certificate of cert-manager; the default is the service's names and domains
+  dnsNames: []                # names for the cert-manager certificate; defaults to the service names and domains
 
-# true: pods can sign in with their service accounts (docs/oidc.md). The cluster's public keys can then be read without credentials.
+# Lets pods sign in with their service accounts (docs/oidc.md). This makes the Kubernetes cluster's
+# public keys readable without credentials.
 serviceAccountSignIn: false
 
-# Seconds between the signal to stop and the end of service, for load balancers to notice; and for requests under way.
+# shutdownDelay is the number of seconds that a node keeps serving after the stop signal, so that
+# load balancers can react. drainTimeout is the number of seconds allowed for in-flight requests.
 shutdownDelay: 10
 drainTimeout: 20
 
-# OnDelete: you replace pods one by one, when "holdfast admin upgrade status" allows it. RollingUpdate: Kubernetes replaces the next
-# pod when the one before is ready, even if data still lacks redundancy.
+# OnDelete: you replace pods one at a time, when "holdfast admin upgrade status" reports that it is
+# safe.
+# RollingUpdate: Kubernetes replaces each pod as soon as the previous one is ready, even if
+# redundancy has not been restored.
 updateStrategy: OnDelete
 
-# Pods that may be evicted at the same time.
+# Maximum number of pods that can be evicted at the same time.
 podDisruptionBudget:
   maxUnavailable: 1
 
-# The ports between nodes take connections from the nodes of this release only, if the network plugin of your cluster enforces policies.
+# Restricts the inter-node ports to the pods of this release. Requires a network plugin that
+# enforces network policies.
 networkPolicy:
   enabled: true
-  otherNodes: []              # peers of a NetworkPolicy: nodes of the same Holdfast cluster outside this release. Example: [{ipBlock: {cidr: 10.1.0.0/24}}]
+  otherNodes: []              # NetworkPolicy peers for cluster nodes outside this release. Example: [{ipBlock: {cidr: 10.1.0.0/24}}]
 
-# true: pods without a machine of their own wait. false: a machine may run several, and takes all of them along when it fails.
+# If true, a pod stays pending until it can have a machine to itself. If false, several pods can
+# share a machine, and they all go down when it fails.
 onePodPerMachine: true
 
 resources:
@@ -81,13 +90,13 @@ podSecurityContext:
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
-# For the Prometheus operator and Grafana.
+# Resources for the Prometheus Operator and Grafana.
 monitoring:
   serviceMonitor:
     enabled: false
     labels: {}
     interval: 30s
-    tlsConfig: {}             # by default the CA is in the ConfigMap RELEASE-ca, or in the Secret of the certificate
+    tlsConfig: {}             # by default, the CA comes from the ConfigMap RELEASE-ca or the certificate's Secret
   rules:
     enabled: false
     labels: {}

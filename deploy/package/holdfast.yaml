@@ -1,29 +1,32 @@
-# Settings of the Holdfast server: holdfast-server(1). Restart the server after a change.
+# Holdfast server configuration; see holdfast-server(1). Restart the server after any change.
 #
-# A line that begins with "#NAME:" shows a setting with its default, or an example where it has none.
-# The names are those of the flags of "holdfast server". Flags and environment variables override this file.
+# Lines that start with "#NAME:" show a setting's default, or an example if it has no default.
+# Settings have the same names as the flags of "holdfast server". Flags and environment variables
+# override this file.
 
-# Data directories, one per drive, owned by the user holdfast. Required on a node that stores data.
-# Each belongs on a file system of its own. Use 1 drive, or 3 or more; ranges work: /mnt/disk{1...4}/holdfast
+# Data directories, one per drive, owned by the user holdfast. Required on storage nodes. Put each
+# on a separate file system. Use 1 drive, or at least 3.
+# Ranges are supported, as in /mnt/disk{1...4}/holdfast
 #data:
 #  - /mnt/disk1/holdfast
 
-# The package made both files when it was first installed. All nodes of a cluster need the same two files.
-# Keep copies elsewhere: without the cluster secret, nobody can open what the server encrypted itself.
+# The package generates both files on first installation. They must be identical on all nodes of a
+# cluster. Back them up, because data encrypted with server-managed keys cannot be recovered without
+# the cluster secret.
 cluster-secret-file: /etc/holdfast/cluster.secret
 credentials-file: /etc/holdfast/credentials
 
-# Certificates that the server issues. Clients trust ca.pem in this directory.
+# Directory for the certificates that the server issues. Clients must trust its ca.pem.
 certs-dir: /var/lib/holdfast/certs
 
-# A certificate of your own instead. The server reads changed files again.
+# Use your own certificate instead. The server reloads these files when they change.
 #tls-cert: /etc/holdfast/tls/cert.pem
 #tls-key: /etc/holdfast/tls/key.pem
 
-# Address for clients, HTTPS and HTTP on one port.
+# Listen address for clients. HTTPS and HTTP share the port.
 #address: ":9000"
 
-# Host name below which the first label is a bucket: BUCKET.s3.example.com
+# Domains for virtual-hosted-style requests, such as BUCKET.s3.example.com.
 #domain: [s3.example.com]
 
 #region: us-east-1
@@ -31,7 +34,7 @@ certs-dir: /var/lib/holdfast/certs
 # Web console at https://NODE:9000/-/console/
 #console: false
 
-# Identity provider (OpenID Connect) that people sign in to the console with, and the role that they assume.
+# OpenID Connect provider for console sign-in, and the role that users assume.
 #oidc-issuer: https://id.example.com/realms/staff
 #oidc-client-id: holdfast
 #oidc-role: arn:aws:iam::123456789012:role/staff
@@ -44,7 +47,7 @@ certs-dir: /var/lib/holdfast/certs
 # The other nodes. Ports 9001 (TCP) and 9002 (TCP and UDP) must be open between them.
 #join: [node1, node2, node3, node4]
 
-# Number of nodes with drives that form the cluster at its first start.
+# Number of storage nodes that form the cluster at its first start.
 #expect: 4
 
 # Failure domain of this node, for example its rack. Data is spread over zones.
@@ -53,23 +56,25 @@ certs-dir: /var/lib/holdfast/certs
 # Host name or address at which other nodes reach this one.
 #advertise: node1
 
-# Time after which the data of an unreachable drive is rebuilt on others.
+# How long a drive can be unreachable before its data is rebuilt on other drives.
 #repair-after: 15m
 
 # --- Operation ---
 
-# Soft limit of the Go heap. Without it the server adapts the limit to its load.
+# Soft limit for the Go heap. If unset, the server adjusts the limit to its load.
 #memory-limit: 2GiB
 
-# Token that /-/metrics asks of every client, in a file with mode 0600. Without one, only this machine can read metrics.
+# File (mode 0600) with the token required to read /-/metrics. If unset, metrics are available only
+# from this machine.
 #metrics-token-file: /etc/holdfast/metrics.token
 
-# Time between the signal to stop and the end of service, for load balancers to notice.
-# The service unit allows 90 s for a stop: raise TimeoutStopSec if you raise either of these by more than 30 s.
+# shutdown-delay keeps the server running after the stop signal, so that load balancers can react.
+# The systemd unit allows 90 s for shutdown. Raise TimeoutStopSec if you increase either setting by
+# more than 30 s.
 #shutdown-delay: 0s
 #drain-timeout: 20s
 
-# Who did what: a JSON line for each request and each change.
+# Audit log, with one JSON line per request and per change.
 #audit-log: /var/log/holdfast
 #audit-log-size: 1GiB
 #audit-log-min-coverage: 7d

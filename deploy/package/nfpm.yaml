@@ -1,4 +1,5 @@
-# The .deb and .rpm. scripts/dist fills the directory that nfpm runs in, and sets the variables.
+# Defines the .deb and .rpm packages. scripts/dist prepares nfpm's working directory and sets the
+# variables.
 name: holdfast
 arch: ${DIST_ARCH}
 platform: linux
@@ -9,7 +10,7 @@ section: net
 priority: optional
 maintainer: Holdfast authors <holdfast@localhost>
 description: |
-  S3-compatible object store for clusters on premises.
+  S3-compatible object store for on-premises clusters.
   Clients may bring their own key with each request (SSE-C). Objects are
   erasure-coded over the drives of several machines.
 license: Apache-2.0
@@ -35,7 +36,7 @@ overrides:
     depends: [passwd, libc-bin]
     recommends: [ca-certificates]
   rpm:
-    depends: [/usr/sbin/useradd, /usr/bin/getent] # packages have other names on SUSE
+    depends: [/usr/sbin/useradd, /usr/bin/getent] # package names differ on SUSE
     recommends: [ca-certificates]
 rpm:
   group: System Environment/Daemons

@@ -1,5 +1,6 @@
 #!/bin/sh
-# After installation and upgrade: dpkg passes "configure" and the version before, rpm the number of versions installed.
+# Runs after installation and upgrade. dpkg passes "configure" and the previous version; rpm passes
+# the number of installed versions.
 set -eu
 umask 077
 etc=/etc/holdfast
@@ -14,7 +15,7 @@ configure) [ -n "${2:-}" ] || first=yes ;;
 1) first=yes ;;
 esac
 
-# An upgrade makes no secrets: an operator may keep them elsewhere.
+# Do not generate secrets on upgrade, because the operator may store them elsewhere.
 if [ "$first" = yes ] && [ ! -e $etc/cluster.secret ]; then
   /usr/bin/holdfast secret new --file $etc/cluster.secret
   chown holdfast:holdfast $etc/cluster.secret
@@ -32,7 +33,7 @@ fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if [ "$first" = no ] && systemctl --quiet is-active holdfast; then
-    echo "holdfast: the server still runs the version before. Restart one node at a time, each when this exits with 0: sudo holdfast admin upgrade status"
+    echo "holdfast: the server is still running the previous version. Restart one node at a time, and only when this command exits with 0: sudo holdfast admin upgrade status"
   fi
 fi
 if [ "$first" = yes ]; then

@@ -1,6 +1,6 @@
 #!/bin/sh
-# After removal: dpkg passes "remove" or "purge", rpm the number of versions that stay.
-# Even a purge keeps the secrets: without them nobody can open what is on the drives.
+# Runs after removal. dpkg passes "remove" or "purge"; rpm passes the number of remaining versions.
+# Even a purge keeps the secrets, because the data on the drives cannot be read without them.
 set -eu
 case "${1:-}" in
 remove | purge | 0)

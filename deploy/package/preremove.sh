@@ -1,6 +1,7 @@
 #!/bin/sh
-# Before removal and upgrade: dpkg passes "remove" or "upgrade", rpm the number of versions that stay.
-# An upgrade leaves the server running, because nodes must be restarted one by one.
+# Runs before removal and upgrade. dpkg passes "remove" or "upgrade"; rpm passes the number of
+# remaining versions. An upgrade leaves the server running, because nodes must be restarted one at a
+# time.
 set -eu
 case "${1:-}" in
 remove | 0)

@@ -1,5 +1,5 @@
-# Alerts for Prometheus. Each one says in a sentence what to do; docs/monitoring.md has the metrics.
-# The job name is that of your scrape configuration.
+# Prometheus alert rules. The action annotation of each alert describes how to respond. The metrics
+# are documented in docs/monitoring.md. Change the job name to match your scrape configuration.
 groups:
   - name: holdfast
     rules:
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "metadata group {{ $labels.group }} has no leader: its objects cannot be read or written"
-          action: "Start the missing nodes or drives: holdfast admin status lists them."
+          action: "Run holdfast admin status to list the missing nodes and drives, then bring them back online."
 
       - alert: HoldfastDriveOut
         expr: holdfast_drive_up{job="holdfast"} == 0
@@ -25,60 +25,60 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "drive {{ $labels.path }} of {{ $labels.instance }} is offline"
-          action: "holdfast admin status shows the reason. Replace the disk, or restart the node to try again."
+          action: "Run holdfast admin status to see the cause. Replace the disk, or restart the node to try again."
 
       - alert: HoldfastRedundancyNotFull
         expr: min(holdfast_full_redundancy{job="holdfast"}) == 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "some data has fewer shards than it should for an hour"
-          action: "holdfast admin repair status shows what is being rebuilt, and what it waits for."
+          summary: "some data has had reduced redundancy for an hour"
+          action: "Run holdfast admin repair status to see what is being rebuilt and what is blocking the repair."
 
       - alert: HoldfastRepairFails
         expr: increase(holdfast_repair_failed_total{job="holdfast"}[30m]) > 0 and on() min(holdfast_full_redundancy{job="holdfast"}) == 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "rebuilding data fails on {{ $labels.instance }}"
-          action: "Bring back drives that are unreachable, or add drives."
+          summary: "repairs are failing on {{ $labels.instance }}"
+          action: "Bring unreachable drives back online, or add drives."
 
       - alert: HoldfastDriveNearlyFull
         expr: holdfast_drive_free_bytes{job="holdfast"} / holdfast_drive_total_bytes{job="holdfast"} < 0.1
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "drive {{ $labels.path }} of {{ $labels.instance }} has less than 10 % free"
-          action: "Add drives or delete objects before the drive refuses writes."
+          summary: "drive {{ $labels.path }} of {{ $labels.instance }} has less than 10% free space"
+          action: "Add drives or delete objects before the drive starts rejecting writes."
 
       - alert: HoldfastDriveFull
         expr: holdfast_drive_read_only{job="holdfast"} == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "drive {{ $labels.path }} of {{ $labels.instance }} is full and takes no new data"
+          summary: "drive {{ $labels.path }} of {{ $labels.instance }} is full and no longer accepts new data"
           action: "Add drives, or delete objects."
 
       - alert: HoldfastDamageFound
         expr: increase(holdfast_scrub_damaged_shards_total{job="holdfast"}[1d]) + increase(holdfast_shards_damaged_total{job="holdfast"}[1d]) > 100
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found over 100 damaged or missing shards in a day; they are rebuilt"
-          action: "Look at the disks of the node that holds them: smartctl, dmesg."
+          summary: "{{ $labels.instance }} found over 100 corrupt or missing shards in a day; they are rebuilt automatically"
+          action: "Check the disks of the node that stores these shards with smartctl and dmesg."
 
       - alert: HoldfastWrongBytes
         expr: increase(holdfast_scrub_wrong_shards_total{job="holdfast"}[1d]) + increase(holdfast_shards_mended_total{job="holdfast"}[1d]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} found shards that were stored with wrong bytes; they are rebuilt"
-          action: "If the cluster ran 0.2.0: holdfast admin scrub --deep. Else look at the memory of the nodes: docs/troubleshooting.md."
+          summary: "{{ $labels.instance }} found silently corrupted shards; they are rebuilt automatically"
+          action: "If the cluster ever ran 0.2.0, run holdfast admin scrub --deep. Otherwise test the nodes' memory; see docs/troubleshooting.md."
 
       - alert: HoldfastObjectsDamaged
         expr: holdfast_scrub_undecided_data{job="holdfast"} > 0 or holdfast_scrub_damaged_objects{job="holdfast"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has objects whose shards contradict each other, or their checksum"
-          action: "holdfast admin scrub --deep decides where a checksum can; the logs name the others. Restore those from a backup."
+          summary: "{{ $labels.instance }} has objects whose shards are inconsistent or do not match the object's checksum"
+          action: "Run holdfast admin scrub --deep to repair objects whose checksum identifies the corrupt shard. The logs list the remaining objects; restore them from a backup."
 
       - alert: HoldfastObjectsLost
         expr: holdfast_lost_data{job="holdfast"} > 0
@@ -86,21 +86,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has objects that cannot be read, because too many drives are lost"
-          action: "holdfast admin lost lists them. Bring missing drives back if you can: docs/lost-drives.md."
+          action: "Run holdfast admin lost to list the objects. Bring the missing drives back if possible; see docs/lost-drives.md."
 
       - alert: HoldfastScrubOverdue
         expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 21 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not verified all of its data for three weeks"
-          action: "holdfast admin scrub status; the default interval is a week."
+          summary: "{{ $labels.instance }} has not completed a scrub in three weeks"
+          action: "Run holdfast admin scrub status. The default scrub interval is one week."
 
       - alert: HoldfastCertificateExpires
         expr: holdfast_certificate_expiry_timestamp_seconds{job="holdfast"} - time() < 7 * 86400
         labels: {severity: critical}
         annotations:
-          summary: "clients will refuse the certificate of {{ $labels.instance }} within a week"
-          action: "Replace its file; the server loads it without a restart. holdfast admin status names the file."
+          summary: "the certificate of {{ $labels.instance }} expires within a week"
+          action: "Replace the certificate file shown by holdfast admin status. The server reloads it without a restart."
 
       - alert: HoldfastServerErrors
         expr: |
@@ -109,50 +109,50 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "over 1 % of the requests to {{ $labels.instance }} fail"
-          action: "holdfast admin status; 503 means that nodes, drives or memory are missing."
+          summary: "over 1% of requests to {{ $labels.instance }} are failing"
+          action: "Run holdfast admin status. Status 503 means that nodes or drives are unavailable, or that memory is exhausted."
 
       - alert: HoldfastEventsBehind
         expr: max by (target) (holdfast_events_backlog_seconds{job="holdfast"}) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the target {{ $labels.target }} of events or replication is over 15 minutes behind"
-          action: "holdfast admin target status and holdfast admin replication status show the last error."
+          summary: "event or replication target {{ $labels.target }} is over 15 minutes behind"
+          action: "Run holdfast admin target status or holdfast admin replication status to see the last error."
 
       - alert: HoldfastEventsDropped
         expr: increase(holdfast_events_dropped_total{job="holdfast"}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "events for {{ $labels.target }} were dropped because its backlog was full"
-          action: "Make the target reachable. Replicated buckets are looked through again by themselves; receivers of events have to look themselves."
+          action: "Restore the connection to the target. Replicated buckets are rescanned automatically; event consumers must list the bucket to find missed changes."
 
       - alert: HoldfastReplicationFailed
         expr: sum by (target) (increase(holdfast_replication_failed_total{job="holdfast"}[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "versions could not be replicated to {{ $labels.target }}, and are not retried"
-          action: "holdfast admin replication status --count shows the reasons. If the author of the rules was deleted or lacks a permission, put the rules again."
+          summary: "versions could not be replicated to {{ $labels.target }} and will not be retried"
+          action: "Run holdfast admin replication status --count to see the causes. If the user who created the rules was deleted or lacks a permission, apply the rules again."
 
       - alert: HoldfastReplicationFailed
         expr: sum by (target) (increase(holdfast_replication_failed_total{job="holdfast"}[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "versions could not be replicated to {{ $labels.target }}, and are not retried"
-          action: "holdfast admin replication status --count shows the reasons. If the author of the rules was deleted or lacks a permission, put the rules again."
+          summary: "versions could not be replicated to {{ $labels.target }} and will not be retried"
+          action: "Run holdfast admin replication status --count to see the causes. If the user who created the rules was deleted or lacks a permission, apply the rules again."
 
       - alert: HoldfastAuditLogShort
         expr: holdfast_audit_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the audit log of {{ $labels.instance }} has reads and denied requests only for the last {{ $value | humanizeDuration }}"
-          action: "Check for a flood with holdfast admin audit search. Otherwise raise --audit-log-size, or lower --audit-log-min-coverage."
+          summary: "the audit log of {{ $labels.instance }} covers reads and denied requests only for the last {{ $value | humanizeDuration }}"
+          action: "Check for a flood of requests with holdfast admin audit search. Otherwise raise --audit-log-size, or lower --audit-log-min-coverage."
 
       - alert: HoldfastAuditChangesShort
         expr: holdfast_audit_changes_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "the audit log of {{ $labels.instance }} has changes only for the last {{ $value | humanizeDuration }}"
+          summary: "the audit log of {{ $labels.instance }} covers changes only for the last {{ $value | humanizeDuration }}"
           action: "Raise --audit-log-size. If an --audit-target stores the log, lower --audit-log-min-coverage instead."

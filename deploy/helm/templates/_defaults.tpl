@@ -1,6 +1,6 @@
 {{- /*
-Helm takes the default away from a value that has a name with nothing behind it ("replicas:"), and leaves nothing in its place. Each template
-puts it back first. A test compares these with values.yaml.
+Helm drops the default of a key that is set to null (such as "replicas:" with no value), so every
+template first restores these defaults. A test checks that they match values.yaml.
 */ -}}
 {{- define "holdfast.defaults" -}}
 image: ""
@@ -42,7 +42,7 @@ monitoring:
 {{- include "holdfast.fill" (dict "values" .Values "defaults" (include "holdfast.defaults" . | fromYaml)) -}}
 {{- end }}
 
-{{- /* What Kubernetes defines is whole or not there: who takes one of its fields away, such as runAsUser on OpenShift, means that. */ -}}
+{{- /* Kubernetes structures get their default only as a whole, because removing a single field, such as runAsUser on OpenShift, is intentional. */ -}}
 {{- define "holdfast.fill" -}}
 {{- range $name, $default := .defaults -}}
 {{- $value := index $.values $name -}}

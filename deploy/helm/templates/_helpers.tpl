@@ -9,12 +9,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{- /* Service that names each pod, whether ready or not. */ -}}
+{{- /* Headless service that gives every pod a DNS name, even before it is ready. */ -}}
 {{- define "holdfast.peers" -}}
 {{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{- /* Names of the service for clients, the longest first. */ -}}
+{{- /* DNS names of the client service, longest first. */ -}}
 {{- define "holdfast.serviceNames" -}}
 {{- $short := printf "%s.%s" .Release.Name .Release.Namespace -}}
 {{ list (printf "%s.svc.%s" $short .Values.clusterDomain) (printf "%s.svc" $short) $short .Release.Name | toJson }}
@@ -29,7 +29,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if .Values.tls.secret }}{{ .Values.tls.secret }}{{ else if .Values.tls.issuer.name }}{{ .Release.Name }}-tls{{ end }}
 {{- end }}
 
-{{- /* Names in the certificate of cert-manager. */ -}}
+{{- /* DNS names for the cert-manager certificate. */ -}}
 {{- define "holdfast.dnsNames" -}}
 {{- $names := .Values.tls.dnsNames -}}
 {{- if not $names -}}
@@ -39,7 +39,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ $names | toJson }}
 {{- end }}
 
-{{- /* The server's configuration, without what only its first start needs. Pods are out of date when it changes. */ -}}
+{{- /* Server configuration, excluding settings that apply only to the first start. A change makes the running pods outdated. */ -}}
 {{- define "holdfast.config" -}}
 {{- $config := deepCopy .Values.settings -}}
 {{- $data := list -}}
@@ -63,13 +63,13 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ toYaml $config }}
 {{- end }}
 
-{{- /* Refuses values that fit the schema and not each other. */ -}}
+{{- /* Rejects invalid combinations of values that the schema cannot detect. */ -}}
 {{- define "holdfast.check" -}}
 {{- $drives := mul .Values.replicas .Values.drives.count -}}
 {{- if not .Values.image }}{{ fail "image is not set: build and push the image (docs/kubernetes.md), then add --set image=REGISTRY/holdfast:TAG" }}{{ end -}}
-{{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" .Release.Name) }}{{ fail (printf "the release name %q is no name of a service: use lower-case letters, digits and -, and begin with a letter" .Release.Name) }}{{ end -}}
-{{- if eq (int .Values.replicas) 2 }}{{ fail "replicas is 2: losing one of two nodes would stop the cluster; use 1, or 3 and more" }}{{ end -}}
-{{- if eq (int $drives) 2 }}{{ fail "drives.count is 2 with one replica: losing one of two drives would stop the server; use 1, or 3 and more" }}{{ end -}}
-{{- if and .Values.serviceAccountSignIn (index .Values.settings "oidc-ca") }}{{ fail "serviceAccountSignIn and settings.oidc-ca are both set: the server takes one file; leave serviceAccountSignIn out, and put the cluster's CA into yours" }}{{ end -}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" .Release.Name) }}{{ fail (printf "the release name %q is not a valid service name: it must start with a letter and contain only lowercase letters, digits and hyphens" .Release.Name) }}{{ end -}}
+{{- if eq (int .Values.replicas) 2 }}{{ fail "replicas is 2: losing one of two nodes would stop the cluster; use 1, or at least 3" }}{{ end -}}
+{{- if eq (int $drives) 2 }}{{ fail "drives.count is 2 with one replica: losing one of two drives would stop the server; use 1, or at least 3" }}{{ end -}}
+{{- if and .Values.serviceAccountSignIn (index .Values.settings "oidc-ca") }}{{ fail "serviceAccountSignIn and settings.oidc-ca are both set: the server accepts only one CA file; disable serviceAccountSignIn and add the Kubernetes CA to your file" }}{{ end -}}
 {{- if and .Values.tls.secret .Values.tls.issuer.name }}{{ fail "tls.secret and tls.issuer.name are both set: choose one" }}{{ end -}}
 {{- end }}

@@ -6,6 +6,6 @@ metadata:
   labels: {{- include "holdfast.labels" . | nindent 4 }}
 data:
   holdfast.yaml: |
-    # Number of nodes that form the cluster, once. Later nodes join it.
+    # Number of nodes that initially form the cluster. Nodes added later join it.
     expect: {{ .Values.replicas }}
     {{- include "holdfast.config" . | nindent 4 }}

@@ -1,5 +1,5 @@
 {{- include "holdfast.values" . }}
-{{- /* Clients reach the S3 port. The ports between nodes are for nodes alone. */ -}}
+{{- /* The S3 port is open to all clients. The inter-node ports are open only to other nodes. */ -}}
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

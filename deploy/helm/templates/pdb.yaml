@@ -1,5 +1,5 @@
 {{- include "holdfast.values" . }}
-{{- /* For a single pod, a budget would only block the work on its machine. */ -}}
+{{- /* With a single pod, a disruption budget would only block maintenance of its machine. */ -}}
 {{- if gt (int .Values.replicas) 1 }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -12,9 +12,10 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "holdfast.labels" . | nindent 4 }}
   annotations:
-    # Data that the server encrypted is lost without it.
+    # Without this Secret, data encrypted with server-managed keys cannot be recovered.
     helm.sh/resource-policy: keep
-# A tool that renders the chart without looking at the cluster draws new secrets. Kubernetes then refuses them.
+# Tools that render the chart without cluster access generate new secrets each time. Marking the
+# Secret immutable makes Kubernetes reject them.
 immutable: true
 data:
 {{- if $there }}

@@ -1,5 +1,5 @@
 {{- include "holdfast.values" . }}
-# For clients: the pods that are ready.
+# Client service. It routes only to ready pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,8 @@ spec:
   ports:
     - {name: s3, port: {{ .Values.service.port }}, targetPort: s3}
 ---
-# For the nodes and Prometheus: each pod by name, ready or not. Nodes have to meet before they can be ready.
+# Headless service for the nodes and Prometheus. It includes pods that are not ready, because nodes
+# must reach each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:

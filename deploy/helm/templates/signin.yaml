@@ -1,6 +1,7 @@
 {{- include "holdfast.values" . }}
 {{- if .Values.serviceAccountSignIn }}
-# The server checks tokens of service accounts with the cluster's public keys, and reads them without credentials of its own.
+# The server verifies service account tokens with the Kubernetes cluster's public keys, which it
+# fetches without credentials.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

@@ -8,11 +8,11 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-peers
-  podManagementPolicy: Parallel # a node alone does not become ready
+  podManagementPolicy: Parallel # a node cannot become ready without its peers
   updateStrategy:
     type: {{ .Values.updateStrategy }}
   {{- if eq .Values.updateStrategy "RollingUpdate" }}
-  minReadySeconds: 30 # for repair to catch up
+  minReadySeconds: 30 # gives repair time to catch up
   {{- end }}
   selector:
     matchLabels: {{- include "holdfast.selector" . | nindent 6 }}
@@ -27,7 +27,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # a service named holdfast would set HOLDFAST_ variables
-      # Closing drives and databases takes some seconds after the last request.
+      # Allow extra time to close the drives and databases after the last request.
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelay .Values.drainTimeout 40 }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
@@ -74,10 +74,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: HOLDFAST_ADVERTISE
               value: $(HOLDFAST_NODE_NAME).{{ include "holdfast.peers" . }}
-            # Kubernetes copies the label from the machine to the pod, since 1.35.
+            # Kubernetes 1.35 and later copy this label from the machine to the pod.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            # These are for "holdfast admin" as well, by kubectl exec.
+            # "holdfast admin" also uses these variables when run with kubectl exec.
             - name: HOLDFAST_CREDENTIALS_FILE
               value: /etc/holdfast/secrets/credentials
             {{- with .Values.settings.region }}
@@ -86,7 +86,7 @@ spec:
             {{- end }}
             {{- if $tls }}
             - name: HOLDFAST_ENDPOINT
-              value: http://127.0.0.1:9000 # the certificate does not name this address
+              value: http://127.0.0.1:9000 # the certificate is not valid for this address
             {{- else }}
             - name: HOLDFAST_CA
               value: /data/certs/ca.pem
@@ -96,7 +96,8 @@ spec:
             - {name: peers, containerPort: 9001}
             - {name: gossip, containerPort: 9002}
             - {name: gossip-udp, containerPort: 9002, protocol: UDP}
-          # Live and not ready: a node that waits for others is not helped by a restart.
+          # Probe liveness rather than readiness, because a restart does not help a node that is
+          # waiting for its peers.
           livenessProbe:
             httpGet: {path: /-/live, port: s3}
             periodSeconds: 10
@@ -128,7 +129,7 @@ spec:
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
-        # The server refuses secrets that everybody may read. fsGroup lets its group read them.
+        # The server rejects world-readable secrets. It reads them through the fsGroup.
         - name: secrets
           secret: {secretName: {{ include "holdfast.secret" . }}, defaultMode: 0440}
         {{- if $tls }}
@@ -136,11 +137,12 @@ spec:
           secret: {secretName: {{ $tls }}, defaultMode: 0440}
         {{- end }}
         {{- if .Values.serviceAccountSignIn }}
-        # Kubernetes has the CA of its API server in every namespace.
+        # Kubernetes publishes the CA of its API server in every namespace.
         - name: kubernetes
           configMap: {name: kube-root-ca.crt}
         {{- end }}
-        # Certificates derive from the cluster's keys: a new pod issues its own under the same authority.
+        # Certificates are derived from the cluster's keys, so a new pod issues its own under the
+        # same CA.
         - name: certs
           emptyDir: {}
   volumeClaimTemplates:
