@@ -1,4 +1,4 @@
-"""The AWS CLI: s3api for single steps, `aws s3 cp` for what people type."""
+"""Tests the AWS CLI, using s3api for individual operations and `aws s3 cp` for typical usage."""
 
 import json
 import pathlib
@@ -8,7 +8,7 @@ from case import ORDER, RANGE, Key, Managed, NotOffered, Wrong, check, check_lis
 
 
 def program():
-    """aws of this virtual environment."""
+    """Returns the path of aws in this virtual environment."""
     return str(pathlib.Path(sys.executable).parent / "aws")
 
 
@@ -20,7 +20,7 @@ def sse(key, source=False):
 
 
 def encryption(key, algorithm="--server-side-encryption", master="--ssekms-key-id"):
-    """For commands that make an object."""
+    """Returns the encryption options for commands that create an object."""
     if not isinstance(key, Managed):
         return sse(key)
     return [algorithm, key.algorithm, *([master, key.master] if key.master else [])]
@@ -28,7 +28,7 @@ def encryption(key, algorithm="--server-side-encryption", master="--ssekms-key-i
 
 class Client:
     name = "aws-cli"
-    usual_modes = ("plain", "SSE-C")  # it takes longest to start, and sends what boto3 sends
+    usual_modes = ("plain", "SSE-C")  # slow to start, and sends the same requests as boto3
 
     def __init__(self, case):
         self.c = case
@@ -101,7 +101,7 @@ class Client:
         self.high_level()
 
     def high_level(self):
-        """aws s3 cp, both ways: parallel parts up, parallel ranges down."""
+        """Uses aws s3 cp to upload parts and download ranges in parallel."""
         args = up = ["--no-progress"]
         if self.c.sealed:
             raw = self.c.scratch / "key"

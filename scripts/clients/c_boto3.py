@@ -1,4 +1,4 @@
-"""boto3: the reference."""
+"""Tests boto3, the reference client."""
 
 import itertools
 
@@ -10,7 +10,8 @@ from case import ORDER, RANGE, Key, Managed, check, check_listing, list_names
 
 
 def connect(server, signature="s3v4"):
-    """None for signature is what boto3 does by itself: version 4 for requests, version 2 for URLs."""
+    """Returns an S3 client. With signature=None, boto3 uses its defaults: Signature Version 4 for
+    requests and Version 2 for presigned URLs."""
     return boto3.client(
         "s3", endpoint_url=server.url, verify=server.ca, region_name="us-east-1",
         aws_access_key_id=server.access, aws_secret_access_key=server.secret,
@@ -19,7 +20,7 @@ def connect(server, signature="s3v4"):
 
 
 def sse(key, source=False):
-    """The SSE-C key, which all requests for an object need."""
+    """Returns the SSE-C arguments, which every request for the object needs."""
     if not isinstance(key, Key):
         return {}
     prefix = "CopySource" if source else ""
@@ -27,21 +28,21 @@ def sse(key, source=False):
 
 
 def encryption(key):
-    """The encryption to ask for when an object is made."""
+    """Returns the encryption arguments for creating an object."""
     if not isinstance(key, Managed):
         return sse(key)
     return {"ServerSideEncryption": key.algorithm, **({"SSEKMSKeyId": key.master} if key.master else {})}
 
 
 def default_rule(key):
-    """The same as a bucket's default."""
+    """Returns the bucket default encryption setting for key."""
     named = {"KMSMasterKeyID": key.master} if key.master else {}
     return {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": key.algorithm, **named}}
 
 
 def make_bucket(case, default=False):
-    """Makes the client's bucket. default is for a client that has no option for SSE-S3 or SSE-KMS:
-    the bucket encrypts what it puts."""
+    """Creates the client's bucket. Set default to enable default encryption, for clients that have
+    no option for SSE-S3 or SSE-KMS."""
     s3 = connect(case.server)
     s3.create_bucket(Bucket=case.bucket)
     if default and case.managed:
@@ -49,7 +50,8 @@ def make_bucket(case, default=False):
 
 
 def control(server, body):
-    """Puts what the canary search must find. The second object has the server make the master key of SSE-S3."""
+    """Uploads the positive control for the canary search. A second object makes the server create
+    the SSE-S3 master key."""
     s3 = connect(server)
     s3.create_bucket(Bucket="control")
     s3.put_object(Bucket="control", Key="plaintext", Body=body)
@@ -57,7 +59,7 @@ def control(server, body):
 
 
 def refused(code, call, **args):
-    """The call fails with this S3 code (HEAD has only the status)."""
+    """Checks that the call fails with this S3 error code (or status code, for HEAD)."""
     try:
         call(**args)
     except botocore.exceptions.ClientError as e:
@@ -140,7 +142,7 @@ class Client:
             for block in self.s3.get_object(**at, **self.sse)["Body"].iter_chunks(1 << 20):
                 f.write(block)
         self.c.same(path, "big", "the multipart object")
-        edge = self.c.files.part_size  # over the edge of parts 1 and 2
+        edge = self.c.files.part_size  # boundary between parts 1 and 2
         check(self.get("big", self.sse, Range=f"bytes={edge - 50}-{edge + 49}"),
               self.c.files.slice("big", edge - 50, edge + 49), "range over two parts")
         check(self.s3.head_object(**at, PartNumber=2, **self.sse)["PartsCount"], 5, "number of parts")
@@ -154,7 +156,7 @@ class Client:
             refused("403", self.s3.head_object, **at, **self.sse)
             if name != "big":
                 check(self.get(name, sse(self.c.key2)), self.c.files.read(name), name + " under the new key")
-        self.s3.copy_object(**at, CopySource=at, **sse(self.c.key2, source=True), **self.sse)  # and back
+        self.s3.copy_object(**at, CopySource=at, **sse(self.c.key2, source=True), **self.sse)  # rotate back
         check(self.get("big", self.sse, Range="bytes=0-99"), self.c.files.slice("big", 0, 99), "big under the old key again")
 
     def list(self):
@@ -198,11 +200,12 @@ class Client:
         digit = url.index("X-Amz-Signature=") + len("X-Amz-Signature=")
         bad = url[:digit] + ("1" if url[digit] == "0" else "0") + url[digit + 1 :]
         check(self.c.server.fetch(bad, headers)[0], 403, "a wrong signature")
-        if not self.c.sealed:  # such URLs hold the headers, and so would hold the key
+        if not self.c.sealed:  # these URLs embed the headers, which would expose the key
             self.presign_by_default(body)
 
     def presign_by_default(self, body):
-        """Such a URL holds what is asked for; the content type is signed, and sent as well."""
+        """Tests boto3's default presigned URLs, which embed the request parameters. The content
+        type is signed and also sent as a header."""
         s3, at = connect(self.c.server, signature=None), {"Bucket": self.c.bucket, "Key": "signed by default"}
         url = s3.generate_presigned_url("put_object", Params=at | self.encryption | {"ContentType": "text/x-test"}, ExpiresIn=60)
         check("AWSAccessKeyId=" in url, True, "Signature Version 2 in the URL")

@@ -1,5 +1,5 @@
-"""Delta Lake by delta-rs, whose S3 client is the crate object_store. A commit is a PUT with
-If-None-Match, so writers at the same time need no lock beside S3."""
+"""Tests Delta Lake with delta-rs, which uses the object_store crate for S3. A commit is a PUT with
+If-None-Match, so concurrent writers need no external lock."""
 
 import concurrent.futures
 import importlib.metadata
@@ -10,7 +10,7 @@ from c_boto3 import connect, make_bucket, refused
 from case import check, run
 
 TABLE = pathlib.Path(__file__).with_name("delta") / "table.py"
-ROWS = 10_000  # that table.py writes at a time
+ROWS = 10_000  # rows per write by table.py
 WRITERS = 4
 
 
@@ -37,7 +37,8 @@ class Client:
         return run(sys.executable, TABLE, command, self.url, *number, env=self.env).decode().split()
 
     def holds(self, version, writes, answer):
-        """table.py found this version, and all rows of so many writes in it, each once."""
+        """Checks that table.py reported this version, with every row of the given number of writes
+        exactly once."""
         rows = str(writes * ROWS)
         check([answer[0], *answer[2:]], [str(version), rows, rows, rows], "version, rows, different rows, right rows")
 
@@ -50,7 +51,7 @@ class Client:
             refused("InvalidRequest", connect(self.c.server).get_object, Bucket=self.c.bucket, Key=first)
 
     def race(self):
-        """Of writers that want the same version, one gets it, and the others take the next."""
+        """Checks that concurrent writers each commit a different version."""
         with concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
             list(pool.map(lambda n: self.table("append", str(n * ROWS)), range(1, WRITERS + 1)))
         self.holds(WRITERS, 1 + WRITERS, self.table("read"))
@@ -59,7 +60,7 @@ class Client:
         self.holds(1, 2, self.table("read", "1"))
 
     def compact(self):
-        """Small files become one, and are deleted."""
+        """Checks that compaction merges the small files and deletes them."""
         answer = self.table("compact")
         check(answer[1], "1", "files")
         check(answer[2:], [str((1 + WRITERS) * ROWS)] * 3, "rows, different rows, right rows")

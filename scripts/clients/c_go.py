@@ -1,4 +1,4 @@
-"""The Go clients: small programs of this repository, one command a step."""
+"""Tests the Go clients, which are small programs in this repository that run once per step."""
 
 import pathlib
 import subprocess
@@ -9,11 +9,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 class Program:
-    """A program of this repository that is told the step by its argument and all the rest by
-    environment variables."""
+    """A client program in this repository. Its argument names the step, and all other settings come
+    from environment variables."""
 
     command = []
-    without = {}  # step -> why the client has none
+    without = {}  # unsupported step -> reason
 
     def __init__(self, case):
         self.c = case
@@ -37,7 +37,7 @@ class Program:
 
 
 class Go(Program):
-    """One in Go, under scripts/clients."""
+    """A client program written in Go, under scripts/clients."""
 
     package = ""
     module = ""
@@ -66,7 +66,7 @@ class AWSGo(Go):
 
 
 class Transfer(AWSGo):
-    """The same program by way of the SDK's transfer manager."""
+    """Runs the same program with the SDK's transfer manager."""
 
     name = "aws-sdk-go-transfer"
     module = "github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"

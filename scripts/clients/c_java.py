@@ -1,4 +1,4 @@
-"""The AWS SDK for Java, by its client and by its transfer manager."""
+"""Tests the AWS SDK for Java, with both its client and its transfer manager."""
 
 import install
 from c_go import ROOT, Program
@@ -28,7 +28,7 @@ class Client(Program):
 
 
 class Transfer(Client):
-    """The same program by way of the SDK's transfer manager."""
+    """Runs the same program with the SDK's transfer manager."""
 
     name = "aws-sdk-java-transfer"
     without = dict.fromkeys(("range", "head", "copy", "rotate", "presign"), "that is left to aws-sdk-java's client")

@@ -1,4 +1,4 @@
-"""The AWS SDK for JavaScript, with the Upload of lib-storage."""
+"""Tests the AWS SDK for JavaScript, including Upload from lib-storage."""
 
 import json
 import shutil
@@ -24,7 +24,7 @@ class Client(Program):
 
     @classmethod
     def build(cls, into):
-        """Node finds its packages beside the program."""
+        """Copies the program next to its packages, where Node looks for them."""
         cls.command = ["node", shutil.copy(SOURCE / "main.js", install.cache("clients-js"))]
 
     @staticmethod

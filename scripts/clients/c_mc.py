@@ -1,5 +1,5 @@
-"""mc, a program of its own under the AGPL: it is run, and neither linked nor distributed. MC=/path gives another binary
-than the one that --all installs."""
+"""Tests mc. It is a separate AGPL program that is only executed, never linked or distributed. Set
+MC=/path to use a binary other than the one that --all installs."""
 
 import json
 import os
@@ -23,7 +23,7 @@ class Client:
 
     def __init__(self, case):
         self.c = case
-        self.config = case.scratch / ("mc-" + case.server.host.replace(":", "-"))  # several servers, several aliases of one name
+        self.config = case.scratch / ("mc-" + case.server.host.replace(":", "-"))  # one config per server, so the alias name can be reused
         (self.config / "certs" / "CAs").mkdir(parents=True)
         (self.config / "certs" / "CAs" / "ca.pem").write_bytes(open(case.server.ca, "rb").read())
         self.root = f"hf/{case.bucket}"
@@ -43,11 +43,11 @@ class Client:
         return run(program(), "--config-dir", self.config, "--quiet", *args, **kw)
 
     def enc(self, prefix, key):
-        """--enc-c for what begins with prefix; mc wants base64 without padding."""
+        """Returns the --enc-c option for keys under prefix. mc requires base64 without padding."""
         return ["--enc-c", f"{self.root}/{prefix}={key.b64.rstrip('=')}"] if isinstance(key, Key) else []
 
     def encrypt(self, prefix, key):
-        """The same for commands that make an object, with SSE-S3 and SSE-KMS too."""
+        """Like enc, but for commands that create an object. Also supports SSE-S3 and SSE-KMS."""
         if not isinstance(key, Managed):
             return self.enc(prefix, key)
         return ["--enc-kms", f"{self.root}/{prefix}={key.master}"] if key.master else ["--enc-s3", f"{self.root}/{prefix}"]
@@ -103,7 +103,7 @@ class Client:
 
 
 class Rules(c_rules.Rules):
-    """mc event and mc replicate."""
+    """Tests mc event and mc replicate."""
 
     name = "rules-mc"
     steps = ("create", "events", "replication", "replicate")
@@ -124,14 +124,14 @@ class Rules(c_rules.Rules):
         check(self.show("events"), {}, "events that were removed")
 
     def replication(self):
-        """The rules as mc writes them, with elements that only MinIO has."""
+        """Sets the rules in mc's format, which includes MinIO-specific elements."""
         rules = json.dumps(self.documents()["replication"]).encode()
         self.mc("replicate", "import", self.root, stdin=rules)
         self.mc("replicate", "import", self.root, stdin=self.mc("replicate", "export", self.root))
         self.check_replication()
 
     def replicate(self):
-        """The rules as mc makes them: with a remote bucket in place of a document."""
+        """Lets mc generate the rules from a remote bucket instead of a document."""
         self.mc("replicate", "rm", "--all", "--force", self.root)
         check(self.show("replication"), None, "rules that were removed")
         remote = f"hf/{self.replicas}"

@@ -1,4 +1,5 @@
-"""The MinIO client library for Python. It also fills the buckets that every client lists, as it takes least CPU to a request."""
+"""Tests the MinIO client for Python. It also populates the listing buckets for all clients, because
+it uses the least CPU per request."""
 
 import concurrent.futures
 import datetime
@@ -18,7 +19,7 @@ def ssec(key):
 
 
 def encryption(key):
-    """For calls that make an object."""
+    """Returns the encryption setting for calls that create an object."""
     if not isinstance(key, Managed):
         return ssec(key)
     return minio.sse.SseKMS(key.master, {}) if key.master else minio.sse.SseS3()
@@ -30,7 +31,7 @@ def connect(server):
 
 
 def fill(server, bucket, key):
-    """Puts the keys of the list bucket."""
+    """Populates the listing bucket."""
     mc = connect(server)
     mc.make_bucket(bucket)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -86,7 +87,7 @@ class Client:
         check(self.read("copy", ssec(self.c.key2)), self.c.files.read("mid"), "copy")
 
     def multipart(self):
-        # Its own threads send the parts, so they arrive in any order.
+        # The library uploads parts from several threads, so they can arrive in any order.
         self.mc.fput_object(self.c.bucket, "big", str(self.c.files.path("big")), sse=self.encryption,
                              part_size=self.c.files.part_size, num_parallel_uploads=4)
         self.mc.fget_object(self.c.bucket, "big", str(self.c.scratch / "big"), ssec=self.sse)

@@ -1,4 +1,5 @@
-"""Parquet files by DuckDB and by Arrow: written in row groups, read by columns, so by ranges."""
+"""Tests Parquet files with DuckDB and Arrow. They write row groups and read columns with range
+requests."""
 
 import hashlib
 import pathlib
@@ -38,8 +39,8 @@ class DuckDB:
         return self.db.execute(query).fetchone()
 
     def write(self):
-        """Some 40 MB, in parts that are sent as they are filled."""
-        make_bucket(self.c, default=not self.c.managed or not self.c.key.master)  # it has an option for SSE-KMS alone
+        """Writes about 40 MB, uploading each part as soon as it is full."""
+        make_bucket(self.c, default=not self.c.managed or not self.c.key.master)  # the client only has an option for SSE-KMS
         self.db.execute(f"""COPY (SELECT range AS id, range % 7 AS day, md5(range::VARCHAR) AS text FROM range({ROWS}))
                             TO '{self.file}' (FORMAT parquet, ROW_GROUP_SIZE {GROUP})""")
 
@@ -51,12 +52,12 @@ class DuckDB:
         check(self.one(f"SELECT sum(id) FROM '{self.file}'"), (ROWS * (ROWS - 1) // 2,), "sum of a column")
 
     def group(self):
-        """Statistics leave one row group to read."""
+        """Runs a query that the column statistics narrow to one row group."""
         row = hashlib.md5(b"654321").hexdigest(), 654321 % 7
         check(self.one(f"SELECT text, day FROM '{self.file}' WHERE id = 654321"), row, "a row")
 
     def partitions(self):
-        """A directory of files, which are found by listing."""
+        """Writes a partitioned data set, whose files are found by listing."""
         into = f"s3://{self.c.bucket}/by-day"
         self.db.execute(f"COPY (FROM '{self.file}') TO '{into}' (FORMAT parquet, PARTITION_BY (day), OVERWRITE_OR_IGNORE)")
         query = f"SELECT count(*), count(DISTINCT filename) FROM read_parquet('{into}/*/*.parquet', hive_partitioning = true, filename = true)"
@@ -114,7 +115,7 @@ class Arrow:
         check(f.read_row_group(6, columns=["bytes"]).equals(self.rows.select(["bytes"]).slice(6 * GROUP, GROUP)), True, "a column of a row group")
 
     def partitions(self):
-        """A directory of files, which are found by listing."""
+        """Writes a partitioned data set, whose files are found by listing."""
         into = f"{self.c.bucket}/by-day"
         self.parquet.write_to_dataset(self.rows, into, partition_cols=["day"], filesystem=self.fs)
         found = self.parquet.read_table(into, filesystem=self.fs, filters=[("day", "=", 3)], columns=["id"])

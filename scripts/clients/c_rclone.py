@@ -1,4 +1,4 @@
-"""rclone. One remote a key, made by environment variables alone."""
+"""Tests rclone, with one remote per key, configured entirely through environment variables."""
 
 import json
 import shutil
@@ -63,7 +63,7 @@ class Client:
 
     def copy(self):
         to = self.root
-        if self.c.managed:  # another remote has the other encryption; the server still copies by itself
+        if self.c.managed:  # a second remote has the other encryption; the copy is still server-side
             self.remote("other", self.c.key2)
             to = f"other:{self.c.bucket}"
         self.rclone("copyto", "--server-side-across-configs", f"{self.root}/mid", f"{to}/copy")

@@ -1,4 +1,4 @@
-"""restic: a backup that is made, checked, restored and thinned out."""
+"""Tests restic by creating, checking, restoring and pruning a backup."""
 
 import json
 import os
@@ -33,7 +33,8 @@ class Client:
         return run("restic", "--cacert", self.c.server.ca, *args, env=self.env).decode()
 
     def init(self):
-        """It makes the bucket too, unless that encrypts."""
+        """Initializes the repository. restic also creates the bucket, unless it needs default
+        encryption."""
         if self.c.managed:
             make_bucket(self.c, default=True)
         self.restic("init")
@@ -48,7 +49,7 @@ class Client:
         self.restic("backup", self.tree)
 
     def again(self):
-        """Only what changed is sent."""
+        """Checks that a second backup uploads only the changes."""
         (self.tree / "mid").write_bytes(os.urandom(300_007))
         (self.tree / "tiny").unlink()
         summary = json.loads(self.restic("backup", "--json", self.tree).splitlines()[-1])

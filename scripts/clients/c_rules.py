@@ -1,5 +1,6 @@
-"""The rules of a bucket for events and replication: real clients write, read, change and remove them, and what the rules promise must
-arrive. Events go to a webhook in this process. The store for replicas is the same server, in another bucket."""
+"""Tests bucket notification and replication rules. Real clients create, read, change and delete the
+rules, and the resulting events and replicas must arrive. Events go to a webhook in this process.
+Replicas go to another bucket on the same server."""
 
 import contextlib
 import json
@@ -19,16 +20,18 @@ NONE = "ReplicationConfigurationNotFoundError"
 
 
 class Rules:
-    """The steps. A subclass has the client: set and unset, and perhaps show, for "events" and "replication"."""
+    """The shared steps. A subclass implements set, unset and optionally show for "events" and
+    "replication" with its client."""
 
     steps = ("create", "events", "replication", "change", "remove")
-    modes = ("plain",)  # encryption changes nothing in the rules
-    times = 2  # that each document is put, as by programs that set the state they want
+    modes = ("plain",)  # encryption does not affect the rules
+    times = 2  # put each document repeatedly, as declarative tools do
 
     def __init__(self, case):
         self.c, self.s3 = case, connect(case.server)
         self.target, self.replicas = case.bucket, case.bucket + "-replicas"
-        # Terraform takes no other names of stores: in the ARN they stand where AWS has the number of an account.
+        # Terraform requires a 12-digit target name, because it takes the place of the account ID in
+        # the ARN.
         self.store = f"{zlib.crc32(case.bucket.encode()):012d}"
         self.stack = contextlib.ExitStack()
         self.close = self.stack.close
@@ -37,7 +40,8 @@ class Rules:
         self.stack.callback(self.hook.shutdown)
 
     def define(self):
-        """What the operators do: the receiver of events, the source of replicas, and the store for them. The buckets are there."""
+        """Adds the event target, replication source and replication target, as an operator would.
+        The buckets must already exist."""
         s = self.c.server
         key = self.c.scratch / "store.env"
         key.touch(0o600)
@@ -52,7 +56,7 @@ class Rules:
         self.define()
 
     def documents(self):
-        """Both configurations. The client must show them as they are here."""
+        """Returns both configurations. The client must read them back unchanged."""
         queue = {"Id": "pictures", "QueueArn": f"arn:aws:sqs:us-east-1:111122223333:{self.target}", "Events": ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"],
                  "Filter": {"Key": {"FilterRules": [{"Name": "prefix", "Value": "in/"}, {"Name": "suffix", "Value": ".jpg"}]}}}
         topic = {"Id": "tags", "TopicArn": f"arn:aws:sns:us-east-1:111122223333:{self.target}", "Events": ["s3:ObjectTagging:Put"]}
@@ -101,7 +105,7 @@ class Rules:
             time.sleep(0.1)
 
     def change(self):
-        """Fewer events, and a rule that is off beside one for a tag."""
+        """Changes the rules to fewer events, a disabled rule and a rule with a tag filter."""
         d = self.documents()
         d["events"] = {"QueueConfigurations": d["events"]["QueueConfigurations"]}
         d["events"]["QueueConfigurations"][0]["Events"] = ["s3:ObjectCreated:Copy"]
@@ -118,7 +122,7 @@ class Rules:
             check((self.show("events"), self.show("replication")), ({}, None), "rules that were removed")
 
     def show(self, what):
-        """What the bucket has; None for a bucket without replication."""
+        """Returns the bucket's configuration, or None if it has no replication rules."""
         get = self.s3.get_bucket_notification_configuration if what == "events" else self.s3.get_bucket_replication
         try:
             out = get(Bucket=self.c.bucket)
@@ -152,7 +156,7 @@ class Boto3(Rules):
 
 class AWSCLI(Rules):
     name = "rules-aws-cli"
-    times = 1  # it takes long to start
+    times = 1  # slow to start
 
     def __init__(self, case):
         super().__init__(case)

@@ -1,4 +1,4 @@
-"""s3cmd: an old hand with ideas of its own, such as a bucket's location before anything else."""
+"""Tests s3cmd, an older client with quirks such as requesting the bucket location first."""
 
 import pathlib
 import sys
@@ -7,12 +7,12 @@ from case import RANGE, check, check_listing, run
 
 
 def program():
-    """s3cmd of this virtual environment."""
+    """Returns the path of s3cmd in this virtual environment."""
     return str(pathlib.Path(sys.executable).parent / "s3cmd")
 
 
 def encryption(key):
-    """For commands that make an object."""
+    """Returns the encryption options for commands that create an object."""
     if key is None:
         return []
     return ["--server-side-encryption-kms-id", key.master] if key.master else ["--server-side-encryption"]
@@ -60,9 +60,10 @@ signurl_use_https = True
         self.sync()
 
     def sync(self):
-        """A directory is sent once: the second time s3cmd compares MD5s with the listed ETags."""
+        """Checks that a second sync uploads nothing. s3cmd compares MD5 sums with the listed
+        ETags."""
         tree = self.c.scratch / "tree"
-        # The ETag is no MD5 with SSE-KMS, as on AWS: sizes alone are compared then.
+        # With SSE-KMS the ETag is not an MD5, as on AWS, so compare only sizes.
         options = [*self.encryption, "--no-check-md5"] if self.c.managed and self.c.key.master else self.encryption
         for n in range(3):
             (tree / f"d{n}").mkdir(parents=True, exist_ok=True)
@@ -80,7 +81,7 @@ signurl_use_https = True
         check(self.s3cmd("get", f"{self.root}/none", self.c.scratch / "none", ok=False) != 0, True, "a missing key is refused")
 
     def range(self):
-        """s3cmd asks for a range when it goes on with half a file."""
+        """Resumes a partial download, which makes s3cmd send a range request."""
         (self.c.scratch / "half").write_bytes(self.c.files.slice("mid", 0, RANGE[0] - 1))
         self.s3cmd("get", "--continue", f"{self.root}/mid", self.c.scratch / "half")
         self.c.same(self.c.scratch / "half", "mid", "a file gone on with")
@@ -91,8 +92,8 @@ signurl_use_https = True
         check(fields["SSE"].strip(), self.c.key.algorithm if self.c.managed else "none", "encryption in s3cmd info")
 
     def copy(self):
-        # Without --acl-private it sets the ACL after the copy, which a bucket without ACLs refuses, as
-        # on AWS: https://github.com/s3tools/s3cmd/issues/1304
+        # Without --acl-private, s3cmd sets the ACL after the copy. A bucket with ACLs disabled
+        # rejects that, as on AWS: https://github.com/s3tools/s3cmd/issues/1304
         encrypt = encryption(self.c.key2)
         self.s3cmd("cp", *encrypt, "--acl-private", f"{self.root}/mid", f"{self.root}/copy")
         check(self.read("copy"), self.c.files.read("mid"), "copy")
@@ -112,6 +113,6 @@ signurl_use_https = True
         check(len(found), 5_000, "keys listed by s3cmd ls --recursive")
 
     def presign(self):
-        """By Signature Version 2, which is all that it knows for URLs."""
+        """Tests a Signature Version 2 URL, the only kind that s3cmd can presign."""
         url = self.s3cmd("signurl", f"{self.root}/tiny", "+60").decode().strip()
         check(self.c.server.fetch(url), (200, self.c.files.read("tiny")), "presigned GET")

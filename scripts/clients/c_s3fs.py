@@ -1,4 +1,4 @@
-"""s3fs: a bucket as a file system, by FUSE."""
+"""Tests s3fs, which mounts a bucket as a FUSE file system."""
 
 import os
 import subprocess
@@ -42,11 +42,12 @@ class Client:
         flags = ["use_path_request_style"]
         if self.c.sealed:
             options["use_sse"] = f"custom:{self.secret('key', self.c.key.b64)}"
-            # Up to 1.91 it sends parts without the key: https://github.com/s3fs-fuse/s3fs-fuse/issues/2085
+            # Versions up to 1.91 send parts without the key:
+            # https://github.com/s3fs-fuse/s3fs-fuse/issues/2085
             flags.append("nomultipart")
         if self.c.managed:
             options["use_sse"] = f"kmsid:{self.c.key.master}" if self.c.key.master else "1"
-            flags.append("nomultipart")  # 1.90 asks for encryption when it puts an object whole, and not for one in parts
+            flags.append("nomultipart")  # 1.90 does not request encryption for multipart uploads
         self.log = open(self.c.scratch / "s3fs.log", "wb")
         self.process = subprocess.Popen(
             ["s3fs", self.c.bucket, self.at, "-f", *(f"-o{f}" for f in flags), *(f"-o{k}={v}" for k, v in options.items())],
@@ -61,7 +62,7 @@ class Client:
         (self.at / "dir").mkdir()
         for name in ("empty", "tiny", "mid"):
             (self.at / "dir" / name).write_bytes(self.c.files.read(name))
-        with open(self.at / "big", "wb") as out:  # in parts
+        with open(self.at / "big", "wb") as out:  # multipart upload
             for at in range(0, self.c.files.big, 8 * MIB):
                 out.write(self.c.files.slice("big", at, min(at + 8 * MIB, self.c.files.big) - 1))
         with open(self.at / "dir" / "tiny", "ab") as out:
@@ -69,7 +70,7 @@ class Client:
         self.others()
 
     def others(self):
-        """What another client finds: the object, sealed or not."""
+        """Checks the object and its encryption with a second client."""
         s3, at = connect(self.c.server), {"Bucket": self.c.bucket, "Key": "dir/mid"}
         check(s3.get_object(**at, **sse(self.c.key))["Body"].read(), self.c.files.read("mid"), "what boto3 reads")
         if self.c.sealed:
@@ -84,7 +85,7 @@ class Client:
 
     def rename(self):
         os.rename(self.at / "dir" / "mid", self.at / "moved")
-        os.rename(self.at / "big", self.at / "dir" / "big")  # copied by parts
+        os.rename(self.at / "big", self.at / "dir" / "big")  # multipart copy
         os.rename(self.at / "dir", self.at / "dir2")
         check((self.at / "moved").read_bytes(), self.c.files.read("mid"), "the renamed file")
         check(digest(self.at / "dir2" / "big"), digest(self.c.files.path("big")), "SHA-256 of the renamed big file")
@@ -107,7 +108,7 @@ class Client:
         check(self.process.wait(60), 0, "exit status")
 
     def close(self):
-        """Nothing stays mounted after a step that failed."""
+        """Unmounts the file system, even after a failed step."""
         if self.process and self.process.poll() is None:
             run("fusermount", "-uz", self.at, ok=False)
             try:

@@ -1,5 +1,6 @@
-"""A bucket's configuration as Terraform's aws_s3_bucket* resources write and read it, by boto3:
-what is put comes back as it was, twice; what is not there has the error code that they look for."""
+"""Uses boto3 to write and read bucket settings as Terraform's aws_s3_bucket* resources do. Each
+setting must read back unchanged, and a missing setting must return the error code that Terraform
+expects."""
 
 import json
 
@@ -8,7 +9,7 @@ import botocore.exceptions
 from c_boto3 import connect, default_rule, refused
 from case import Managed, Wrong, check
 
-# What GET answers in a new bucket: an error code, or the answer itself.
+# Expected result of each GET on a new bucket: an error code or a response.
 UNSET = {
     "get_bucket_versioning": {},
     "get_bucket_encryption": "ServerSideEncryptionConfigurationNotFoundError",
@@ -79,20 +80,22 @@ class Client:
         return "(boto3)"
 
     def call(self, operation, **args):
-        """The answer without what every answer has."""
+        """Calls the operation and returns its response without the common metadata."""
         out = getattr(self.s3, operation)(Bucket=self.c.bucket, **args)
         out.pop("ResponseMetadata")
         return out
 
     def twice(self, put, get, want, **document):
-        """PUT, then two GETs; the same PUT again changes nothing, as with each `terraform apply`."""
+        """Puts a setting and reads it back, then repeats this as a second `terraform apply`
+        would."""
         for _ in range(2):
             self.call(put, **document)
             for _ in range(2):
                 check(self.call(get), want, get)
 
     def gone(self, delete, get):
-        """DELETE, twice as when it had been deleted by hand; then it is as in a new bucket."""
+        """Deletes a setting twice, as if it had already been removed manually, and checks that it
+        is unset."""
         for _ in range(2):
             self.call(delete)
         self.unset_as_new(get)
@@ -109,7 +112,7 @@ class Client:
 
     def create(self):
         refused("404", self.s3.head_bucket, Bucket=self.c.bucket)
-        self.call("create_bucket", ACL="private")  # which the provider always says
+        self.call("create_bucket", ACL="private")  # the provider always sends this ACL
         self.call("head_bucket")
         check(self.call("get_bucket_location"), {"LocationConstraint": None}, "location")
 
@@ -136,7 +139,8 @@ class Client:
         self.gone("delete_bucket_encryption", "get_bucket_encryption")
 
     def lifecycle(self):
-        """The provider waits until the rules and the least size of transitions are what it has put."""
+        """The provider polls until the rules and the minimum transition size match what it
+        wrote."""
         for size in ("all_storage_classes_128K", "varies_by_storage_class"):
             self.twice("put_bucket_lifecycle_configuration", "get_bucket_lifecycle_configuration",
                        {"Rules": LIFECYCLE, "TransitionDefaultMinimumObjectSize": size},
@@ -181,7 +185,7 @@ class Client:
         self.gone("delete_bucket_cors", "get_bucket_cors")
 
     def acl(self):
-        """aws_s3_bucket_acl, which needs ownership controls that let lists count."""
+        """Emulates aws_s3_bucket_acl, which requires ownership controls that enable ACLs."""
         self.call("put_bucket_ownership_controls", OwnershipControls={"Rules": [{"ObjectOwnership": "BucketOwnerPreferred"}]})
         self.call("put_bucket_acl", ACL="private")
         first = self.call("get_bucket_acl")
@@ -196,20 +200,21 @@ class Client:
             self.twice("put_bucket_request_payment", "get_bucket_request_payment", document, RequestPaymentConfiguration=document)
 
     def notification(self):
-        """Without events for anybody: c_rules.py has them."""
+        """Tests an empty notification configuration. c_rules.py covers actual events."""
         self.twice("put_bucket_notification_configuration", "get_bucket_notification_configuration", {}, NotificationConfiguration={})
         unknown = {"Id": "tf-s3-queue-1", "QueueArn": "arn:aws:sqs:us-east-1:123456789012:unknown", "Events": ["s3:ObjectCreated:*"]}
         refused("InvalidArgument", self.s3.put_bucket_notification_configuration, Bucket=self.c.bucket, NotificationConfiguration={"QueueConfigurations": [unknown]})
 
     def replication(self):
-        """Rules that are off may have a destination that is not there."""
+        """Disabled rules may refer to a destination that does not exist."""
         for rules in REPLICATION:
             document = {"ReplicationConfiguration": {"Role": "arn:aws:iam::123456789012:role/r", "Rules": rules}}
             self.twice("put_bucket_replication", "get_bucket_replication", document, **document)
         self.gone("delete_bucket_replication", "get_bucket_replication")
 
     def lock(self):
-        """On a bucket that has versions already, as AWS allows since 2023; it cannot be taken back."""
+        """Enables Object Lock on an existing versioned bucket, as AWS has allowed since 2023. This
+        cannot be undone."""
         for rule in ({}, {"Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}):
             document = {"ObjectLockConfiguration": {"ObjectLockEnabled": "Enabled", **rule}}
             self.twice("put_object_lock_configuration", "get_object_lock_configuration", document, **document)

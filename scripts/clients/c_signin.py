@@ -1,5 +1,5 @@
-"""Programs as they run in pods: they have a token of an identity provider instead of an access key, and the environment that
-docs/oidc.md describes. The provider is the program in idp, on this machine."""
+"""Tests applications as they run in pods, with an identity provider's token instead of an access
+key and the environment described in docs/oidc.md. The provider is the local program in idp."""
 
 import contextlib
 import json
@@ -26,7 +26,7 @@ assert s3.get_object(Bucket=sys.argv[1], Key="python")["Body"].read() == b"by bo
 class Client:
     name = "sign-in"
     steps = ("prepare", "python", "cli", "go", "stranger")
-    modes = ("plain",)  # encryption is the same by whatever credentials
+    modes = ("plain",)  # encryption does not depend on the kind of credentials
 
     def __init__(self, case):
         self.c, self.bucket, self.env = case, case.bucket, {}
@@ -44,7 +44,7 @@ class Client:
         return boto3.__version__
 
     def prepare(self):
-        """Starts the provider, and makes a role for one of its users."""
+        """Starts the provider and creates a role for one of its users."""
         if not self.c.server.url.startswith("https://127.0.0.1:"):
             raise NotOffered("the server does not reach the provider on this machine")
         tokens = {name: self.c.scratch / name for name in ("good", "stranger")}
@@ -82,14 +82,14 @@ class Client:
         self.start(self.program, self.bucket)
 
     def stranger(self):
-        """Another service account of the same cluster stays out."""
+        """Checks that a different service account of the same cluster is denied access."""
         self.start("true")
         self.env["AWS_WEB_IDENTITY_TOKEN_FILE"] = self.stranger_token
         check(self.start(self.program, self.bucket, ok=False) != 0, True, "refusal")
 
 
 class JavaClient(Client):
-    """The SDK for Java, which has a trust store of its own instead of AWS_CA_BUNDLE."""
+    """Tests the SDK for Java, which uses its own trust store instead of AWS_CA_BUNDLE."""
 
     name = "sign-in-java"
     steps = ("prepare", "java")

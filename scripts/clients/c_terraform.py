@@ -1,5 +1,5 @@
-"""Terraform's S3 backend: its state is an object, locked by a conditional write of another one. And its AWS provider, which sets a
-bucket's rules for events and replication."""
+"""Tests Terraform's S3 backend, which stores its state in an object and locks it with a conditional
+write. Also tests notification and replication rules with the AWS provider."""
 
 import json
 import os
@@ -82,11 +82,12 @@ class Client:
             refused("InvalidRequest", self.s3.get_object, Bucket=self.c.bucket, Key="state")
 
     def refresh(self):
-        """Nothing is left to do: status 0, and not 2."""
+        """Checks that a second plan has no changes (exit status 0 rather than 2)."""
         check(self.terraform("plan", "-input=false", "-detailed-exitcode", ok=False), 0, "status of a second plan")
 
     def lock(self):
-        """A lock that somebody holds is respected, and was taken back by whoever is done. It is never sealed."""
+        """Checks that Terraform releases its lock and respects one held by another process. The
+        lock object never uses SSE-C."""
         refused("NoSuchKey", self.s3.get_object, Bucket=self.c.bucket, Key="state.tflock")
         held = json.dumps({"ID": "0", "Who": "somebody", "Operation": "test"}).encode()
         self.s3.put_object(Bucket=self.c.bucket, Key="state.tflock", Body=held)
@@ -113,7 +114,7 @@ class Client:
 
 
 class Rules(c_rules.Rules):
-    """The AWS provider. Each apply must leave nothing to do."""
+    """Tests the AWS provider. The plan must be empty after each apply."""
 
     name = "rules-terraform"
     wanted = "terraform in the path, and TERRAFORM_PLUGINS=/path, a directory with hashicorp/aws"

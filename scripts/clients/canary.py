@@ -1,4 +1,4 @@
-"""Looks for byte strings in everything that a server has written."""
+"""Searches all files that a server has written for byte strings."""
 
 import base64
 import mmap
@@ -6,7 +6,7 @@ import pathlib
 
 
 def forms(label, secret):
-    """The forms in which secret bytes could have been left behind."""
+    """Returns the encodings in which a secret might have leaked."""
     return {
         f"{label}, raw": secret,
         f"{label}, base64": base64.b64encode(secret).rstrip(b"="),
@@ -16,7 +16,7 @@ def forms(label, secret):
 
 
 def key_patterns(label, key):
-    """Those of an SSE-C key and of its unsalted hash."""
+    """Returns the search patterns for an SSE-C key and its unsalted hash."""
     return forms(label, key.raw) | forms(f"{label}, MD5", base64.b64decode(key.md5))
 
 
@@ -26,8 +26,8 @@ def files_under(*places):
 
 
 def search(patterns, *places):
-    """Searches every file under the places. patterns: label -> bytes.
-    Returns label -> paths with a hit, and the number of files and bytes searched."""
+    """Searches every file under places. patterns maps labels to byte strings. Returns the matching
+    paths by label, and the number of files and bytes searched."""
     hits = {label: [] for label in patterns}
     files = size = 0
     for path in files_under(*places):

@@ -1,4 +1,4 @@
-"""What every client of the matrix is given and must do: the payloads, the keys, the checks."""
+"""Payloads, keys and checks shared by all clients in the matrix."""
 
 import base64
 import dataclasses
@@ -13,20 +13,20 @@ import urllib.request
 
 MIB = 1 << 20
 BIG, SMALLER = 100 * MIB, 25 * MIB  # sizes of the multipart object
-ORDER = (3, 1, 5, 2, 4)  # in which low-level clients send its five parts
-RANGE = (65_000, 66_199)  # first and last byte; crosses the edge of a 64 KiB chunk
+ORDER = (3, 1, 5, 2, 4)  # order in which low-level clients upload the five parts
+RANGE = (65_000, 66_199)  # first and last byte; crosses a 64 KiB chunk boundary
 STEPS = ("bucket", "put", "get", "range", "head", "copy", "multipart", "rotate", "list", "presign")
 
-LIST_DIRS, LIST_FILES, LIST_TOP = 50, 99, 50  # 50 prefixes of 99 keys and 50 keys beside them
+LIST_DIRS, LIST_FILES, LIST_TOP = 50, 99, 50  # 50 prefixes with 99 keys each, plus 50 top-level keys
 LIST_KEYS = LIST_DIRS * LIST_FILES + LIST_TOP
 
 
 class NotOffered(Exception):
-    """The client itself has no way to do the step."""
+    """The client does not support the step."""
 
 
 class Wrong(Exception):
-    """The server answered, but not what it should have."""
+    """The server returned an incorrect response."""
 
 
 def check(got, want, what):
@@ -35,7 +35,7 @@ def check(got, want, what):
 
 
 class Key:
-    """One SSE-C key in the forms that clients want it in."""
+    """An SSE-C key in the encodings that clients need."""
 
     def __init__(self):
         self.raw = secrets.token_bytes(32)
@@ -48,7 +48,7 @@ class Key:
 
 @dataclasses.dataclass(frozen=True)
 class Managed:
-    """Encryption under a key that the server keeps: SSE-S3, or SSE-KMS with a named master key."""
+    """Encryption with a server-managed key: SSE-S3, or SSE-KMS with a named master key."""
 
     algorithm: str  # AES256 or aws:kms
     master: str = ""  # name of the master key, with aws:kms
@@ -58,19 +58,20 @@ class Managed:
         return {"x-amz-server-side-encryption": self.algorithm, **named}
 
     def check(self, algorithm, key, what):
-        """Compares it with the answer to a HEAD, which names the master key by its ARN."""
+        """Checks the encryption reported by a HEAD response, which identifies the master key by
+        ARN."""
         check((algorithm, (key or "").split(":key/")[-1]), (self.algorithm, self.master), f"encryption of {what}")
 
 
 @dataclasses.dataclass
 class Server:
-    """How to reach the server under test."""
+    """Connection details of the server under test."""
 
     url: str  # https://127.0.0.1:PORT
     ca: str  # path of the CA certificate
     access: str
     secret: str
-    binary: str | pathlib.Path = ""  # holdfast, for the operator's commands
+    binary: str | pathlib.Path = ""  # path to holdfast, for admin commands
 
     @property
     def host(self):
@@ -82,7 +83,7 @@ class Server:
                    env={"HOLDFAST_ROOT_USER": self.access, "HOLDFAST_ROOT_PASSWORD": self.secret})
 
     def fetch(self, url, headers=None, data=None, method=None):
-        """One HTTPS request without any client library; returns (status, body)."""
+        """Sends one HTTPS request without an S3 library and returns (status, body)."""
         req = urllib.request.Request(url, data=data, headers=headers or {}, method=method)
         context = ssl.create_default_context(cafile=self.ca)
         try:
@@ -93,7 +94,7 @@ class Server:
 
 
 class Payloads:
-    """The files to store, all of them full of one canary text. name -> path and bytes."""
+    """The files to upload, by name. Each is filled with a canary string."""
 
     def __init__(self, directory, kind, big=BIG):
         self.big, self.part_size = big, big // len(ORDER)
@@ -128,29 +129,29 @@ class Case:
 
     server: Server
     files: Payloads
-    bucket: str  # of this client and mode, made by its first step
+    bucket: str  # specific to this client and mode; created by the first step
     list_bucket: str  # filled with LIST_KEYS keys beforehand
     scratch: pathlib.Path  # for downloads
-    key: Key | Managed | None = None  # encryption of the objects that are put; None: plain
-    key2: Key | Managed | None = None  # encryption of copies, whose names begin with "copy", and of rotated objects
+    key: Key | Managed | None = None  # encryption for uploads; None means unencrypted
+    key2: Key | Managed | None = None  # encryption for copies (named "copy...") and for key rotation
 
     @property
     def sealed(self):
-        """With SSE-C: requests for the object need the key, too."""
+        """Whether the case uses SSE-C, so that every request for an object needs the key."""
         return isinstance(self.key, Key)
 
     @property
     def managed(self):
-        """With SSE-S3 or SSE-KMS."""
+        """Whether the case uses SSE-S3 or SSE-KMS."""
         return isinstance(self.key, Managed)
 
     def needs_key(self, url):
-        """The presigned URL of a sealed object opens nothing without the key."""
+        """Checks that the presigned URL of an SSE-C object fails without the key."""
         status, body = self.server.fetch(url)
         check((status, b"stored using a form of Server Side Encryption" in body), (400, True), f"presigned GET without the key ({body[:200]})")
 
     def same(self, path, name, what):
-        """The downloaded file has the bytes of the payload."""
+        """Checks that the downloaded file matches the payload."""
         check(digest(path), digest(self.files.path(name)), f"SHA-256 of {what}")
 
 
@@ -160,7 +161,7 @@ def digest(path):
 
 
 def list_names():
-    """The keys of the list bucket."""
+    """Yields the keys of the listing bucket."""
     for d in range(LIST_DIRS):
         for f in range(LIST_FILES):
             yield f"dir-{d:02}/file-{f:03}"
@@ -169,14 +170,14 @@ def list_names():
 
 
 def check_listing(prefixes, keys):
-    """What a listing with delimiter '/' must have given."""
+    """Checks the result of a listing with delimiter '/'."""
     check(sorted(prefixes), [f"dir-{d:02}/" for d in range(LIST_DIRS)], "common prefixes")
     check(sorted(keys), [f"top-{f:03}" for f in range(LIST_TOP)], "keys beside the prefixes")
 
 
 def run(*command, env=None, stdin=None, ok=True):
-    """Runs a client program; its output, or with ok=False its exit status. What the caller's
-    environment says to S3 clients is left out: the case says it all."""
+    """Runs a client program and returns its output, or its exit status if ok is False. S3 client
+    settings in the caller's environment are not inherited."""
     inherited = {k: v for k, v in os.environ.items() if not k.startswith(("AWS_", "MC_", "RCLONE_", "S3_"))}
     p = subprocess.run([str(c) for c in command], env=inherited | (env or {}), input=stdin,
                        stdin=None if stdin is not None else subprocess.DEVNULL,

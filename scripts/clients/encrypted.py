@@ -1,4 +1,4 @@
-"""Checks with SSE-S3 and SSE-KMS that a client's objects are encrypted as it asked, by a second client."""
+"""Uses a second client to check that objects have the requested SSE-S3 or SSE-KMS encryption."""
 
 import botocore.exceptions
 
@@ -6,7 +6,7 @@ from c_boto3 import connect
 
 
 class Encrypted:
-    """A HEAD by boto3 for each object of a bucket that is new since the last look."""
+    """Sends a HEAD request with boto3 for each object added to a bucket since the last check."""
 
     def __init__(self, case):
         self.c = case

@@ -1,4 +1,4 @@
-"""A webhook in this process, for clients that want to see a bucket's events."""
+"""An in-process webhook that receives bucket events."""
 
 import collections
 import http.server
@@ -9,11 +9,11 @@ import urllib.parse
 
 from case import Wrong
 
-SECONDS = 60  # until events must have arrived
+SECONDS = 60  # timeout for event delivery
 
 
 class Hook(http.server.ThreadingHTTPServer):
-    """A webhook at the address by which this machine reaches the server."""
+    """A webhook that listens on the local address used to reach the server."""
 
     daemon_threads = True
 
@@ -37,7 +37,8 @@ class Hook(http.server.ThreadingHTTPServer):
             self.arrived.notify_all()
 
     def wait(self, key, *names):
-        """The records of a key, once these events have arrived in this order. Each may arrive twice."""
+        """Waits until these events have arrived in order, and returns the key's records. Duplicates
+        are allowed."""
 
         def done():
             return list(dict.fromkeys(r["eventName"] for r in self.records[key])) == list(names)

@@ -1,5 +1,5 @@
-"""Brings what the clients of `--all` need: from the package registries into the cache directory,
-and Debian's packages into the system, if we may."""
+"""Installs the dependencies of the `--all` clients. Registry packages go into the cache directory.
+Debian packages are installed system-wide, if permitted."""
 
 import importlib
 import os
@@ -12,11 +12,11 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 
 class Missing(Exception):
-    """Something is not installed, and we cannot do it."""
+    """A dependency is missing and cannot be installed."""
 
 
 def cache(name):
-    """A directory of the cache that HOLDFAST_CACHE names."""
+    """Returns a subdirectory of the cache, which HOLDFAST_CACHE can override."""
     root = os.environ.get("HOLDFAST_CACHE") or pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "holdfast")
     path = pathlib.Path(root, name).absolute()
     path.mkdir(parents=True, exist_ok=True)
@@ -24,14 +24,14 @@ def cache(name):
 
 
 def command(*args, **kw):
-    """Runs an installer; it is silent unless it fails."""
+    """Runs an installer and shows its output only if it fails."""
     p = subprocess.run([str(a) for a in args], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=1800, **kw)
     if p.returncode != 0:
         raise Missing(f"{args[0]} exit {p.returncode}: {p.stdout.decode(errors='replace').strip()[-600:]}")
 
 
 def debian(**packages):
-    """Has these programs in the path. program=package."""
+    """Ensures that the programs are on PATH. Arguments have the form program=package."""
     missing = [package for program, package in packages.items() if shutil.which(program) is None]
     if not missing:
         return
@@ -42,8 +42,9 @@ def debian(**packages):
 
 
 def pinned(into, files, *install, instead=None):
-    """Runs the command in a directory that these files are copied to, unless that was done for
-    these very versions of them. What it makes may be instead of a directory that is there."""
+    """Copies files into a directory and runs the install command there, unless it has already run
+    for the same file contents. The result replaces the existing directory given by instead, if
+    any."""
     now = b"".join(f.read_bytes() for f in files)
     done = into / (files[0].name + ".done")
     if done.exists() and done.read_bytes() == now:
@@ -57,7 +58,8 @@ def pinned(into, files, *install, instead=None):
 
 
 def python(name):
-    """A module of requirements-all.txt, which come into this virtual environment."""
+    """Imports a module from requirements-all.txt, installing those requirements into this virtual
+    environment if needed."""
     requirements = HERE / "requirements-all.txt"
     pinned(pathlib.Path(sys.prefix), [requirements], sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", requirements)
     importlib.invalidate_caches()

@@ -1,5 +1,6 @@
-"""The master keys of SSE-S3 and SSE-KMS, taken from the drives as FORMATS.md describes them, so that the canary search
-knows what to look for. It needs the cluster secret, which lies beside the drives of `holdfast dev`."""
+"""Extracts the SSE-S3 and SSE-KMS master keys from the drives, as described in FORMATS.md, so that
+the canary search can look for them. Requires the cluster secret, which `holdfast dev` stores next
+to the drives."""
 
 import base64
 import json
@@ -15,12 +16,13 @@ WRAPPED = SALT + KEY + TAG
 
 
 def fields(*values):
-    """LP(x) of each: its length in 4 bytes, then x."""
+    """Concatenates LP(x) for each value: a 4-byte length followed by x."""
     return b"".join(struct.pack(">I", len(v)) + v for v in values)
 
 
 def root_key(data):
-    """The cluster's root key, which the keyring of each drive has under the cluster secret."""
+    """Returns the cluster's root key, which each drive's keyring stores encrypted with the cluster
+    secret."""
     secret = base64.b64decode((data / "cluster.secret").read_text())
     keyring = json.loads(next(data.glob("drive*/keyring.json")).read_text())
     box = base64.b64decode(keyring["current"]["root"])
@@ -33,14 +35,14 @@ def wrapping_key(root):
 
 
 def unwrap(parent, name, version, wrapped):
-    """One version of a master key; ValueError if these bytes are none."""
+    """Decrypts one version of a master key. Raises ValueError if wrapped is not a valid key."""
     info = fields(b"holdfast/kms-master-key/v1", name, struct.pack(">I", version))
     okm = HKDF(parent, KEY + 12, wrapped[:SALT], SHA256, context=info)
     return AES.new(okm[:KEY], AES.MODE_GCM, nonce=okm[KEY:]).decrypt_and_verify(wrapped[SALT:-TAG], wrapped[-TAG:])
 
 
 def versions(parent, name, data, at):
-    """The versions in the record that begins at this place."""
+    """Decodes the key versions in the record that starts at the given offset."""
     at += 3 + len(name) + 8
     (count,) = struct.unpack_from(">H", data, at)
     for start in range(at + 2, at + 2 + count * (12 + WRAPPED), 12 + WRAPPED):
@@ -49,7 +51,8 @@ def versions(parent, name, data, at):
 
 
 def find(data, names):
-    """name -> its versions, from the logs of the metadata in the directory of `holdfast dev`. A name without a record is left out."""
+    """Returns the versions of each named key, read from the metadata logs of a `holdfast dev`
+    directory. Names without a record are omitted."""
     parent, found = wrapping_key(root_key(data)), {}
     for path in sorted(data.glob("drive*/raft/*.log")):
         with open(path, "rb") as f, mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_READ) as log:

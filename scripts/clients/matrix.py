@@ -1,6 +1,8 @@
-"""Real S3 clients against a Holdfast, each step plain and with SSE-C, SSE-S3 and SSE-KMS; then the canary search.
+"""Runs real S3 clients against Holdfast, unencrypted and with SSE-C, SSE-S3 and SSE-KMS. Then
+searches the server's files for leaked plaintext and keys (canaries).
 
-Prints a table and exits non-zero when a step failed or a canary was found. See README.md."""
+Prints a table and exits with a nonzero status if a step failed or a canary was found. See
+README.md."""
 
 import argparse
 import concurrent.futures
@@ -43,21 +45,21 @@ from table import Row, Table
 
 CLIENTS = (c_boto3.Client, c_awscli.Client, c_rclone.Client, c_s3cmd.Client, c_miniopy.Client, c_go.MinioGo, c_go.AWSGo, c_go.Transfer,
            c_settings.Client, c_signin.Client, c_delta.Client, c_rules.Boto3, c_rules.AWSCLI)
-# These install much and take their time: they run by --all, or by name.
+# These clients are slow and have large dependencies, so they run only with --all or by name.
 MORE = (c_mc.Client, c_mc.Rules, c_javascript.Client, c_java.Client, c_java.Transfer, c_signin.JavaClient, c_s3fs.Client, c_restic.Client,
         c_parquet.DuckDB, c_parquet.Arrow, c_terraform.Client, c_terraform.Rules)
 MODES = ("plain", "SSE-C", "SSE-S3", "SSE-KMS")
-LISTED = MODES[:2]  # listings do not depend on who keeps the keys
-# Named as AWS names its keys, since Terraform takes no other; the second one is for copies.
+LISTED = MODES[:2]  # listings do not depend on who manages the keys
+# Terraform accepts only AWS-style key IDs. The second key is used for copies.
 MASTER_KEYS = (str(uuid.uuid4()), str(uuid.uuid4()))
 
 
 def arguments():
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--only", help="clients to run, separated by commas: " + ", ".join(c.name for c in CLIENTS + MORE))
-    p.add_argument("--all", action="store_true", help="also those that install more: " + ", ".join(c.name for c in MORE))
-    p.add_argument("--install", action="store_true", help="install what the chosen clients need, and end")
-    p.add_argument("--endpoint", help="use this server (https://HOST:PORT) instead of starting one; no canary search then. "
+    p.add_argument("--only", help="comma-separated clients to run: " + ", ".join(c.name for c in CLIENTS + MORE))
+    p.add_argument("--all", action="store_true", help="also run the clients with large dependencies: " + ", ".join(c.name for c in MORE))
+    p.add_argument("--install", action="store_true", help="install the selected clients' dependencies and exit")
+    p.add_argument("--endpoint", help="use this server (https://HOST:PORT) instead of starting one; skips the canary search. "
                                       "Several nodes of one cluster, separated by commas, are used in turn, one a step. "
                                       "The credentials come from HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD")
     p.add_argument("--ca", help="CA certificate of --endpoint")
@@ -69,8 +71,8 @@ def arguments():
 
 class Matrix:
     def __init__(self, directory, servers, big, usual, verbose):
-        """servers are the nodes to go through in turn; of a single server, just that. big is the size of
-        the multipart objects with SSE-S3 and SSE-KMS. usual says that this is the run without --all and --only."""
+        """servers lists the nodes to use round-robin. big is the size of the multipart objects for
+        SSE-S3 and SSE-KMS. usual is true for the default run, without --all or --only."""
         self.dir, self.servers, self.usual, self.verbose = directory, servers, usual, verbose
         self.server = servers[0]
         managed = Payloads(directory, "managed", big)
@@ -78,14 +80,14 @@ class Matrix:
         for name in MASTER_KEYS:
             self.server.admin("master-key", "create", name)
         kms, kms2 = (Managed("aws:kms", name) for name in MASTER_KEYS)
-        # Objects are encrypted with the first, and copies of them with the second.
+        # Each mode has one key for uploads and one for copies.
         self.keys = {"plain": (None, None), "SSE-C": (Key(), Key()), "SSE-S3": (Managed("AES256"), kms), "SSE-KMS": (kms, kms2)}
         self.table = Table()
         self.notes, self.failures = self.table.notes, self.table.failures
         self.filled = False
 
     def fill(self):
-        """The list buckets, both at once, before the first client that lists them."""
+        """Populates both listing buckets concurrently, before the first client needs them."""
         if self.filled:
             return
         self.filled = True
@@ -97,7 +99,7 @@ class Matrix:
         return f"list-of-5000-{mode.lower()}"
 
     def install(self, client):
-        """Whether the client can run here."""
+        """Installs the client's dependencies and returns whether it can run here."""
         if hasattr(client, "optional") and client.optional():
             self.notes.append(f"{client.name}: not run, it needs {getattr(client, 'wanted', f'{client.name.upper()}=/path, its binary')}")
             return False
@@ -118,7 +120,7 @@ class Matrix:
         if steps == STEPS:
             self.fill()
         name = f"{client.name} {client.version()}"
-        # All at once: most of the time goes into starting programs.
+        # Run the modes concurrently, because process startup dominates the time.
         modes = client.usual_modes if self.usual and hasattr(client, "usual_modes") else getattr(client, "modes", MODES)
         with concurrent.futures.ThreadPoolExecutor(len(modes)) as pool:
             self.table.rows += pool.map(lambda mode: self.row(client, name, steps, mode), modes)
@@ -137,7 +139,7 @@ class Matrix:
         return Row(name, mode, steps, cells, f"{took:.0f} s")
 
     def steps(self, client, steps, case, label):
-        # Who has steps of its own remembers things from one to the next, and stays with one node.
+        # Clients with custom steps keep state between steps, so they use a single node.
         servers = self.servers if steps == STEPS else self.servers[-1:]
         with contextlib.ExitStack() as stack:
             try:
@@ -179,13 +181,14 @@ class Matrix:
 
     @staticmethod
     def skipped(client, steps, case):
-        """Steps that make no sense in a mode, or show nothing that another one does not."""
+        """Returns the steps that do not apply in a mode or would add no coverage."""
         if not case.managed:
             return set() if case.sealed else {"rotate"}
         return {"rotate", "list"} if steps == STEPS else set(steps) - set(getattr(client, "managed_steps", steps))
 
     def prepare(self, holdfast):
-        """Takes the master keys from the drives while their records are in the logs, for the search."""
+        """Extracts the master keys for the canary search while their records are still in the
+        logs."""
         c_boto3.control(self.server, self.files["plain"].read("mid"))  # not every client leaves plaintext
         names = (*MASTER_KEYS, "sse-s3")
         found = masterkeys.find(holdfast.data, names)
@@ -199,14 +202,15 @@ class Matrix:
                 self.forbidden |= canary.forms(f"master key {name}", version)
 
     def search(self, holdfast):
-        """Plaintext of encrypted objects and keys must be nowhere; plaintext of plain objects must be found."""
+        """Checks that no file contains keys or the plaintext of encrypted objects. As a control,
+        the content of unencrypted objects must be found."""
         metrics = self.dir / "metrics.txt"
         metrics.write_bytes(holdfast.metrics())
         forbidden = self.forbidden | {"root password": self.server.secret.encode()}
         control = {"plaintext of plain objects": self.files["plain"].canary}
         for when in ("while it ran", "after it stopped"):
             hits, files, size = canary.search(forbidden | control, holdfast.data, holdfast.log, metrics)
-            # The credentials file is where the root password belongs; dev prints where it is.
+            # The root password is expected in the credentials file of `holdfast dev`.
             hits["root password"] = [p for p in hits["root password"] if p.parent != holdfast.data]
             for label in forbidden:
                 self.failures += [f"canary: {label} found {when} in {p.relative_to(self.dir)}" for p in hits[label][:3]]

@@ -1,4 +1,4 @@
-"""Starts and stops the Holdfast that the clients talk to."""
+"""Starts and stops the Holdfast server under test."""
 
 import os
 import pathlib
@@ -18,11 +18,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 def reserve_port():
-    """A port that nothing else takes, also while the server is restarted, and the socket that holds it.
+    """Reserves a port, even across server restarts, and returns it with the socket that holds the
+    reservation.
 
-    It is odd and outside the range that the system gives to connections. Whoever listens on the even port before it may use
-    it: internal/ports does the same.
-    """
+    The port is odd and outside the ephemeral range. Listening on the preceding even port acts as
+    the lock, as in internal/ports."""
     for lock in random.sample(range(10000, 16000, 2), 3000):
         held = socket.socket()
         try:
@@ -43,7 +43,7 @@ def build(directory):
 
 
 class Holdfast:
-    """`holdfast dev` in a directory of its own on a free loopback port."""
+    """Runs `holdfast dev` in a dedicated directory on a free loopback port."""
 
     def __init__(self, directory, binary=None):
         self.dir = pathlib.Path(directory)
@@ -77,7 +77,8 @@ class Holdfast:
             return False
 
     def tail(self):
-        """Returns the end of the log, without the lines of the banner that hold its example SSE-C key."""
+        """Returns the end of the log, without the banner lines that contain the example SSE-C
+        key."""
         lines = self.log.read_text(errors="replace").splitlines(keepends=True)
         return "".join(line for line in lines if "--enc-c" not in line and "SSECustomerKey=" not in line)[-3000:]
 
@@ -88,7 +89,7 @@ class Holdfast:
         return body
 
     def stop(self):
-        """A clean stop; anything but exit status 0 within a minute is a failure."""
+        """Stops the server, which must exit with status 0 within a minute."""
         if self.process is None or self.process.poll() is not None:
             return self.process is None or self.process.returncode == 0
         self.process.send_signal(signal.SIGTERM)

@@ -1,4 +1,4 @@
-"""What the matrix has found out, and how it is printed."""
+"""Collects and prints the results of the matrix."""
 
 import dataclasses
 
@@ -9,14 +9,14 @@ from case import STEPS
 class Row:
     """One client in one mode."""
 
-    client: str  # with its version
+    client: str  # name and version
     mode: str
     steps: tuple
-    cells: list  # one a step: ok, n/a, FAIL, or nothing
+    cells: list  # one per step: ok, n/a, FAIL or empty
     time: str = ""
 
     def told(self):
-        """The steps by name, where they are no columns."""
+        """Formats the results by step name, for clients whose steps are not table columns."""
         if set(self.cells) == {"n/a"}:
             return "n/a"
         return ", ".join(f"{step} {cell}" for step, cell in zip(self.steps, self.cells) if cell)
@@ -27,7 +27,8 @@ class Table:
         self.rows, self.notes, self.failures = [], [], []
 
     def print(self):
-        """Clients that do the common steps in columns, then those with steps of their own."""
+        """Prints the clients with standard steps as a table, followed by the clients with custom
+        steps."""
         common = [["client", "mode", *STEPS, "time"]]
         common += [[r.client, r.mode, *r.cells, r.time] for r in self.rows if r.steps == STEPS]
         own = [["client", "mode", "time", "steps of its own"]]

@@ -1,4 +1,4 @@
-# The last stage of /Dockerfile, from a binary and an empty directory that lie beside this file.
+# The final stage of /Dockerfile, built from a binary and an empty data directory next to this file.
 FROM scratch
 COPY holdfast /holdfast
 COPY --chown=65532:65532 data /data

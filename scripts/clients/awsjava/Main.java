@@ -32,11 +32,12 @@ import software.amazon.awssdk.services.s3.model.S3Exception;
 import software.amazon.awssdk.services.s3.presigner.S3Presigner;
 
 /**
- * The AWS SDK for Java in the matrix of scripts/clients: the argument is the step, the rest comes from environment
- * variables (see c_go.py). With HF_TRANSFER the steps are those of Transfers.
+ * The AWS SDK for Java client for the compatibility matrix in scripts/clients. The argument names
+ * the step, and all other settings come from environment variables (see c_go.py). If HF_TRANSFER is
+ * set, it runs the steps in Transfers.
  */
 class Main {
-    /** An SSE-C key as the SDK wants it: three strings, all null for plain objects. */
+    /** An SSE-C key in the form that the SDK expects. All fields are null without SSE-C. */
     record Customer(String algorithm, String key, String md5) {
         static Customer of(String key) throws Exception {
             if (key.isEmpty()) return new Customer(null, null, null);
@@ -45,7 +46,7 @@ class Main {
         }
     }
 
-    /** SSE-S3 or SSE-KMS as the SDK wants it: two strings, null for what is not asked for. */
+    /** SSE-S3 or SSE-KMS settings in the form that the SDK expects. Unused fields are null. */
     record Managed(String algorithm, String master) {
         static Managed of(String number) {
             return new Managed(System.getenv("HF_ENCRYPTION" + number), env("HF_MASTER" + number).isEmpty() ? null : env("HF_MASTER" + number));
@@ -57,7 +58,7 @@ class Main {
     final S3Client s3 = S3Client.builder().endpointOverride(url).region(Region.US_EAST_1).credentialsProvider(credentials).forcePathStyle(true).build();
     final String bucket = env("HF_BUCKET");
     final Customer key = Customer.of(env("HF_KEY")), key2 = Customer.of(env("HF_KEY2"));
-    final Managed encryption = Managed.of(""), encryption2 = Managed.of("2"); // of what is put, and of copies
+    final Managed encryption = Managed.of(""), encryption2 = Managed.of("2"); // for uploads and for copies
 
     Main() throws Exception {}
 
@@ -65,14 +66,14 @@ class Main {
         trust(env("HF_CA"));
         if (env("HF_TRANSFER").isEmpty()) new Main().run(args[0]);
         else new Transfers().run(args[0]);
-        System.exit(0); // whatever threads the clients have
+        System.exit(0); // exit even if client threads are still running
     }
 
     static String env(String name) {
         return System.getenv().getOrDefault(name, "");
     }
 
-    /** Has every client of this process trust the server's authority alone. */
+    /** Makes every client in this process trust only the server's CA. */
     static void trust(String file) throws Exception {
         var store = KeyStore.getInstance("PKCS12");
         store.load(null, null);
@@ -136,7 +137,7 @@ class Main {
         check(s3.listBuckets().buckets().stream().anyMatch(b -> b.name().equals(bucket)), "the bucket is listed");
     }
 
-    /** Files, and a stream that can be read once, with the SDK's own checksum and others. */
+    /** Uploads files and a non-repeatable stream, with the default and other checksums. */
     void put() throws Exception {
         for (var name : new String[] {"empty", "tiny", "mid"}) {
             var algorithm = switch (name) {

@@ -2,8 +2,9 @@ import software.amazon.awssdk.core.sync.RequestBody;
 import software.amazon.awssdk.services.s3.S3Client;
 
 /**
- * A program as it runs in a pod: it has no access key, and the AWS SDK for Java finds all settings in the environment. It puts an object into the
- * bucket that its argument names, and reads it back.
+ * Simulates an application in a Kubernetes pod. It has no access key, and the AWS SDK for Java
+ * reads all its settings from the environment. It uploads an object to the bucket named by its
+ * argument and reads it back.
  */
 class SignIn {
     public static void main(String[] args) {

@@ -8,7 +8,7 @@ import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.s3.S3AsyncClient;
 import software.amazon.awssdk.transfer.s3.S3TransferManager;
 
-/** The steps by the SDK's transfer manager: many parts at a time, both ways, and whole directories. */
+/** Implements the steps with the SDK's transfer manager, which transfers parts concurrently. */
 class Transfers extends Main {
     final S3TransferManager manager = S3TransferManager.builder().s3Client(S3AsyncClient.builder().endpointOverride(url).region(Region.US_EAST_1)
         .credentialsProvider(credentials).forcePathStyle(true).multipartEnabled(true)
@@ -23,7 +23,7 @@ class Transfers extends Main {
             .completionFuture().join();
     }
 
-    /** Downloads to a file, by the parts that the object was uploaded in. */
+    /** Downloads an object to a file, part by part. */
     void download(String name, String want) throws Exception {
         var into = Files.createTempDirectory(Path.of(env("HF_SCRATCH")), "java").resolve("got");
         manager.downloadFile(d -> d.destination(into).getObjectRequest(r -> r.bucket(bucket).key(name)
@@ -40,14 +40,14 @@ class Transfers extends Main {
         for (var name : new String[] {"empty", "tiny", "mid"}) download(name, name);
     }
 
-    /** A file, and a stream whose length nobody knows. */
+    /** Uploads a file and a stream of unknown length. */
     @Override void multipart() throws Exception {
         upload("big");
         download("big", "big");
         var h = s3.headObject(r -> r.bucket(bucket).key("big").partNumber(1)
             .sseCustomerAlgorithm(key.algorithm()).sseCustomerKey(key.key()).sseCustomerKeyMD5(key.md5()));
         check(h.partsCount() == (Files.size(payload("big")) + (10 << 20) - 1) / (10 << 20), "parts: " + h.partsCount());
-        var thread = Executors.newSingleThreadExecutor(); // which reads the stream
+        var thread = Executors.newSingleThreadExecutor(); // reads the stream
         try (var in = Files.newInputStream(payload("big"))) {
             manager.upload(u -> u.requestBody(AsyncRequestBody.fromInputStream(in, null, thread))
                 .putObjectRequest(r -> r.bucket(bucket).key("stream").serverSideEncryption(encryption.algorithm()).ssekmsKeyId(encryption.master())
@@ -56,7 +56,7 @@ class Transfers extends Main {
         download("stream", "big");
     }
 
-    /** Downloads a directory of the list bucket, which the manager lists first. */
+    /** Downloads one directory of the listing bucket, which requires the manager to list it. */
     @Override void list() throws Exception {
         var into = Files.createTempDirectory(Path.of(env("HF_SCRATCH")), "java");
         var done = manager.downloadDirectory(d -> d.bucket(env("HF_LIST_BUCKET")).destination(into).listObjectsV2RequestTransformer(l -> l.prefix("dir-07/"))

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The libraries of the programs here, for `mvn dependency:copy-dependencies`. -->
+<!-- Dependencies of the programs in this directory, for `mvn dependency:copy-dependencies`. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>

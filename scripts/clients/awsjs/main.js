@@ -1,5 +1,5 @@
-// The AWS SDK for JavaScript in the matrix of scripts/clients: the argument is the step, the rest
-// comes from environment variables (see c_go.py).
+// The AWS SDK for JavaScript client for the compatibility matrix in scripts/clients. The argument
+// names the step, and all other settings come from environment variables (see c_go.py).
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { createReadStream, readFileSync, statSync } from "node:fs";
@@ -26,7 +26,7 @@ function customer(key, prefix = "") {
 }
 const key = customer(env.HF_KEY), key2 = customer(env.HF_KEY2), source = customer(env.HF_KEY, "CopySource");
 
-// encryption is what to ask for when an object is made: SSE-S3 or SSE-KMS, else the customer's key.
+// Encryption parameters for new objects: SSE-S3 or SSE-KMS if requested, otherwise the SSE-C key.
 const managed = (algorithm, master) => ({ ServerSideEncryption: algorithm, SSEKMSKeyId: master || undefined });
 const encryption = env.HF_ENCRYPTION ? managed(env.HF_ENCRYPTION, env.HF_MASTER) : key;
 const encryption2 = env.HF_ENCRYPTION2 ? managed(env.HF_ENCRYPTION2, env.HF_MASTER2) : key2;
@@ -49,7 +49,7 @@ const steps = {
     assert.ok((await s3.send(new ListBucketsCommand({}))).Buckets.some((b) => b.Name === Bucket), "the bucket is listed");
   },
 
-  // put sends buffers, and a stream, whose checksum can only come after it.
+  // put uploads buffers and a stream. The stream's checksum must be sent as a trailer.
   async put() {
     const about = { Bucket, Metadata: { colour: "green" }, ContentType: "text/x-test", ...encryption };
     await s3.send(new PutObjectCommand({ ...about, Key: "empty", Body: "", ChecksumAlgorithm: "SHA256" }));
@@ -84,7 +84,7 @@ const steps = {
     await same("copy", "mid", key2);
   },
 
-  // multipart sends a stream in parts, four at a time, by lib-storage.
+  // multipart uploads a stream with lib-storage, four parts at a time.
   async multipart() {
     const up = new Upload({ client: s3, partSize: 10 << 20, queueSize: 4, params: { Bucket, Key: "big", Body: createReadStream(path("big")), ...encryption } });
     await up.done();

@@ -1,4 +1,4 @@
-"""Does one thing to a Delta Lake table. The environment says where S3 is, as for any program on delta-rs.
+"""Runs one operation on a Delta Lake table. S3 settings come from the usual delta-rs environment variables.
 
 table.py write|append|read|compact URL [NUMBER]    NUMBER is the first row of the ROWS to write, or the version to read"""
 

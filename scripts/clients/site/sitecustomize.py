@@ -1,10 +1,10 @@
-"""Loaded by every Python that `run` starts: this matrix, the AWS CLI and other clients in Python.
+"""Loaded by every Python process that `run` starts, including the matrix and the AWS CLI.
 
-urllib3 calls SSLContext.set_alpn_protocols for every connection, on one context that threads share.
-OpenSSL frees the old list there while another thread may be writing its ClientHello from it: the
-server then reads freed memory and answers with the alert decode_error. That is a race in Python,
-https://github.com/python/cpython/issues/141012, and would fail the matrix now and then. So a context
-that has these protocols already is left alone."""
+urllib3 calls SSLContext.set_alpn_protocols for every connection, on a context shared between
+threads. OpenSSL then frees the old list while another thread may be building its ClientHello from
+it, and the server rejects the corrupt message with a decode_error alert. This Python race
+(https://github.com/python/cpython/issues/141012) would make the matrix flaky, so the call is
+skipped if the context already has the same protocols."""
 
 import ssl
 import threading
@@ -15,7 +15,7 @@ _lock = threading.Lock()
 
 def set_alpn_protocols(self, alpn_protocols):
     wanted = tuple(alpn_protocols)
-    with _lock:  # the second of two first connections waits, and then finds it done
+    with _lock:  # serializes concurrent first connections
         if getattr(self, "_holdfast_alpn", None) != wanted:
             _set(self, wanted)
             self._holdfast_alpn = wanted

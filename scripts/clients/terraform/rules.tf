@@ -1,4 +1,4 @@
-# What c_terraform.py applies, changes and destroys: rules in all the forms that the provider sends.
+# Rules in every form that the provider can send. c_terraform.py applies, changes and destroys them.
 
 terraform {
   required_providers {
@@ -123,7 +123,7 @@ resource "aws_s3_bucket_replication_configuration" "rules" {
       bucket = local.replicas
     }
   }
-  rule { # without a priority, which makes it 0
+  rule { # no priority, so it defaults to 0
     status = "Disabled"
     filter {
       tag {

@@ -1,4 +1,4 @@
-# Every option that adds something.
+# Enables every optional feature.
 imagePullSecrets: [{name: registry}]
 replicas: 6
 drives: {count: 2, size: 4Ti, storageClass: local}
