@@ -134,13 +134,6 @@ groups:
           summary: "versions could not be replicated to {{ $labels.target }} and will not be retried"
           action: "Run holdfast admin replication status --count to see the causes. If the user who created the rules was deleted or lacks a permission, apply the rules again."
 
-      - alert: HoldfastReplicationFailed
-        expr: sum by (target) (increase(holdfast_replication_failed_total{job="holdfast"}[1h])) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "versions could not be replicated to {{ $labels.target }} and will not be retried"
-          action: "Run holdfast admin replication status --count to see the causes. If the user who created the rules was deleted or lacks a permission, apply the rules again."
-
       - alert: HoldfastAuditLogShort
         expr: holdfast_audit_coverage_seconds{job="holdfast"} < holdfast_audit_min_coverage_seconds{job="holdfast"}
         for: 5m
