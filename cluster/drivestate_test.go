@@ -60,7 +60,7 @@ func TestDriveChangesReachEveryState(t *testing.T) {
 	}
 }
 
-// TestDriveTransitionsAreDocumented checks that the table in docs/cluster.md matches
+// TestDriveTransitionsAreDocumented checks that the diagram in docs/cluster.md matches
 // DriveTransitions.
 func TestDriveChangesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/cluster.md")
@@ -68,15 +68,13 @@ func TestDriveChangesAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	var want strings.Builder
-	want.WriteString("| from | to | when |\n|---|---|---|\n")
+	want.WriteString("stateDiagram-v2\n")
 	for _, c := range DriveChanges() {
-		var from []string
 		for _, s := range c.From {
-			from = append(from, s.String())
+			want.WriteString("    " + s.String() + " --> " + c.To.String() + ": " + c.When + "\n")
 		}
-		want.WriteString("| " + strings.Join(from, ", ") + " | " + c.To.String() + " | " + c.When + " |\n")
 	}
-	if want.WriteString("\n"); !strings.Contains(string(page), want.String()) {
-		t.Errorf("the drive state table in docs/cluster.md is out of date; want\n%s", want.String())
+	if want.WriteString("```\n"); !strings.Contains(string(page), want.String()) {
+		t.Errorf("the drive state diagram in docs/cluster.md is out of date; want\n%s", want.String())
 	}
 }
