@@ -15,7 +15,7 @@ import (
 const (
 	// ArchiveDir is the subdirectory that holds the protected lines of deleted log files.
 	ArchiveDir = "changes"
-	// originalKey precedes the end that an archived line had in the log.
+	// originalKey precedes the trailer that an archived line had in the main log.
 	originalKey = `,"original":{`
 	// archiveBatch is the number of bytes that are appended to the archive in one write.
 	archiveBatch = 256 << 10
@@ -25,7 +25,7 @@ const (
 type archiveKind struct {
 	// dir is the subdirectory. The archive's ID is the log's ID, a hyphen and dir.
 	dir string
-	// keeps parses a line if it belongs in the archive.
+	// parseIfKept parses a line and reports whether it belongs in the archive.
 	keeps func(line []byte) (written, bool)
 }
 
@@ -39,16 +39,18 @@ type archive struct {
 	kind archiveKind
 	cfg  Config
 	w    writer
-	// at is the time for the header of the next file. The archive has all its lines since then.
+	// coveredSince is the timestamp for the next file header. The archive is complete from that
+	// time on.
 	at      time.Time
 	pending []byte
 }
 
-// archiveFile copies the lines that kind keeps from a log file and syncs them. next is the
-// file that follows it. It returns the entry that describes the deletion of the file.
+// archiveFile copies the lines selected by kind from the log file at path to the archive, and syncs
+// them. next is the path of the following file. It returns the entry that records the deletion of
+// the file.
 //
-// Lines get a new chain in the archive, which must not hide earlier tampering. So the file is
-// verified on the way, and a fault is recorded as a line that Verify reports.
+// Archived lines get a new hash chain, which must not hide earlier tampering. The file is therefore
+// verified while it is copied, and a failure is recorded as a line that Verify reports.
 func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry, error) {
 	first := firstLine(path)
 	a := &archive{kind: kind, cfg: cfg, at: first.Time}
@@ -67,8 +69,8 @@ func archiveFile(cfg Config, kind archiveKind, logID, path, next string) (*Entry
 	return trim, errors.Join(err, a.close())
 }
 
-// copy appends the lines to keep from the file at path. first is its first line, and following is
-// the first line of the next file.
+// copyLines appends the selected lines of the file at path to the archive. first is the file's
+// first line, and following is the first line of the next file.
 func (a *archive) copy(path string, first, following written) (*Entry, error) {
 	skip, err := a.copiedBefore(path, first)
 	if err != nil {
@@ -107,15 +109,15 @@ func (a *archive) copy(path string, first, following written) (*Entry, error) {
 	return trim, err
 }
 
-// copiedBefore returns the number of lines at the start of a file that an interrupted attempt has
-// already processed.
+// countCopiedLines returns the number of lines at the start of a file that an interrupted attempt
+// has already processed.
 func (a *archive) copiedBefore(path string, first written) (n int, err error) {
 	all, err := files(a.cfg.Dir)
 	if err != nil {
 		return 0, err
 	}
 	var last tail
-	for _, file := range slices.Backward(all[max(0, len(all)-2):]) { // the newest may have only a header
+	for _, file := range slices.Backward(all[max(0, len(all)-2):]) { // The newest file may contain only a header.
 		if last, err = lastLineOf(file); err == nil && last.Original != nil {
 			break
 		}
@@ -183,7 +185,8 @@ func parseProtected(line []byte) (written, bool) {
 	return w, err == nil && w.protected()
 }
 
-// endStart returns the offset of the fields that the writer has appended to a line, or -1.
+// trailerOffset returns the offset of the log ID, sequence number and chain hash that the writer
+// appended to line, or -1.
 func endStart(line []byte) int {
 	seq := bytes.LastIndex(line, []byte(`,"seq":`))
 	if seq < 0 {
@@ -195,7 +198,7 @@ func endStart(line []byte) int {
 	return seq
 }
 
-// parseEnd parses only the fields that the writer has appended to a line.
+// parseTrailer parses only the fields that the writer appended to line.
 func parseEnd(line []byte) (t tail, ok bool) {
 	cut := endStart(line)
 	if cut < 0 || !bytes.Contains(line[cut:], []byte(chainKey)) {

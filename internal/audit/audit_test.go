@@ -54,7 +54,7 @@ func verified(t *testing.T, paths []string) *Report {
 	return r[0]
 }
 
-// TestEachChangeIsInTheLogOnce: also across files, many writers, and an end of the process.
+// Each change must be logged exactly once, across file rotations, concurrent writers and a crash.
 func TestEachChangeIsInTheLogOnce(t *testing.T) {
 	l := open(t, Config{fileBytes: 20_000, TotalBytes: 1 << 30})
 	var wg sync.WaitGroup
@@ -69,7 +69,7 @@ func TestEachChangeIsInTheLogOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	paths := all(t, l) // nothing is closed yet, as after a crash
+	paths := all(t, l) // The log is still open, as it would be in a crash.
 	seen := map[string]int{}
 	for _, p := range paths {
 		if err := lines(p, func(line []byte) bool {
@@ -98,7 +98,7 @@ func TestEachChangeIsInTheLogOnce(t *testing.T) {
 	}
 }
 
-// TestTheChainGoesOnAfterAStart, and a start tells whether the end before it was in order.
+// The start event must also record whether the previous shutdown was clean.
 func TestTheChainGoesOnAfterAStart(t *testing.T) {
 	dir := t.TempDir()
 	for n, want := range []int{0, 0, 1} {
@@ -106,7 +106,7 @@ func TestTheChainGoesOnAfterAStart(t *testing.T) {
 		if err := l.Changed(put(fmt.Sprint(n))); err != nil {
 			t.Fatal(err)
 		}
-		if n == 1 { // a crash in the middle of a line
+		if n == 1 { // Simulate a crash in the middle of a line.
 			f, err := os.OpenFile(all(t, l)[0], os.O_APPEND|os.O_WRONLY, 0)
 			if err != nil {
 				t.Fatal(err)
@@ -115,7 +115,7 @@ func TestTheChainGoesOnAfterAStart(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.Close()
-			l.writer.locked.Close() // as the end of the process does
+			l.writer.locked.Close() // Release the lock, as process exit would.
 			continue
 		}
 		if err := l.Close(); err != nil {
@@ -127,7 +127,7 @@ func TestTheChainGoesOnAfterAStart(t *testing.T) {
 	}
 }
 
-// TestVerifyNamesWhatWasAltered: each way of it, and the place.
+// Verify must report each kind of tampering with its position.
 func TestVerifyNamesWhatWasAltered(t *testing.T) {
 	l := open(t, Config{})
 	for n := range 10 {
@@ -151,7 +151,7 @@ func TestVerifyNamesWhatWasAltered(t *testing.T) {
 		"as it was":      {rows, ""},
 		"a changed name": {slices.Concat(rows[:5], [][]byte{bytes.ReplaceAll(rows[5], []byte("ann"), []byte("bob"))}, rows[6:]), "number 6 was altered"},
 		"a missing line": {slices.Concat(rows[:5], rows[6:]), "1 lines are missing before it, the numbers 6 to 6"},
-		"a line again":   {slices.Concat(rows[:7], rows[4:]), ""}, // as receivers may get some
+		"a line again":   {slices.Concat(rows[:7], rows[4:]), ""}, // targets may receive duplicates
 		"an old line":    {slices.Concat(rows[:7], [][]byte{bytes.ReplaceAll(rows[4], []byte("ann"), []byte("bob"))}, rows[7:]), "number 5 comes after number 7"},
 		"nothing":        {nil, "empty"},
 		"other text":     {slices.Concat(rows[:5], [][]byte{[]byte("hello\n")}, rows[5:]), "no whole line"},
@@ -167,7 +167,7 @@ func TestVerifyNamesWhatWasAltered(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeWrittenIsCounted: nobody waits for a disk for long, and the gap is in the log.
+// A full queue drops lines instead of blocking, and the log records the gap.
 func TestWhatCannotBeWrittenIsCounted(t *testing.T) {
 	l := open(t, Config{maxQueue: 2000})
 	for range 100 {
@@ -185,7 +185,7 @@ func TestWhatCannotBeWrittenIsCounted(t *testing.T) {
 	}
 }
 
-// TestAReceiversFileIsVerified, in which the lines of two nodes stand among each other.
+// A file written by a target interleaves the lines of several nodes.
 func TestAReceiversFileIsVerified(t *testing.T) {
 	var of [2][][]byte
 	for i := range of {
@@ -200,7 +200,8 @@ func TestAReceiversFileIsVerified(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		of[i] = bytes.SplitAfter(text, []byte("\n"))[2:22] // the first two are of the file's own node
+		// Skip the file and start events, which have another node name.
+		of[i] = bytes.SplitAfter(text, []byte("\n"))[2:22]
 	}
 	path := filepath.Join(t.TempDir(), "received")
 	check := func(want string, rows ...[][]byte) {
@@ -217,18 +218,18 @@ func TestAReceiversFileIsVerified(t *testing.T) {
 		}
 	}
 	check("", of[0][:5], of[1][:9], of[0][5:12], of[1][9:], of[0][10:])
-	check("", of[0][:5], of[0], of[1]) // the first of all came twice
+	check("", of[0][:5], of[0], of[1]) // The first lines are duplicated.
 	check("1 lines are missing", of[0][:5], of[1][:9], of[0][6:], of[1][9:])
 }
 
-// TestLinesOfAKilledProcessAreCounted that waited for a full disk.
+// Lines that were queued for a full disk when the process was killed are reported as lost.
 func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
 	dir := t.TempDir()
 	u, err := openUnwritten(dir)
 	if err == nil {
 		err = errors.Join(u.say(10), u.file.Close())
 	}
-	if err == nil { // the next one cannot write either, and is killed, too
+	if err == nil { // The next process also cannot write, and is also killed.
 		u, err = openUnwritten(dir)
 	}
 	if err == nil {
@@ -237,7 +238,7 @@ func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // it is said once
+	for range 2 { // The loss must be reported only once.
 		l := open(t, Config{Dir: dir})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -248,7 +249,6 @@ func TestLinesOfAKilledProcessAreCounted(t *testing.T) {
 	}
 }
 
-// TestOldFilesAreDeleted, so that the log keeps within its room.
 func TestOldFilesAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, Config{fileBytes: 10_000, TotalBytes: 50_000})
@@ -305,7 +305,8 @@ func TestSearchFindsTheNewestFirst(t *testing.T) {
 	}
 }
 
-// TestAReceiverGetsNewLinesAfterTheFilesWereDeleted: numbering starts again at 1.
+// Sequence numbers restart at 1 after the files are deleted, and the target must still get the new
+// lines.
 func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -322,7 +323,7 @@ func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
 				return len(lines), nil
 			})
 			stop()
-			if want := 20 - 10*life + 2; got != want { // and those of the log itself
+			if want := 20 - 10*life + 2; got != want { // plus the file and start events
 				t.Errorf("life %d: %d lines arrived, want %d", life, got, want)
 			}
 			if err := l.Close(); err != nil {
@@ -337,7 +338,6 @@ func TestAReceiverGetsNewLinesAfterTheFilesWereDeleted(t *testing.T) {
 	})
 }
 
-// TestTwoProcessesDoNotShareADirectory: they would write over each other's lines.
 func TestTwoProcessesDoNotShareADirectory(t *testing.T) {
 	l := open(t, Config{})
 	if other, err := Open(Config{Dir: l.cfg.Dir, Node: "node2", Required: true}); err == nil {
@@ -346,14 +346,13 @@ func TestTwoProcessesDoNotShareADirectory(t *testing.T) {
 	}
 }
 
-// TestARequiredLogRefusesWhatItCannotWrite, and takes changes again when it can.
 func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
 	slowtest.Integration(t)
 	l := open(t, Config{Required: true})
 	if err := l.Changed(put("before")); err != nil || l.Refuses() {
 		t.Fatal(err)
 	}
-	if err := l.Close(); err != nil { // the file is closed: the writer's next call fails
+	if err := l.Close(); err != nil { // Closing the file makes the next write fail.
 		t.Fatal(err)
 	}
 	if err := l.Changed(put("after")); err == nil {
@@ -361,7 +360,7 @@ func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
 	}
 }
 
-// TestAReceiverGetsEachLineInOrder, also if it fails now and then, the node restarts, and old lines are gone.
+// Lines must arrive in order despite intermittent failures, restarts and deleted files.
 func TestAReceiverGetsEachLineInOrder(t *testing.T) {
 	slowtest.Integration(t)
 	synctest.Test(t, func(t *testing.T) {

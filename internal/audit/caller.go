@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Caller returns a short name for the caller, in which different kinds of caller cannot be confused:
+// Caller returns a short name for the caller that is unambiguous across the kinds of caller:
 //
-//	root, lifecycle          an account's root; a lifecycle rule
+//	root, lifecycle          an account's root user; a lifecycle rule
 //	ann                      an IAM user, or user/root if the name is reserved
 //	role/etl/job7            a session of the role etl
 //	federated-user/ann       a session without a role, from an identity provider
 //	oidc/ann                 the bearer of a verified token who requests a session
 //	replication-source/site  another cluster
-//	(unverified:KEY)         a request that names an access key but was not authenticated
+//	(unverified:KEY)         a request that has an access key but was not authenticated
 //	anonymous                a request without credentials
 //
-// The console has the same rules in audittext.js.
+// The console implements the same rules in audittext.js.
 func (e *Entry) Caller() string {
 	resource := e.resource()
 	switch kind, path, _ := strings.Cut(resource, "/"); {
@@ -47,14 +47,14 @@ func (e *Entry) resource() string {
 	return e.User
 }
 
-// isReserved reports whether name is one that Caller uses for a caller that is not a user.
+// isReserved reports whether Caller uses name for something other than an IAM user.
 func isReserved(name string) bool {
 	return slices.Contains([]string{"root", "lifecycle", "anonymous"}, strings.ToLower(name))
 }
 
 func lastElement(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
 
-// involves reports whether the entry matches Filter.User, which must not be empty.
+// matchesUser reports whether the entry matches name, a non-empty Filter.User.
 func (e *Entry) involves(name string) bool {
 	if name == e.AccessKey || name == e.ClaimedAccessKey || name == e.NewAccessKey || slices.Contains(e.ParentKeys, name) {
 		return true

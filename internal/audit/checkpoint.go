@@ -15,7 +15,8 @@ const (
 	maxStateBytes = 4 << 10
 )
 
-// loadState decodes a small JSON file of the log's directory into v. A missing file is not an error.
+// loadState decodes a small JSON file of the log's directory into v. A missing file is not an
+// error.
 func (c *Config) loadState(name string, v any) error {
 	text, err := vfs.ReadFile(c.stateFS, filepath.Join(c.Dir, name), maxStateBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,7 +37,8 @@ func (c *Config) saveState(name string, v any) error {
 	return vfs.ReplaceFile(c.stateFS, c.Dir, name, text)
 }
 
-// loadCheckpoint returns the end of the chain as of the last start or stop, or the zero tail.
+// loadCheckpoint returns the end of the chain as of the last start or stop, or the zero trailer if
+// there is no checkpoint.
 func (w *writer) loadCheckpoint() tail {
 	var saved tail
 	if err := w.cfg.loadState(checkpointFile, &saved); err != nil {

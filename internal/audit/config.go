@@ -10,41 +10,47 @@ import (
 )
 
 const (
-	// fileBytes is the size at which a new file begins, unless the log is too small for minFiles of them.
+	// fileBytes is the size at which a file is rotated. It is reduced if the log is too small for
+	// minFiles files.
 	fileBytes = 64 << 20
-	// minFiles is the least number of files that a log is divided into, since space is freed by file.
+	// minFiles is the minimum number of files that a log is divided into, since space is freed one
+	// file at a time.
 	minFiles = 16
-	// maxQueue bounds the lines in memory, in bytes, which wait for a slow disk. Unprotected lines get half.
+	// maxQueue is the maximum number of bytes queued in memory for a slow disk. Unprotected lines
+	// may use half of it.
 	maxQueue = 16 << 20
-	// flushAfter is how long lines may be in memory for which nobody waits.
+	// flushDelay is how long asynchronous lines may be buffered in memory.
 	flushAfter = 100 * time.Millisecond
-	// syncEvery is how often lines are made durable for which nobody waits: so much a power cut may take.
+	// syncInterval is how often the file is synced. A power failure can lose the lines of one
+	// interval.
 	syncEvery = time.Second
-	// patience is how long the answer to a change waits for its line.
+	// writeTimeout is how long the response to a change waits for its line to be written.
 	patience = 2 * time.Second
-	// retryAfter is the pause after a write that failed.
+	// retryDelay is the delay after a failed write.
 	retryAfter = time.Second
 )
 
-// Config is what a Log is made of.
+// Config configures a Log.
 type Config struct {
-	// Dir has the files. It is made if it is not there. Required.
+	// Dir is the log directory, which is created if necessary. Required.
 	Dir string
-	// Node and Deployment are in each line. Node is required.
+	// Node and Deployment are included in every line. Node is required.
 	Node, Deployment string
 	// TotalBytes limits the size of all files, including the archive. The default is 1 GiB.
 	TotalBytes int64
 	// MinCoverage is the time that the log should cover. The server exports it for alerts.
 	MinCoverage time.Duration
-	// Required: changes are refused while the log cannot be written, and their lines are durable before they are answered.
+	// Required rejects changes while the log cannot be written, and syncs the line of each change
+	// before its response is sent.
 	Required bool
-	// Targets are receivers of events that get all lines, too; the server sends them by Ship.
+	// Targets lists event targets that also receive every line. The server sends the lines with
+	// Ship.
 	Targets []string
-	// Now is time.Now but in tests.
+	// Now returns the current time. The default is time.Now.
 	Now    func() time.Time
 	Logger *slog.Logger
 
-	fileBytes int64 // default fileBytes; tests have less
+	fileBytes int64 // defaults to the constant fileBytes; smaller in tests
 	maxQueue  int
 	stateFS   vfs.FS // holds the small JSON files; the default is vfs.OS
 }

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Version is that of the lines.
+// Version is the version of the line format.
 const Version = "1"
 
-// What caused a line.
+// Values of Entry.Trigger.
 const (
 	Incoming = "incoming" // a client's request
 	Internal = "internal" // background work of the server
 	Own      = "audit"    // the log itself
 )
 
-// Events of the log itself.
+// Values of Entry.Event, for lines about the log itself.
 const (
 	EventFile  = "file"
 	EventStart = "start"
@@ -25,31 +25,31 @@ const (
 	EventGap   = "gap"
 	// EventTrim records that the oldest file was deleted.
 	EventTrim = "trim"
-	// EventDamage records in the archive that a file did not verify when it was deleted.
+	// EventDamage records in the archive that a file failed verification when it was deleted.
 	EventDamage = "damage"
 )
 
-// Entry is what a line says. Version, deployment, node and time are the Log's to fill in, unless they are there.
+// Entry is the content of one audit line. The Log fills in Version, Deployment, Node and Time.
 type Entry struct {
 	Version    string    `json:"version"`
 	Deployment string    `json:"deploymentid,omitempty"` // the cluster's ID
-	Time       time.Time `json:"time"`                   // of the end
+	Time       time.Time `json:"time"`                   // when the request finished
 	Node       string    `json:"node"`
-	LogID      string    `json:"logid,omitempty"` // identifies the node's log, whatever the node's name
+	LogID      string    `json:"logid,omitempty"` // identifies the log even if the node is renamed
 	Event      string    `json:"event,omitempty"`
 	Trigger    string    `json:"trigger"`
-	Changes    bool      `json:"changes,omitempty"` // the request was to change something
+	Changes    bool      `json:"changes,omitempty"` // the request is a mutation
 	API        *API      `json:"api,omitempty"`
 	RemoteHost string    `json:"remotehost,omitempty"`
 	RequestID  string    `json:"requestID,omitempty"`
 	UserAgent  string    `json:"userAgent,omitempty"`
 	AccessKey  string    `json:"accessKey,omitempty"`
-	User       string    `json:"user,omitempty"`    // ARN of a user, a role's session, or an account's root
-	Account    string    `json:"account,omitempty"` // its ID
-	Error      string    `json:"error,omitempty"`   // code of a request that was refused or failed
+	User       string    `json:"user,omitempty"`    // ARN of a user, role session or account root
+	Account    string    `json:"account,omitempty"` // account ID
+	Error      string    `json:"error,omitempty"`   // error code of a rejected or failed request
 
-	// ClaimedAccessKey is the key that a request names whose signature was not verified. AccessKey,
-	// User and Account are empty then.
+	// ClaimedAccessKey is the access key of a request whose signature was not verified. If it is
+	// set, AccessKey, User and Account are empty.
 	ClaimedAccessKey string `json:"claimedAccessKey,omitempty"`
 	// ParentKeys are the access keys and sessions that led to the caller's session, oldest first.
 	ParentKeys []string `json:"parentKeys,omitempty"`
@@ -60,17 +60,17 @@ type Entry struct {
 	// NewAccessKey is the ID of the access key or session that the request created.
 	NewAccessKey string `json:"newAccessKey,omitempty"`
 
-	// Request has arguments of an operator's or an administrator's call, none of them secret.
+	// Request holds the non-secret arguments of an admin or IAM call.
 	Request map[string]string `json:"request,omitempty"`
-	// Before and After are the user, group, role or policy that such a call has changed.
+	// Before and After hold the user, group, role or policy that an admin or IAM call changed.
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 
-	Clean *bool  `json:"clean,omitempty"`       // of EventStart: the node had stopped in order
-	Lost  uint64 `json:"lost,omitempty"`        // of EventGap: lines
-	Chain string `json:"after_chain,omitempty"` // of EventFile: that of the line before
+	Clean *bool  `json:"clean,omitempty"`       // EventStart: the previous shutdown was clean
+	Lost  uint64 `json:"lost,omitempty"`        // EventGap: number of lost lines
+	Chain string `json:"after_chain,omitempty"` // EventFile: chain hash of the previous line
 
-	// LostUnprotected is the part of Lost that is known not to be protected lines.
+	// LostUnprotected is how many of the Lost lines are known to be unprotected.
 	LostUnprotected uint64 `json:"lost_unprotected,omitempty"`
 	// Complete marks the first line of an archive that has all changes since line 1 of the log.
 	Complete bool `json:"complete,omitempty"`
@@ -92,22 +92,23 @@ type Trimmed struct {
 	Dropped uint64 `json:"dropped"`
 }
 
-// API is the operation.
+// API describes the operation that an entry records.
 type API struct {
-	Name         string   `json:"name"`
-	Bucket       string   `json:"bucket,omitempty"`
-	Object       string   `json:"object,omitempty"`
-	VersionID    string   `json:"versionId,omitempty"`
-	DeleteMarker bool     `json:"deleteMarker,omitempty"` // VersionID is that of a delete marker
-	Removed      bool     `json:"removed,omitempty"`      // a deletion named the version, which is gone; without its delete marker, the object is back
-	Objects      []Object `json:"objects,omitempty"`      // of operations on several
-	Source       *Source  `json:"source,omitempty"`       // of a copy
-	Status       string   `json:"status,omitempty"`
-	StatusCode   int      `json:"statusCode,omitempty"`
-	Received     int64    `json:"rx"` // bytes of bodies
-	Sent         int64    `json:"tx"`
-	Took         Took     `json:"timeToResponse"`
-	TookNS       NS       `json:"timeToResponseInNS"`
+	Name         string `json:"name"`
+	Bucket       string `json:"bucket,omitempty"`
+	Object       string `json:"object,omitempty"`
+	VersionID    string `json:"versionId,omitempty"`
+	DeleteMarker bool   `json:"deleteMarker,omitempty"` // VersionID refers to a delete marker
+	// The version was permanently deleted. Removing a delete marker restores the object.
+	Removed    bool     `json:"removed,omitempty"`
+	Objects    []Object `json:"objects,omitempty"` // set for multi-object operations
+	Source     *Source  `json:"source,omitempty"`  // set for copies
+	Status     string   `json:"status,omitempty"`
+	StatusCode int      `json:"statusCode,omitempty"`
+	Received   int64    `json:"rx"` // body bytes
+	Sent       int64    `json:"tx"`
+	Took       Took     `json:"timeToResponse"`
+	TookNS     NS       `json:"timeToResponseInNS"`
 }
 
 // Source is the object that a copy reads.
@@ -117,16 +118,16 @@ type Source struct {
 	VersionID string `json:"versionId,omitempty"`
 }
 
-// Object is one of several.
+// Object is one object of a multi-object operation.
 type Object struct {
 	Name         string `json:"objectName"`
 	VersionID    string `json:"versionId,omitempty"`
 	DeleteMarker bool   `json:"deleteMarker,omitempty"`
-	Removed      bool   `json:"removed,omitempty"` // as in API
-	Error        string `json:"error,omitempty"`   // code; "": it was done
+	Removed      bool   `json:"removed,omitempty"` // see API.Removed
+	Error        string `json:"error,omitempty"`   // error code, or "" on success
 }
 
-// Took is a duration as MinIO writes it: 1234ns.
+// Duration is a time.Duration that is encoded in MinIO's format, such as "1234ns".
 type Took time.Duration
 
 // MarshalText implements encoding.TextMarshaler.
@@ -141,7 +142,7 @@ func (t *Took) UnmarshalText(b []byte) error {
 	return err
 }
 
-// NS is the same as a number in quotes.
+// Nanoseconds is a duration that is encoded as a quoted integer.
 type NS int64
 
 // MarshalText implements encoding.TextMarshaler.
@@ -154,10 +155,11 @@ func (n *NS) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Operator records that the caller of an admin API is the cluster's root user.
+// SetOperator records that the caller of an admin API is the cluster's root user.
 func (e *Entry) Operator(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
 
-// encode appends the line without number and chain. It ends with a newline, and has no other.
+// encode appends the entry as a single newline-terminated line, without the sequence number and
+// chain hash.
 func (e *Entry) encode(to *bytes.Buffer) error {
 	enc := json.NewEncoder(to)
 	enc.SetEscapeHTML(false)

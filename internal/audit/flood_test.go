@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// variant returns the entry of a successful upload, modified by edit.
+// modifiedEntry returns the entry of a successful upload, modified by edit.
 func variant(edit func(e *Entry)) *Entry {
 	e := put("noise")
 	edit(e)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxUnprotectedLine limits a line that is not protected, in encoded bytes. With the ID, number
-	// and chain it stays below 8 KiB. Any object key fits, even if all its bytes need escaping.
+	// maxUnprotectedLine is the maximum encoded size of an unprotected line, which keeps it below 8
+	// KiB including the trailer. Any object key fits, even if all its bytes need escaping.
 	maxUnprotectedLine = 8<<10 - 256
 	// minValueBytes is the length below which values are not shortened. Times, IDs and error codes
 	// are shorter.
@@ -23,9 +23,9 @@ const (
 	statusNotImplemented = 501
 )
 
-// protected reports whether the entry records a change that the server or an authenticated client
-// has made, or may have made. Only other protected entries can displace such an entry from the log.
-// All others can be caused by a client without any permission to write.
+// isProtected reports whether the entry records a change that the server or an authenticated client
+// has made, or may have made. Only protected entries can evict a protected entry from the log,
+// because a client without write permission can generate all other kinds.
 func (e *Entry) protected() bool {
 	if e.API == nil {
 		return e.Event == EventStart && e.Clean != nil && !*e.Clean || e.Lost > e.LostUnprotected
@@ -45,8 +45,9 @@ func (o Object) maybeDeleted() bool {
 	return slices.Contains([]string{"", "InternalError", "SlowDown", "ServiceUnavailable", "ClientClosedRequest"}, o.Error)
 }
 
-// shorten returns a copy of the entry encoded in line whose encoding has at most limit bytes.
-// It cuts the longest values first. It works on the JSON, so it covers every field of Entry.
+// truncateEntry returns a copy of the entry encoded in line whose encoding has at most limit bytes.
+// It truncates the longest values first. It operates on the JSON, so it covers every field of
+// Entry.
 func shorten(line []byte, limit int) (*Entry, error) {
 	var tree map[string]any
 	dec := json.NewDecoder(bytes.NewReader(line))
@@ -66,7 +67,7 @@ func shorten(line []byte, limit int) (*Entry, error) {
 		if err := enc.Encode(tree); err != nil {
 			return nil, err
 		}
-		if text.Len() <= limit-minValueBytes { // the time is set again, and may be longer then
+		if text.Len() <= limit-minValueBytes { // The timestamp is set again later, and may grow.
 			break
 		}
 	}
@@ -74,7 +75,8 @@ func shorten(line []byte, limit int) (*Entry, error) {
 	return e, json.Unmarshal(text.Bytes(), e)
 }
 
-// clip shortens the strings and lists in a decoded JSON value to about size encoded bytes each.
+// truncateValue shortens the strings and lists in a decoded JSON value to about size encoded bytes
+// each.
 func clip(v any, size int) any {
 	switch v := v.(type) {
 	case string:
@@ -83,13 +85,13 @@ func clip(v any, size int) any {
 		used := 0
 		for i := range v {
 			v[i] = clip(v[i], size)
-			text, _ := json.Marshal(v[i]) // it was decoded from JSON
+			text, _ := json.Marshal(v[i]) // cannot fail: it was decoded from JSON
 			if used += len(text) + 1; used > size && i > 0 {
 				return v[:i]
 			}
 		}
 	case map[string]any:
-		// No struct has so many fields, or such long names. Only maps lose members.
+		// No struct has this many fields or such long names, so only maps lose members.
 		const maxMembers = 48
 		for i, name := range slices.Sorted(maps.Keys(v)) {
 			if i >= maxMembers || clipString(name, size) != name {
@@ -102,7 +104,7 @@ func clip(v any, size int) any {
 	return v
 }
 
-// clipString returns the longest prefix of s that needs at most size bytes in JSON.
+// truncateString returns the longest prefix of s that needs at most size bytes in JSON.
 func clipString(s string, size int) string {
 	for i, r := range s {
 		switch {

@@ -10,24 +10,25 @@ import (
 	"holdfast/internal/beat"
 )
 
-// ErrNotWritten: the line of a change is not on disk, and Config.Required wants it there.
+// ErrNotWritten is returned if Config.Required is set and the line for a change is not durable.
 var ErrNotWritten = errors.New("audit: the audit log cannot be written")
 
 var errSlow = errors.New("the disk does not answer")
 
-// Log writes lines. Safe for concurrent use. A nil Log takes them and does nothing.
+// Log writes the audit log of a node. It is safe for concurrent use. A nil Log discards all
+// entries.
 type Log struct {
 	cfg    Config
-	writer writer // of run alone
+	writer writer // used only by run
 	// trimmed is closed when the last trim has finished. Only run uses it.
 	trimmed chan struct{}
 
 	mu      sync.Mutex
 	next    *batch
-	line    bytes.Buffer // of add
-	lost    losses       // lines for which there was no room since the last that was written
+	line    bytes.Buffer // scratch buffer for enqueue
+	lost    losses       // lines dropped since the last batch
 	timer   *time.Timer
-	shipped map[string]bool // names of receivers
+	shipped map[string]bool // targets for which Ship has been called
 
 	wake   chan struct{}
 	closed sync.Once
@@ -37,21 +38,22 @@ type Log struct {
 	counts struct{ written, lost, unsent, dropped atomic.Uint64 }
 }
 
-// losses counts lines that could not be written, and the unprotected lines among them.
+// lossCounts counts lines that could not be written, and the unprotected lines among them.
 type losses struct{ all, unprotected uint64 }
 
-// batch is lines that are written together.
+// batch is a group of lines that are written together.
 type batch struct {
 	lines  []byte
 	count  uint64
-	sync   bool // somebody waits until they are durable
+	sync   bool // a caller is waiting for the lines to be durable
 	done   chan struct{}
-	failed bool // final once done is closed
+	failed bool // valid once done is closed
 }
 
 func newBatch(room []byte) *batch { return &batch{lines: room[:0], done: make(chan struct{})} }
 
-// Open goes on where the files of the node end. Where they cannot be written, it tries again later, unless Config.Required.
+// Open opens the log and continues after its last line. If the files cannot be written, Open fails
+// if Config.Required is set. Otherwise it succeeds and the log retries later.
 func Open(cfg Config) (*Log, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -70,7 +72,7 @@ func Open(cfg Config) (*Log, error) {
 	return l, nil
 }
 
-// Close writes the remaining lines, and a last one that says that the node stopped in order.
+// Close writes the remaining lines, followed by a line that records the clean shutdown.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil
@@ -80,10 +82,11 @@ func (l *Log) Close() error {
 	return l.writer.close()
 }
 
-// On reports whether lines are written.
+// Enabled reports whether audit logging is enabled.
 func (l *Log) On() bool { return l != nil }
 
-// Counts are of lines: written, lost because they could not be written, and deleted before a receiver had them.
+// Counts returns the number of lines that were written, that were lost because they could not be
+// written, and that were deleted before a target received them.
 func (l *Log) Counts() (written, lost, unsent uint64) {
 	if l == nil {
 		return 0, 0, 0
@@ -91,18 +94,20 @@ func (l *Log) Counts() (written, lost, unsent uint64) {
 	return l.counts.written.Load(), l.counts.lost.Load(), l.counts.unsent.Load()
 }
 
-// Refuses reports whether changes must be refused now, because their lines could not be written.
+// RejectsChanges reports whether changes must currently be rejected because the log is required but
+// cannot be written.
 func (l *Log) Refuses() bool { return l != nil && l.cfg.Required && l.stuck.Load() }
 
-// Read notes what changed nothing. It does not wait.
+// RecordRead logs a request that changed nothing. It does not wait for the write.
 func (l *Log) Read(e *Entry) {
 	if l != nil {
 		l.add(e, false)
 	}
 }
 
-// Changed notes a change, and returns when its line is in the file, so that the end of the process cannot take it. It waits for a moment only:
-// the line of a disk that hangs comes later, or is counted as lost. With Config.Required an error says that the line is not durable.
+// RecordChange logs a change and waits until the line is in the file, where it survives a process
+// crash. It waits at most writeTimeout. If the disk hangs, the line is written later or counted as
+// lost. If Config.Required is set, it returns an error unless the line is durable.
 func (l *Log) Changed(e *Entry) error {
 	if l == nil {
 		return nil
@@ -126,7 +131,7 @@ func (l *Log) Changed(e *Entry) error {
 	return nil
 }
 
-// flush has the lines written that are in memory, and waits for that for a moment.
+// flush writes the buffered lines, waiting at most writeTimeout.
 func (l *Log) flush() {
 	l.mu.Lock()
 	b := l.next
@@ -141,7 +146,8 @@ func (l *Log) flush() {
 	}
 }
 
-// add puts a line into the next batch, or returns nil if there is no room.
+// enqueue adds a line to the next batch and returns that batch. It returns nil if the line was
+// dropped.
 func (l *Log) add(e *Entry, wait bool) *batch {
 	e.redact()
 	e.Version, e.Deployment, e.Node = Version, l.cfg.Deployment, l.cfg.Node
@@ -177,7 +183,7 @@ func (l *Log) add(e *Entry, wait bool) *batch {
 // limit. The caller must hold l.mu. It is released during the shortening, which is slow.
 func (l *Log) encodeWithin(e *Entry, limit int) (err error) {
 	for {
-		e.Time = l.cfg.Now().UTC() // lines are in this order
+		e.Time = l.cfg.Now().UTC() // set under the lock, so that lines are in time order
 		l.line.Reset()
 		if err := e.encode(&l.line); err != nil || l.line.Len() <= limit || e.Truncated {
 			return err
@@ -198,7 +204,8 @@ func (l *Log) signal() {
 	beat.Poke(l.wake)
 }
 
-// take is the next batch, with a line about what was lost before it.
+// takeBatch removes and returns the pending batch, along with the counts of lines dropped before
+// it. The next batch reuses buf.
 func (l *Log) take(room []byte) (b *batch, lost losses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,7 +214,7 @@ func (l *Log) take(room []byte) (b *batch, lost losses) {
 	return b, lost
 }
 
-// run writes one batch after the other.
+// run writes batches until the log is closed.
 func (l *Log) run() {
 	defer close(l.ended)
 	defer l.waitForTrim()
@@ -235,7 +242,7 @@ func (l *Log) run() {
 		}
 		if len(b.lines) > 0 {
 			l.write(b, last)
-			if !armed { // else lines that come all the time would put it off
+			if !armed { // Resetting an armed timer would postpone the sync indefinitely under load.
 				armed = true
 				dirty.Reset(syncEvery)
 			}
@@ -245,7 +252,7 @@ func (l *Log) run() {
 	}
 }
 
-// gap puts a line before those of a batch.
+// prependGap inserts a line at the start of b that records the lost lines.
 func (l *Log) gap(b *batch, lost losses) {
 	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Own, Lost: lost.all}
 	e.LostUnprotected = lost.unprotected
@@ -256,7 +263,7 @@ func (l *Log) gap(b *batch, lost losses) {
 	}
 }
 
-// trouble tells the operator once that lines cannot be written.
+// reportFailure marks the log as failing, and logs the first error of each outage.
 func (l *Log) trouble(err error) {
 	if !l.stuck.Swap(true) {
 		l.cfg.Logger.Error("the audit log cannot be written: make room or repair the disk; lines are kept in memory meanwhile, and counted when there is no more room",
@@ -264,7 +271,8 @@ func (l *Log) trouble(err error) {
 	}
 }
 
-// noteWaiting tells the next process how many lines wait: these, and all that came after them.
+// persistQueuedCount records how many lines would be lost if the process were killed now: the given
+// number plus all lines queued or dropped since. Zero clears the count.
 func (l *Log) noteWaiting(lines uint64) {
 	if lines > 0 {
 		l.mu.Lock()
@@ -276,7 +284,7 @@ func (l *Log) noteWaiting(lines uint64) {
 	}
 }
 
-// write repeats until the lines are in the file, or the node stops.
+// writeBatch writes b, and retries until it succeeds or the log is closed.
 func (l *Log) write(b *batch, last bool) {
 	for {
 		err := l.writer.write(b.lines)
@@ -306,7 +314,7 @@ func (l *Log) write(b *batch, last bool) {
 		b.failed = true
 		l.counts.lost.Add(b.count)
 		l.mu.Lock()
-		l.lost.all += b.count // a line says so if there is room for it
+		l.lost.all += b.count // reported in a gap line, if one can be written
 		l.mu.Unlock()
 		return
 	}

@@ -9,7 +9,8 @@ import (
 	"os"
 )
 
-// lines calls f with each line of a file, without its newline, until f returns false. The last one may lack its end.
+// scanLines calls f for each line of a file, without its newline, until f returns false. The last
+// line may be incomplete.
 func lines(path string, f func(line []byte) bool) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -43,12 +44,12 @@ func lines(path string, f func(line []byte) bool) error {
 	}
 }
 
-// written is a line as it is in a file.
+// storedLine is a parsed line of a log file, including its trailer.
 type written struct {
 	Entry
 	Seq      uint64 `json:"seq"`
 	ChainSum string `json:"chain"`
-	Original *tail  `json:"original"` // in the archive: the end that the line had in the log
+	Original *tail  `json:"original"` // for archived lines, the trailer from the main log
 }
 
 func parse(line []byte) (w written, err error) {
@@ -57,7 +58,7 @@ func parse(line []byte) (w written, err error) {
 }
 
 // firstLine returns the first line of a file. The result is zero if the file is missing or empty,
-// or if the line is damaged.
+// or if the line is corrupt.
 func firstLine(path string) (w written) {
 	_ = lines(path, func(line []byte) bool {
 		w, _ = parse(line)

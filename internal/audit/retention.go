@@ -39,7 +39,7 @@ func (l *Log) waitForTrim() {
 func (l *Log) trim(logID string) error {
 	for {
 		select {
-		case <-l.quit: // do not delay the stop; the next trim continues
+		case <-l.quit: // Do not delay shutdown. The next trim resumes the work.
 			return nil
 		default:
 		}
@@ -51,7 +51,7 @@ func (l *Log) trim(logID string) error {
 		if err != nil {
 			l.cfg.Logger.Error("cannot read the archive of the audit log", "error", err)
 		}
-		sessions, sessionBytes, _ := usage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs it
+		sessions, sessionBytes, _ := usage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs the error
 		switch total := recentBytes + archivedBytes + sessionBytes; {
 		case total <= l.cfg.TotalBytes-2*l.cfg.fileBytes:
 			return nil
@@ -96,7 +96,7 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 	return nil
 }
 
-// usage returns the log files in a directory, the oldest first, and their total size.
+// dirUsage returns the log files in dir, oldest first, and their total size.
 func usage(dir string) (all []string, size int64, err error) {
 	if all, err = files(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, nil
@@ -119,8 +119,9 @@ func (l *Log) Dropped() uint64 {
 	return l.counts.dropped.Load()
 }
 
-// Coverage returns how many seconds back the log has all lines, and all changes. A result is +Inf
-// as long as no such line has been deleted, so that a new log does not count as too short.
+// Coverage returns how many seconds of history the log holds, for all lines and for changes. A
+// result is +Inf until such a line has been deleted, so that a new log is not reported as too
+// short.
 func (l *Log) Coverage() (all, changes float64) {
 	if l == nil {
 		return math.Inf(1), math.Inf(1)
@@ -135,8 +136,8 @@ func (l *Log) Coverage() (all, changes float64) {
 	return seconds(recent), seconds(archived)
 }
 
-// oldest returns the first line of the log, and of the archive. Without an archive, both are the
-// first line of the log. Complete is set if there were no earlier lines.
+// oldestLines returns the first line of the log and the first line of the archive. Without an
+// archive, both are the first line of the log. Complete is set if there were no earlier lines.
 func (l *Log) oldest() (recent, archived written) {
 	first := func(dir string) written {
 		all, _ := files(dir) // the writer reports a directory that cannot be read

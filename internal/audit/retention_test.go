@@ -109,7 +109,7 @@ func TestInterruptedTrimArchivesEachChangeOnce(t *testing.T) {
 		must(t, l.Changed(put("evidence")))
 		flood(l, 60, read)
 		paths := all(t, l)
-		_, err := archiveFile(l.cfg, changeArchive, "ID", paths[0], paths[1]) // a crash follows before the deletion
+		_, err := archiveFile(l.cfg, changeArchive, "ID", paths[0], paths[1]) // Simulate a crash before the deletion.
 		must(t, err)
 		for range 2 {
 			if n := len(search(t, l, Filter{Key: "evidence"}).Lines); n != 1 {

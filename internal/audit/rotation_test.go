@@ -27,7 +27,8 @@ func readFile(t *testing.T, path string) []byte {
 	return text
 }
 
-// copyTruncate does to a file what logrotate's option copytruncate does, and returns the copy.
+// copyTruncate rotates a file like logrotate's copytruncate option, and returns the path of the
+// copy.
 func copyTruncate(t *testing.T, path string) string {
 	t.Helper()
 	must(t, os.WriteFile(path+".1", readFile(t, path), 0o600))

@@ -16,45 +16,47 @@ import (
 )
 
 const (
-	// MaxFound bounds the lines of one answer, and maxFoundBytes their bytes, but for the first: nodes send them to each other.
+	// MaxResults and maxResultBytes limit the lines and bytes of a search result, because results
+	// are sent between nodes. The first line is always included.
 	MaxFound      = 1000
 	maxFoundBytes = 2 << 20
 )
 
-// Filter says which lines are sought. Empty fields match all.
+// Filter selects the lines that Search returns. Empty fields match everything.
 type Filter struct {
 	Bucket string `json:"bucket,omitempty"`
-	// Key is how the key begins, or all of it with Whole.
+	// Key is a key prefix, or the exact key if Whole is set.
 	Key   string `json:"key,omitempty"`
 	Whole bool   `json:"whole,omitempty"`
 	// User is an ARN, a name as Entry.Caller returns it, role/NAME, an OpenID Connect subject, or an
 	// access key. A key also matches its creation, its sessions, and failed attempts to use it.
 	User string `json:"user,omitempty"`
-	// Operation in any letter case.
+	// Operation is matched case-insensitively.
 	Operation string    `json:"operation,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`
-	// Changes leaves out what only read.
+	// Changes excludes read-only requests.
 	Changes bool `json:"changes,omitempty"`
-	// Limit is the most lines, the newest of those that match. At most MaxFound.
+	// Limit is the maximum number of lines, up to MaxResults. The newest matches are returned.
 	Limit int `json:"limit"`
 }
 
-// Found is an answer.
+// SearchResult is the result of Search.
 type Found struct {
-	// Lines are the newest first.
+	// Lines holds the matching lines, newest first.
 	Lines []json.RawMessage `json:"lines"`
-	// More: there are older lines that match.
+	// More is set if there are older matches.
 	More bool `json:"more"`
-	// Begins is the time since which the log has all lines.
+	// Begins is the time from which the log is complete.
 	Begins time.Time `json:"begins"`
-	// ChangesBegin is the time since which it has all changes. Release 0.3.0 does not set it.
+	// ChangesBegin is the time from which the log has all changes. Release 0.3.0 does not set it.
 	ChangesBegin time.Time `json:"changes_begin,omitzero"`
 }
 
-// Search reads the files of this node, from the newest back, and then the archives.
+// Search returns the lines that match f. It reads this node's files from newest to oldest, and then
+// the archives.
 func (l *Log) Search(f Filter) (Found, error) {
-	f.Key = redact.Text(f.Key) // as in the entries
+	f.Key = redact.Text(f.Key) // Stored keys are redacted in the same way.
 	s := searcher{filter: f, hints: f.hints(), room: maxFoundBytes, found: Found{Lines: []json.RawMessage{}}}
 	if l == nil {
 		return s.found, nil
@@ -65,7 +67,8 @@ func (l *Log) Search(f Filter) (Found, error) {
 	}
 	done, err := s.searchDir(l.cfg.Dir)
 	if err == nil && !done {
-		// The archives are listed only now, so they have the lines of any file that was just deleted.
+		// List the archives last, so that they include the lines of any file deleted during the
+		// search.
 		err = s.searchArchives(filepath.Join(l.cfg.Dir, ArchiveDir), filepath.Join(l.cfg.Dir, SessionDir))
 	}
 	recent, archived := l.oldest()
@@ -123,7 +126,7 @@ func (s *searcher) searchArchives(dirs ...string) error {
 	return nil
 }
 
-// searchDir searches the files in a directory, and reports whether older lines are not needed.
+// searchDir searches the files in dir, and reports whether the search is complete.
 func (s *searcher) searchDir(dir string) (done bool, err error) {
 	all, err := files(dir)
 	if err != nil {
@@ -131,7 +134,7 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 	}
 	for _, file := range slices.Backward(all) {
 		first, here, err := s.searchFile(file)
-		if errors.Is(err, fs.ErrNotExist) { // it was the oldest, and is deleted now
+		if errors.Is(err, fs.ErrNotExist) { // The oldest file was deleted concurrently.
 			break
 		}
 		if err != nil {
@@ -142,7 +145,7 @@ func (s *searcher) searchDir(dir string) (done bool, err error) {
 				return true, nil
 			}
 		}
-		if first.Seq == 0 { // empty or damaged
+		if first.Seq == 0 { // empty or corrupt
 			continue
 		}
 		if first.Time.Before(s.filter.Since) {
@@ -160,7 +163,7 @@ func (s *searcher) searchFile(file string) (first written, here []json.RawMessag
 	limit, started := s.filter.Limit, false
 	err = lines(file, func(line []byte) bool {
 		if !started {
-			first, _ = parse(line) // a damaged line matches nothing
+			first, _ = parse(line) // a corrupt line matches nothing
 			started = true
 		}
 		for _, h := range s.hints {
@@ -173,7 +176,8 @@ func (s *searcher) searchFile(file string) (first written, here []json.RawMessag
 		case err != nil || !s.filter.match(&w.Entry):
 		case w.Original == nil:
 			here = append(here, slices.Clone(line))
-		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time): // else it was found in the log
+		// Otherwise the line was already found in the main log.
+		case s.oldest.Seq == 0 || w.Original.Seq < s.oldest.Seq || w.Time.Before(s.oldest.Time):
 			here = append(here, fromArchived(line))
 		}
 		if len(here) > 2*limit+1 {
@@ -184,7 +188,8 @@ func (s *searcher) searchFile(file string) (first written, here []json.RawMessag
 	return first, here, err
 }
 
-// hints are pieces of text that each line that matches has. They spare the parsing of all others.
+// requiredSubstrings returns strings that every matching line contains. Lines that lack one can be
+// skipped without parsing.
 func (f *Filter) hints() (all [][]byte) {
 	for _, text := range []string{f.Bucket, f.Key, path.Base(f.User)} {
 		if text == "" || text == "." || text == "/" {
@@ -219,7 +224,7 @@ func (f *Filter) matchTarget(api *API) bool {
 }
 
 // matchSource reports whether the request was a copy from the filter's bucket and key. It checks
-// the operation because release 0.3.0 recorded a source for any request that named one.
+// the operation because release 0.3.0 recorded a source for any request that specified one.
 func (f *Filter) matchSource(api *API) bool {
 	if api.Source == nil || api.Name != "CopyObject" && api.Name != "UploadPartCopy" {
 		return false

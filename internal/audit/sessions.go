@@ -8,7 +8,7 @@ import (
 const (
 	// SessionDir is the subdirectory that holds the session creations of deleted log files.
 	SessionDir = "sessions"
-	// sessionShare is the divisor of the total size that gives the session archive's share.
+	// sessionShare limits the session archive to 1/sessionShare of the total size.
 	sessionShare = 8
 )
 

@@ -9,21 +9,24 @@ import (
 )
 
 const (
-	// shipLines and shipBytes bound what is sent at once.
+	// maxShipLines and maxShipBytes limit the size of one batch sent to a target.
 	shipLines = 500
 	shipBytes = 1 << 20
-	// shipPoll is how often is looked for new lines, and shipPatience the longest pause after a failure.
+	// shipPollInterval is how often Ship checks for new lines. maxShipBackoff is the longest delay
+	// after a failure.
 	shipPoll     = time.Second
 	shipPatience = time.Minute
 )
 
-// sent is how far a receiver is: the number of the last line that it has.
+// shipPosition holds the sequence number of the last line that a target has received.
 type sent struct {
 	Seq uint64 `json:"seq"`
 }
 
-// Ship sends all lines to a receiver, in order, until ctx ends. The files are the queue: nobody waits for the receiver, and a node that
-// restarts goes on where it was. send returns how many of the first lines have arrived; after a failure some may come twice.
+// Ship sends all lines to the named target, in order, until ctx is done. The log files serve as the
+// queue, so a slow target never delays a request, and shipping resumes after a restart. send
+// returns how many leading lines were delivered. After a failure, the target may receive
+// duplicates.
 func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Context, lines [][]byte) (int, error)) {
 	note := "sent-" + name + ".json"
 	var at sent
@@ -34,7 +37,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 	for {
 		if found := l.writer.found.Load(); found > 0 && !known {
 			known = true
-			if at.Seq >= found { // files are gone, or their end: the numbers of these lines were given again
+			if at.Seq >= found { // Files were deleted or truncated, so sequence numbers have been reused.
 				l.cfg.Logger.Warn("the audit log ends before what a receiver has; it gets all lines since then", "target", name, "has", at.Seq, "log", found-1)
 				at.Seq = found - 1
 			}
@@ -82,7 +85,8 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 	}
 }
 
-// shipsAgain reports whether this process has sent lines to a receiver before.
+// markShipping records that Ship was called for a target, and reports whether this process had
+// called it before.
 func (l *Log) shipsAgain(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,13 +98,14 @@ func (l *Log) shipsAgain(name string) bool {
 	return before
 }
 
-// after returns the next lines behind a number, and how many before them are not there any more.
+// readLinesAfter returns the next batch of lines after seq, and the number of lines between seq and
+// the batch that no longer exist.
 func (l *Log) after(seq uint64) (next [][]byte, missing uint64, err error) {
 	all, err := files(l.cfg.Dir)
 	if err != nil || len(all) == 0 {
 		return nil, 0, err
 	}
-	// The last file that begins at or before the next line has it; if none does, the oldest has what comes then.
+	// Start at the last file that begins at or before the next line, or else at the oldest file.
 	i := len(all) - 1
 	for ; i > 0; i-- {
 		if first, _ := firstOf(all[i]); first <= seq+1 {
@@ -111,7 +116,7 @@ func (l *Log) after(seq uint64) (next [][]byte, missing uint64, err error) {
 	for _, path := range all[i:] {
 		err := lines(path, func(line []byte) bool {
 			t, ok := parseEnd(line)
-			if !ok || t.Seq <= seq { // it is being written, or was sent
+			if !ok || t.Seq <= seq { // incomplete or already sent
 				return endStart(line) >= 0
 			}
 			if len(next) == 0 {

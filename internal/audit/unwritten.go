@@ -9,12 +9,13 @@ import (
 	"strings"
 )
 
-// unwritten is a file with the number of lines that wait in memory because the log cannot be written. If the process is killed then, the next
-// one knows that they are lost. The file always has the same length: to write over it needs no room on a full disk.
+// unwrittenCounter persists the number of lines that are queued in memory because the log cannot be
+// written. If the process is killed, the next one reports them as lost. The file has a fixed
+// length, so it can be overwritten even on a full disk.
 type unwritten struct {
 	file *os.File
 	said uint64
-	// before is the number of the former process, until the log has it.
+	// inherited is the count left by the previous process. It is cleared once it has been logged.
 	before uint64
 }
 
@@ -25,19 +26,19 @@ func openUnwritten(dir string) (*unwritten, error) {
 	}
 	u := &unwritten{file: f}
 	text := make([]byte, 20)
-	n, _ := f.ReadAt(text, 0) // shorter when it is new
+	n, _ := f.ReadAt(text, 0) // A new file is empty.
 	if u.said, err = strconv.ParseUint(strings.TrimSpace(string(text[:n])), 10, 64); err == nil {
 		u.before = u.said
 		return u, nil
 	}
-	u.said = 1 // what it says is written the first time, to take the room
+	u.said = 1 // Force the first write, which allocates the disk space.
 	if err := u.say(0); err != nil {
 		return nil, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
 	}
 	return u, nil
 }
 
-// say notes how many lines of this process wait.
+// store persists the number of lines that this process has queued.
 func (u *unwritten) say(lines uint64) error {
 	if u == nil {
 		return nil

@@ -11,39 +11,42 @@ import (
 	"time"
 )
 
-// Report is what Verify finds in the lines of one node.
+// Report is the result of verifying one log.
 type Report struct {
-	Node  string `json:"node"` // the name in the last line
+	Node  string `json:"node"` // node name in the last line
 	LogID string `json:"logid,omitempty"`
 	// Archive is set for an archive, whose lines have separate numbers.
 	Archive bool      `json:"archive,omitempty"`
-	First   uint64    `json:"first"` // numbers of lines
+	First   uint64    `json:"first"` // sequence number
 	Last    uint64    `json:"last"`
 	Lines   uint64    `json:"lines"`
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
-	// Faults are places where lines are missing or were altered.
+	// Faults lists the positions where lines are missing or were altered.
 	Faults []Fault `json:"faults"`
-	// Lost is how many lines the node itself could not write.
+	// Lost is the number of lines that the node failed to write.
 	Lost uint64 `json:"lost"`
-	// TrimmedThrough is the number of the last line that the node reports to have deleted.
+	// TrimmedThrough is the number of the last line that the node recorded as deleted.
 	TrimmedThrough uint64 `json:"trimmed_through,omitempty"`
-	// Crashes are the times at which the node started after it had not stopped in order: the last lines before may be missing.
+	// Crashes lists the times at which the node started after an unclean shutdown. Lines from just
+	// before a crash may be missing.
 	Crashes []time.Time `json:"crashes"`
 }
 
-// Fault is a line that does not follow from the one before.
+// Fault describes a line that does not continue the hash chain.
 type Fault struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
 	What string `json:"what"`
 }
 
-// maxFaults of a node are named; a file that is no audit log has one at each line.
+// maxFaults is the maximum number of faults reported per log. In a file that is not an audit log,
+// every line is a fault.
 const maxFaults = 100
 
-// Verify reads files, of one node or of several, in any order. A receiver's file can have the lines of several nodes, and some of them twice. An
-// error says that a file could not be read.
+// Verify checks the hash chains in the given files, which may belong to several nodes and be in any
+// order. A file written by a target may interleave the lines of several nodes and contain
+// duplicates. Verify returns an error only if a file cannot be read.
 func Verify(paths []string) ([]*Report, error) {
 	parts, err := inOrder(paths)
 	if err != nil {
@@ -51,7 +54,7 @@ func Verify(paths []string) ([]*Report, error) {
 	}
 	var c chains
 	for _, p := range parts {
-		var v *verifier // a damaged line counts for the chain of the previous line
+		var v *verifier // A corrupt line is attributed to the chain of the previous line.
 		number := 0
 		if err := lines(p.path, func(line []byte) bool {
 			number++
@@ -74,8 +77,8 @@ func Verify(paths []string) ([]*Report, error) {
 	return append(slices.DeleteFunc(c.reports, func(r *Report) bool { return r.Archive }), archives...), nil
 }
 
-// rotated reports whether paths includes another generation of the file at path, such as
-// audit-N.log.1 for audit-N.log. It is then no fault that the file is empty.
+// hasRotatedCopy reports whether paths includes another generation of the file at path, such as
+// audit-N.log.1 for audit-N.log. If so, the file may legitimately be empty.
 func rotated(path string, paths []string) bool {
 	stem, _, ok := strings.Cut(filepath.Base(path), suffix)
 	return ok && slices.ContainsFunc(paths, func(other string) bool {
@@ -84,16 +87,16 @@ func rotated(path string, paths []string) bool {
 	})
 }
 
-// chains assigns lines to the logs that they belong to.
+// chainSet assigns lines to the logs that they belong to.
 type chains struct {
 	verifiers []*verifier
 	reports   []*Report
 }
 
-// find returns the verifier for a line, and creates it if the line starts another log.
+// verifierFor returns the verifier for a line, and creates it if the line starts another log.
 //
-// Lines of release 0.3.0 have no log ID. If the line or the chain has none, the line belongs to
-// the chain that its hash continues, or else to the chain with the same node name.
+// Lines written by release 0.3.0 have no log ID. If the line or the chain has none, the line
+// belongs to the chain that its hash continues, or else to the chain with the same node name.
 func (c *chains) find(line []byte, w *written) *verifier {
 	var named *verifier
 	cut := bytes.LastIndex(line, []byte(chainKey))
@@ -137,23 +140,25 @@ func archiveName(logID string) string {
 // ArchiveName returns "changes" or "sessions" for the report of an archive, and otherwise "".
 func (r *Report) ArchiveName() string { return archiveName(r.LogID) }
 
-// part is a file, with the node, log ID, number and time of its first line.
+// fileHead holds the path of a file, and the node, log ID, sequence number and time of its first
+// line.
 type part struct {
 	path     string
 	node, id string
 	first    uint64
 	at       time.Time
-	// single is set for a file that a node has written itself, which holds exactly one chain.
+	// singleChain is set for a file written by a node, which holds exactly one chain.
 	single bool
 }
 
-// inOrder sorts files by their time, and those of a node by their numbers: its clock may have jumped.
+// sortFiles orders files by time. Files of the same node are ordered by sequence number, because
+// its clock may have jumped.
 func inOrder(paths []string) ([]part, error) {
 	var parts []part
 	for _, path := range paths {
 		p := part{path: path}
 		if err := lines(path, func(line []byte) bool {
-			w, _ := parse(line) // what is wrong with it shows later
+			w, _ := parse(line) // Verify reports a corrupt line later.
 			p.node, p.id, p.first, p.at = w.Node, w.LogID, w.Seq, w.Time
 			p.single = w.Event == EventFile && filepath.Base(path) == fileName(w.Seq)
 			return false
@@ -168,7 +173,8 @@ func inOrder(paths []string) ([]part, error) {
 	return parts, nil
 }
 
-// sortGroups sorts the parts that have the same non-empty key by number, within their positions.
+// sortGroups sorts each group of files with the same non-empty key by sequence number, reusing the
+// positions that the group occupies.
 func sortGroups(parts []part, key func(part) string) {
 	places := map[string][]int{}
 	for i, p := range parts {
@@ -187,7 +193,8 @@ func sortGroups(parts []part, key func(part) string) {
 	}
 }
 
-// remembered is how many lines a verifier knows again: a receiver gets some twice after a failure, up to a message of them.
+// duplicateWindow is the number of recent lines that a verifier recognizes as duplicates. After a
+// failure, a target can receive up to one batch twice.
 const remembered = 2 * shipLines
 
 type verifier struct {
@@ -196,7 +203,7 @@ type verifier struct {
 	line  int
 	chain string
 	names map[string]bool // all names that the node has had
-	// recent are the last lines, hashed with seed, by their numbers.
+	// recent maps the sequence numbers of recent lines to their hashes under seed.
 	recent map[uint64]uint64
 	seed   maphash.Seed
 }
@@ -215,14 +222,14 @@ func (v *verifier) next(line []byte, w *written, err error) {
 	}
 	text := maphash.Bytes(v.seed, line)
 	if was, known := v.recent[w.Seq]; known && was == text {
-		return // it came twice
+		return // duplicate
 	}
 	v.Lines++
 	before := v.chain
 	switch {
 	case v.Last == 0:
 		v.First, v.From = w.Seq, w.Time
-		before = w.Chain // where the file begins; "" for the first of all
+		before = w.Chain // the chain before this file; "" at the start of the log
 	case w.Seq <= v.Last:
 		v.fault("line number %d comes after number %d", w.Seq, v.Last)
 		return
@@ -231,7 +238,8 @@ func (v *verifier) next(line []byte, w *written, err error) {
 		before = w.Chain
 	}
 	known := before != "" || w.Seq == 1
-	if v.Last == 0 && w.Event != EventFile { // a part of a file: what was before it is not known
+	// The input starts in the middle of a file, so the previous hash is unknown.
+	if v.Last == 0 && w.Event != EventFile {
 		known = false
 	}
 	if known && link(before, line[:cut]) != w.ChainSum {

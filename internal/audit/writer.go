@@ -23,41 +23,44 @@ const (
 	chainKey       = `,"chain":"`
 	// idLength is the length of a log ID. 16 base32 digits hold 80 random bits.
 	idLength = 16
-	// maxLine bounds a line in bytes: receivers take messages of a megabyte.
+	// maxLine is the maximum size of a line in bytes. Targets accept messages of up to a megabyte.
 	maxLine = 900 << 10
-	// maxWritten is the same with the line's number and chain.
+	// maxStoredLine is the maximum size of a line including its trailer.
 	maxWritten = maxLine + 1<<10
 )
 
-// writer numbers and chains lines.
+// writer appends lines to the log files, adding a sequence number and a chain hash to each.
 type writer struct {
 	cfg    *Config
 	file   *os.File
-	locked *os.File // the directory
-	// waiting notes the lines that wait for a disk which takes none; nil until the files were opened.
+	locked *os.File // holds the directory lock
+	// unwritten counts the lines that are queued while the disk is failing. It is nil until the
+	// files have been opened.
 	waiting *unwritten
 	id      string // the log ID, which append adds to each line
-	size    int64  // of the file, up to the last line that is whole
-	seq     uint64 // of the last line
-	chain   string // likewise
+	size    int64  // file size up to the end of the last complete line
+	seq     uint64 // sequence number of the last line
+	chain   string // chain hash of the last line
 	out     []byte
 	// rotated, if not nil, is called after a full file has been replaced by a new one.
 	rotated func()
 	// complete is the value of Entry.Complete in line 1.
 	complete bool
-	// before is what size, seq and chain were before the last append.
+	// before holds the values of size, seq and chain before the last append.
 	before struct {
 		size  int64
 		seq   uint64
 		chain string
 	}
-	// found is the number of the last line that was there when the node started, plus 1; 0: the files were not opened yet.
+	// initialSeq is 1 plus the number of the last line that existed at startup, or 0 until the
+	// files have been opened.
 	found atomic.Uint64
 }
 
 func fileName(first uint64) string { return fmt.Sprintf("%s%012d%s", prefix, first, suffix) }
 
-// firstOf is the number in a file's name.
+// parseFileName returns the sequence number in the name of a log file, and reports whether the name
+// is valid.
 func firstOf(path string) (uint64, bool) {
 	text, ours := strings.CutPrefix(filepath.Base(path), prefix)
 	text, ours2 := strings.CutSuffix(text, suffix)
@@ -65,7 +68,8 @@ func firstOf(path string) (uint64, bool) {
 	return n, ours && ours2 && err == nil
 }
 
-// files are those of a directory, the oldest first: their names have 12 digits, and ReadDir sorts.
+// listLogFiles returns the log files in dir, oldest first. It relies on ReadDir sorting the
+// fixed-width names.
 func files(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -80,7 +84,8 @@ func files(dir string) ([]string, error) {
 	return all, nil
 }
 
-// open goes on behind the last line, with one that says whether the node had stopped in order.
+// open resumes the log after its last line, and writes a start event that records whether the
+// previous shutdown was clean.
 func (w *writer) open() error {
 	if err := w.lock(); err != nil {
 		return err
@@ -108,7 +113,8 @@ func (w *writer) open() error {
 	return err
 }
 
-// settle writes down how many lines were lost with the former process, if it was killed while they waited.
+// recordInheritedLoss writes a gap event if the previous process was killed while lines were
+// queued.
 func (w *writer) settle() error {
 	if w.waiting.before > 0 {
 		if err := w.own(&Entry{Event: EventGap, Lost: w.waiting.before}); err != nil {
@@ -119,7 +125,7 @@ func (w *writer) settle() error {
 	return w.waiting.say(0)
 }
 
-// own writes a line about the log itself.
+// writeEvent writes a line about the log itself.
 func (w *writer) own(e *Entry) error {
 	e.Version, e.Deployment, e.Node, e.Time, e.Trigger = Version, w.cfg.Deployment, w.cfg.Node, w.cfg.Now().UTC(), Own
 	var line bytes.Buffer
@@ -129,9 +135,9 @@ func (w *writer) own(e *Entry) error {
 	return w.append(line.Bytes())
 }
 
-// find opens the newest file and continues the chain after its last line, or after the checkpoint
-// saved if that is further ahead. clean reports whether the node had stopped in order, or the log
-// is new.
+// openNewestFile opens the newest file and continues the chain after its last line, or after the
+// checkpoint saved if that is further ahead. clean reports whether the previous shutdown was clean
+// or the log is new.
 func (w *writer) find(saved tail) (clean bool, err error) {
 	all, err := files(w.cfg.Dir)
 	if err != nil {
@@ -155,7 +161,7 @@ func (w *writer) find(saved tail) (clean bool, err error) {
 	intact := err == nil && last.Seq > 0 && len(last.ChainSum) == 2*sha256.Size
 	switch {
 	case intact && last.Seq >= saved.Seq:
-		if err := f.Truncate(end); err != nil { // behind it is a line that the process could not finish
+		if err := f.Truncate(end); err != nil { // Remove a partially written line.
 			return false, errors.Join(fmt.Errorf("audit: %w", err), f.Close())
 		}
 		last.LogID = cmp.Or(last.LogID, saved.LogID)
@@ -186,16 +192,16 @@ func (w *writer) resume(last tail) {
 	w.found.CompareAndSwap(0, last.Seq+1)
 }
 
-// tail is what a line says about the chain.
+// trailer holds the fields that link a line into the hash chain.
 type tail struct {
 	Event    string `json:"event"`
 	LogID    string `json:"logid"`
 	Seq      uint64 `json:"seq"`
 	ChainSum string `json:"chain"`
-	Original *tail  `json:"original,omitempty"` // as in written
+	Original *tail  `json:"original,omitempty"` // see storedLine.Original
 }
 
-// lastLine finds the last line that is whole, and where it ends.
+// lastLine returns the trailer and the end offset of the last complete line of f.
 func lastLine(f *os.File) (t tail, end int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -214,7 +220,7 @@ func lastLine(f *os.File) (t tail, end int64, err error) {
 	return t, from + int64(len(b)), json.Unmarshal(line, &t)
 }
 
-// begin starts a new file, whose first line repeats the chain.
+// startFile starts a new file, whose header repeats the current chain hash.
 func (w *writer) begin() error {
 	f, err := os.OpenFile(filepath.Join(w.cfg.Dir, fileName(w.seq+1)), os.O_CREATE|os.O_RDWR|os.O_APPEND|os.O_TRUNC, 0o640)
 	if err != nil {
@@ -235,15 +241,17 @@ func (w *writer) begin() error {
 	return nil
 }
 
-// header writes the line that repeats the chain, so that the lines after it can be verified alone.
+// writeHeader writes a line that repeats the chain hash, so that the lines after it can be verified
+// independently.
 func (w *writer) header() error {
 	return w.own(&Entry{Event: EventFile, Chain: w.chain, Complete: w.complete && w.seq == 0})
 }
 
-// checkSize handles a file whose size another program has changed. An emptied file, as logrotate's
-// copytruncate leaves it, is continued with a new header. Any other is left as it is.
+// checkSize handles a file whose size another program has changed. If the file was emptied, as by
+// logrotate's copytruncate, it gets a new header. Otherwise it is left untouched and a new file is
+// started.
 //
-// A truncation right after the check does no harm: the file is opened with O_APPEND, so the lines
+// A truncation right after the check is harmless. The file is opened with O_APPEND, so the lines
 // land at its start, and the next check starts a new file.
 func (w *writer) checkSize() error {
 	info, err := w.file.Stat()
@@ -258,7 +266,7 @@ func (w *writer) checkSize() error {
 	return w.begin()
 }
 
-// write appends lines, to a new file when this one is full.
+// write appends lines, first rotating the file if it is full.
 func (w *writer) write(lines []byte) error {
 	if w.file == nil {
 		if err := w.open(); err != nil {
@@ -279,7 +287,8 @@ func (w *writer) write(lines []byte) error {
 	return w.append(lines)
 }
 
-// append numbers lines and writes them at once, or leaves the file and the chain as they were.
+// append adds a trailer to each line and writes them all in one call. On failure, the file and the
+// chain are unchanged.
 func (w *writer) append(lines []byte) error {
 	out, seq, chain := w.out[:0], w.seq, w.chain
 	for line := range bytes.Lines(lines) {
@@ -303,14 +312,14 @@ func (w *writer) append(lines []byte) error {
 	return nil
 }
 
-// takeBack undoes the last append.
+// undoAppend reverts the last append.
 func (w *writer) takeBack() error {
 	w.size, w.seq, w.chain = w.before.size, w.before.seq, w.before.chain
 	return w.cutExcess()
 }
 
-// cutExcess removes the bytes after the last complete line. It does not extend a file that another
-// program has truncated.
+// truncateToLastLine removes the bytes after the last complete line. It does not extend a file that
+// another program has truncated.
 func (w *writer) cutExcess() error {
 	info, err := w.file.Stat()
 	if err != nil || info.Size() <= w.size {
@@ -319,7 +328,8 @@ func (w *writer) cutExcess() error {
 	return w.file.Truncate(w.size)
 }
 
-// lock keeps a second process out, whose lines would be written over these. A file system that knows no locks is trusted.
+// lock locks the directory, so that a second process cannot corrupt the log. It succeeds if the
+// file system does not support locks.
 func (w *writer) lock() error {
 	if w.locked != nil {
 		return nil
@@ -338,15 +348,15 @@ func (w *writer) lock() error {
 	return nil
 }
 
-// link is the chain of a line behind another.
+// chainHash returns the chain hash of line, given the hash of the previous line.
 func link(before string, line []byte) string {
 	h := sha256.New()
 	_, _ = io.WriteString(h, before) // never fails
-	_, _ = h.Write(line)             // likewise
+	_, _ = h.Write(line)             // never fails
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// sync makes what was written durable. Where somebody has moved or deleted the file, a new one begins.
+// sync makes the written lines durable. If the file has been moved or deleted, it starts a new one.
 func (w *writer) sync() error {
 	err := w.file.Sync()
 	is, errIs := os.Stat(w.file.Name())
@@ -368,7 +378,8 @@ func (w *writer) close() (err error) {
 		err = errors.Join(err, w.waiting.file.Close())
 	}
 	if w.locked != nil {
-		err = errors.Join(err, syscall.Flock(int(w.locked.Fd()), syscall.LOCK_UN), w.locked.Close()) // a program that is just starting may have the file, too
+		// Unlock explicitly, because a child process that is starting may share the descriptor.
+		err = errors.Join(err, syscall.Flock(int(w.locked.Fd()), syscall.LOCK_UN), w.locked.Close())
 	}
 	return err
 }

@@ -1,7 +1,9 @@
-// Package beat has what is done now and then fall together. A node with nothing to do costs what it is woken up for, and
-// most of that is the waking: whatever looks around every second does so when the clock shows a full one, in a process as in
-// a cluster, where the leader that all ask then answers many questions with one round to its followers. It is for looking,
-// not for what nodes do to something that they share: they would all begin at the same moment.
+// Package wait aligns periodic tasks to wall-clock boundaries, so that they share one wake-up.
+// Wake-ups are most of the CPU cost of an idle node. Ticks are also aligned across nodes, which
+// lets a Raft leader serve many polls with one round trip to its followers.
+//
+// Use aligned ticks for polling only. Do not use them for work on a shared resource, because all
+// nodes would start at the same instant.
 package beat
 
 import (
@@ -9,8 +11,9 @@ import (
 	"time"
 )
 
-// In is the time until the clock shows a multiple of every next, but at least half of every: who is late skips one. A clock
-// that is set meanwhile moves the beat, and nobody waits for longer than one and a half of every.
+// NextTick returns the time until the wall clock next reaches a multiple of interval. If that is
+// less than half an interval away, it skips to the following tick. The result never exceeds 1.5
+// intervals, even if the clock is adjusted.
 func In(every time.Duration) time.Duration { return after(time.Now(), every) }
 
 func after(now time.Time, every time.Duration) time.Duration {
@@ -21,7 +24,7 @@ func after(now time.Time, every time.Duration) time.Duration {
 	return left
 }
 
-// Pause returns after d, or before with the error of a context that has ended.
+// Sleep waits for d. It returns ctx.Err() if ctx is done first.
 func Pause(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
@@ -36,7 +39,8 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Poke wakes the goroutine that waits on a channel with room for one, unless that is done already.
+// Signal does a non-blocking send on c, which should have a buffer of one. It has no effect if a
+// signal is already pending.
 func Poke(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -11,36 +11,39 @@ import (
 )
 
 const (
-	// crowdedAfter is how long a request waits until it says so first: most are served before.
+	// contentionDelay is how long a request waits before it first calls OnContention. Most requests
+	// are granted sooner.
 	crowdedAfter = 200 * time.Millisecond
-	// crowdedEvery is how often it says so again.
+	// contentionInterval is the interval between further calls.
 	crowdedEvery = time.Second
-	// jamFrom and jamUntil are parts of Config.Patience. While the first in the queue has waited that long, every other
-	// request served is the newest: the queue may be full of clients that stall, one after the other.
-	// After jamUntil the first ones are close to being refused, and go first again.
+	// congestionStart and congestionEnd are divisors of Config.MaxWait. While the oldest waiter has
+	// waited between MaxWait/congestionStart and MaxWait/congestionEnd, grants alternate between
+	// the oldest and the newest waiter, because the queue may be full of clients that will stall in
+	// turn. After that, the oldest waiters are close to timing out and have priority again.
 	jamFrom, jamUntil = 10, 2
 )
 
-// Config is what a Budget is made of.
+// Config configures a Budget.
 type Config struct {
-	// Bytes is how much may be in use.
+	// Bytes is the total size of the budget.
 	Bytes int64
-	// Ahead is how much of that Try may have in use; 0 gives it nothing.
+	// TryLimit is the usage up to which TryAcquire succeeds. Zero disables TryAcquire.
 	Ahead int64
-	// Patience is how long a request waits for its share; 0: until its context ends.
+	// MaxWait is how long Acquire waits. Zero means until the context is done.
 	Patience time.Duration
-	// Crowded is called by each request that waits, soon and then every second, so that somebody makes room; may be nil.
+	// OnContention, if not nil, is called by each waiting request after a short delay and then
+	// every second, so that the owner can free memory.
 	Crowded func()
 }
 
-// Budget bounds bytes in use. Requests are served in order of arrival, whatever their size, so that small ones do not
-// starve large ones. In a jam the newest request has its turn as well.
+// Budget limits the number of bytes in use. Requests are granted in arrival order, so that small
+// ones do not starve large ones. Under congestion, every second grant goes to the newest request.
 type Budget struct {
 	cfg    Config
 	mu     sync.Mutex
 	used   int64
 	queue  list.List // of *waiter
-	newest bool      // the last request served in a jam was the first in the queue
+	newest bool      // under congestion, the next grant goes to the newest waiter
 }
 
 type waiter struct {
@@ -49,11 +52,11 @@ type waiter struct {
 	ready chan struct{}
 }
 
-// New makes a Budget.
+// New returns a Budget with no bytes in use.
 func New(cfg Config) *Budget { return &Budget{cfg: cfg} }
 
-// Acquire waits until n bytes are free. Its error is Unavailable if that took too long. A request larger than the whole
-// budget waits until nothing is in use.
+// Acquire waits until n bytes are free and reserves them. It returns kind.Unavailable after
+// Config.MaxWait. A request larger than the whole budget waits until nothing is in use.
 func (b *Budget) Acquire(ctx context.Context, n int64) error {
 	b.mu.Lock()
 	if b.queue.Len() == 0 && b.fits(n) {
@@ -71,7 +74,7 @@ func (b *Budget) Acquire(ctx context.Context, n int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
-	case <-w.ready: // served meanwhile: give it back
+	case <-w.ready: // The request was granted concurrently, so release it.
 		b.used -= n
 	default:
 		b.queue.Remove(place)
@@ -109,7 +112,8 @@ func (b *Budget) wait(ctx context.Context, w *waiter) error {
 	}
 }
 
-// Try takes n bytes if no request waits and the use stays within Ahead.
+// TryAcquire reserves n bytes if no request is waiting and usage stays within Config.TryLimit. It
+// reports whether it succeeded.
 func (b *Budget) Try(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -120,7 +124,7 @@ func (b *Budget) Try(n int64) bool {
 	return true
 }
 
-// Leaves reports whether Try would take n bytes now.
+// CanAcquire reports whether TryAcquire(n) would currently succeed.
 func (b *Budget) Leaves(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -131,14 +135,15 @@ func (b *Budget) spares(n int64) bool {
 	return b.queue.Len() == 0 && b.used+n <= min(b.cfg.Ahead, b.cfg.Bytes)
 }
 
-// Force takes n bytes without asking: for the few requests that keep others from being stuck.
+// ForceAcquire reserves n bytes even if that exceeds the budget. It is for the few requests that
+// others depend on to make progress.
 func (b *Budget) Force(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used += n
 }
 
-// Release gives n bytes back.
+// Release returns n bytes to the budget.
 func (b *Budget) Release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -146,7 +151,7 @@ func (b *Budget) Release(n int64) {
 	b.serve()
 }
 
-// InUse is how many bytes are taken.
+// InUse returns the number of reserved bytes.
 func (b *Budget) InUse() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,7 +14,6 @@ import (
 	"holdfast/internal/kind"
 )
 
-// TestUseStaysWithinBytes: whatever is taken and given back, the sum stays below the limit, and all of it comes back.
 func TestUseStaysWithinBytes(t *testing.T) {
 	const limit = 100
 	b := New(Config{Bytes: limit, Patience: time.Minute})
@@ -42,12 +41,13 @@ func TestUseStaysWithinBytes(t *testing.T) {
 	}
 }
 
-// TestWaitingEnds: a request that gets no share is refused after its time, leaves with its client, and takes nothing along.
+// An Acquire that times out or is canceled must not leak any bytes.
 func TestWaitingEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		b := New(Config{Bytes: 10, Patience: 3500 * time.Millisecond, Crowded: func() { calls++ }})
-		if err := b.Acquire(t.Context(), 1000); err != nil { // larger than all: alone
+		// An oversized request is granted when nothing is in use.
+		if err := b.Acquire(t.Context(), 1000); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.Acquire(t.Context(), 1); !kind.Is(err, kind.Unavailable) || calls != 4 {
@@ -65,7 +65,7 @@ func TestWaitingEnds(t *testing.T) {
 	})
 }
 
-// TestServedInOrder: small requests do not overtake a large one.
+// Small requests must not overtake a large one.
 func TestServedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Config{Bytes: 10, Patience: time.Minute})
@@ -88,8 +88,8 @@ func TestServedInOrder(t *testing.T) {
 	})
 }
 
-// TestNewestHasItsTurnInJam: behind many that waited for long, a new request is served second. Close to their refusal the
-// old ones go first again.
+// A new request behind a congested queue is granted second, unless the old requests are about to
+// time out.
 func TestNewestHasItsTurnInJam(t *testing.T) {
 	for waited, want := range map[time.Duration][]int{
 		time.Second:      {0, 1, 2, 3, 4},
@@ -122,8 +122,8 @@ func TestNewestHasItsTurnInJam(t *testing.T) {
 	}
 }
 
-// TestTheBudgetIsFairAndExact: in order of arrival, never above the limit, nothing lost when
-// waiters leave.
+// Requests are granted in arrival order, usage stays within the limit, and canceled waiters leak
+// nothing.
 func TestTheBudgetIsFairAndExact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Config{Bytes: 10, Ahead: 10})
@@ -133,7 +133,7 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 		}
 		var order []int
 		left := make(chan error, 1)
-		for i, n := range []int64{8, 1, 100} { // the last one wants more than there is
+		for i, n := range []int64{8, 1, 100} { // The last request exceeds the whole budget.
 			go func() {
 				if err := b.Acquire(context.Background(), n); err != nil {
 					t.Error(err)
@@ -155,7 +155,7 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 		if err := <-left; !kind.Is(err, kind.Canceled) {
 			t.Fatal(err)
 		}
-		for i, n := range []int64{6, 8, 3} { // each lets one in
+		for i, n := range []int64{6, 8, 3} { // Each release admits one waiter.
 			b.Release(n)
 			synctest.Wait()
 			if len(order) != i+1 || order[i] != i {
@@ -172,7 +172,7 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 	})
 }
 
-// TestWhoWaitsForMemorySaysSo soon, and then every second, so that slow uploads can be ended, and is served when one was.
+// A waiter calls OnContention after a short delay and then every second, until memory is freed.
 func TestWhoWaitsForMemorySaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, calls := time.Now(), 0
@@ -189,7 +189,6 @@ func TestWhoWaitsForMemorySaysSo(t *testing.T) {
 	})
 }
 
-// TestAWaiterThatIsServedAndLeavesGivesBack: both can happen at once.
 func TestAWaiterThatIsServedAndLeavesGivesBack(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {

@@ -8,16 +8,18 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Meter measures the pace of a body that is read through it. A Sender embeds it, and is asked from elsewhere.
+// Meter measures how fast a request body arrives. A Sender embeds it, and other goroutines may
+// query it.
 type Meter struct {
-	Got  atomic.Int64 // bytes
-	Late atomic.Bool  // the body was too slow, and nothing is read any more
+	Got  atomic.Int64
+	Late atomic.Bool // the body was too slow; further reads fail
 
-	// How long reads took that are over, and since when the one under way does, both in nanoseconds; 0: none does.
+	// waited is the total duration of completed reads. since is the start time of the read in
+	// progress, or 0. Both are in nanoseconds.
 	waited, since atomic.Int64
 }
 
-// Measure reads from r.
+// Measure reads from r into p, and records the byte count and the time spent waiting.
 func (m *Meter) Measure(r io.Reader, p []byte, now time.Time) (int, error) {
 	if m.Late.Load() {
 		return 0, kind.New(kind.RequestTimeout, "the client sent too slowly while others waited for memory")
@@ -30,7 +32,7 @@ func (m *Meter) Measure(r io.Reader, p []byte, now time.Time) (int, error) {
 	return n, err
 }
 
-// Pace may be called at any time.
+// Pace returns the progress so far. It is safe to call concurrently with Measure.
 func (m *Meter) Pace(now time.Time) Pace {
 	p := Pace{Bytes: m.Got.Load(), Waited: time.Duration(m.waited.Load())}
 	if since := m.since.Load(); since != 0 {

@@ -8,44 +8,47 @@ import (
 )
 
 const (
-	// leastRate is what a body must bring in a second while others wait for the memory that it holds, in bytes.
+	// minRate is the minimum upload rate, in bytes per second, while other requests are waiting for
+	// memory.
 	leastRate = 64 << 10
-	// defaultSlowFor is how long its client must have been waited for before that is judged.
+	// defaultGracePeriod is the default for Senders.GracePeriod.
 	defaultSlowFor = 5 * time.Second
-	// packet is about what one packet of a network brings, in bytes.
+	// packetSize is the typical payload of one network packet, in bytes.
 	packet = 1460
-	// crowdedGap is after what time without a waiting request the next one is the first again.
+	// contentionResetDelay is how long no request must have waited for a period of contention to
+	// end.
 	crowdedGap = 3 * time.Second
-	// maxDoublings bounds how many uploads are ended at once: 1,024.
+	// maxDoublings limits the uploads aborted per call to 1,024.
 	maxDoublings = 10
 )
 
-// Sender is a request whose body is being read. Both methods may be called at any time.
+// Sender is a request whose body is being read. Its methods must be safe for concurrent use.
 type Sender interface {
 	Pace(now time.Time) Pace
-	// End breaks the read under way off, and lets no other begin.
+	// Abort interrupts the read in progress and makes further reads fail.
 	End()
 }
 
-// Pace is how much of a body has come, and how long its client was waited for.
+// Pace holds the number of body bytes received and the time spent waiting for the client.
 type Pace struct {
 	Bytes  int64
 	Waited time.Duration
 }
 
-// Senders are the requests whose bodies hold memory while they come. However slowly that is: a few hundred clients that
-// trickle could hold all of it.
+// Senders tracks the requests that hold memory while their bodies arrive, so that a few hundred
+// slow clients cannot exhaust the budget.
 type Senders struct {
-	// SlowFor is how long a client must have been waited for before it is judged; 0 is 5 s.
+	// GracePeriod is how long the server waits for a client before it checks the client's rate. The
+	// default is 5 s.
 	SlowFor time.Duration
 
 	mu  sync.Mutex
-	all map[Sender]Pace // as it was when it was last fast enough
+	all map[Sender]Pace // progress at the last successful rate check
 
-	crowdedSince, crowdedAt time.Time // when others began to wait for memory, and last did
+	crowdedSince, crowdedAt time.Time // start and latest report of the current contention
 }
 
-// Add has a body watched until Remove.
+// Add starts tracking b.
 func (s *Senders) Add(b Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,23 +58,24 @@ func (s *Senders) Add(b Sender) {
 	s.all[b] = Pace{}
 }
 
-// Remove ends that; once is enough, and more do no harm.
+// Remove stops tracking b. It is idempotent.
 func (s *Senders) Remove(b Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.all, b)
 }
 
-// Len is how many there are.
+// Len returns the number of tracked senders.
 func (s *Senders) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.all)
 }
 
-// EndSlowest ends the bodies that come slowest, if they have been too slow for a while: their clients are told to come
-// again. It is for when others wait for memory, and is called every second by each of them. It ends one at first, and twice
-// as many with each second that the waiting goes on: a slow body may hold far less than the one that waits needs.
+// AbortSlowest aborts the slowest uploads that are below minRate, so that their clients retry. Each
+// request that is waiting for memory calls it once per second. It aborts one upload at first, and
+// doubles that number for each second of contention, because a slow upload may hold far less memory
+// than the waiter needs.
 func (s *Senders) EndSlowest(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,7 +88,7 @@ func (s *Senders) EndSlowest(now time.Time) {
 	}
 }
 
-// share is how many uploads one call may end.
+// abortLimit records contention at now, and returns how many uploads one call may abort.
 func (s *Senders) share(now time.Time) int {
 	if now.Sub(s.crowdedAt) > crowdedGap {
 		s.crowdedSince = now
@@ -98,7 +102,7 @@ type slowBody struct {
 	rate float64 // bytes per second
 }
 
-// slow lists the uploads that are too slow, and notes how far the others are.
+// findSlow returns the uploads that are too slow, and records the progress of the others.
 func (s *Senders) slow(now time.Time) (list []slowBody) {
 	long := now.Sub(s.crowdedSince) >= s.slowFor()
 	for b, before := range s.all {
@@ -116,13 +120,14 @@ func (s *Senders) slow(now time.Time) (list []slowBody) {
 	return list
 }
 
-// patience is how long a client is waited for that has sent so many bytes. Others may have waited for long, because the memory
-// that came free went to more slow uploads: then each round of those must not cost all of slowFor.
+// gracePeriodFor returns the grace period for a client that has sent the given number of bytes. It
+// is shorter under sustained contention. Freed memory may go to more slow uploads, and each round
+// of them must not cost a full grace period.
 func (s *Senders) patience(crowdedLong bool, bytes int64) time.Duration {
 	switch {
 	case !crowdedLong:
 		return s.slowFor()
-	case bytes < packet: // it came with the head, and nothing since
+	case bytes < packet: // Nothing has arrived since the packet with the headers.
 		return s.slowFor() / 5
 	}
 	return s.slowFor() * 2 / 5

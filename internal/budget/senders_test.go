@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// slowpoke is a Sender whose pace stands still.
+// fakeSender is a Sender with a fixed Pace.
 type slowpoke struct {
 	pace Pace
 	late atomic.Bool
@@ -15,13 +15,13 @@ type slowpoke struct {
 func (b *slowpoke) Pace(time.Time) Pace { return b.pace }
 func (b *slowpoke) End()                { b.late.Store(true) }
 
-// TestStalledUploadsEndByDoubling: one request that waits for the memory of many small uploads does not wait a second for
-// each of them, and the next crowd begins with one again.
+// A request that needs the memory of many small uploads must not wait one second for each. The
+// limit resets to one when contention ends.
 func TestStalledUploadsEndByDoubling(t *testing.T) {
 	s := Senders{SlowFor: time.Second}
 	now := time.Now()
 	for range 100 {
-		s.Add(&slowpoke{pace: Pace{Waited: time.Minute}}) // and nothing has come
+		s.Add(&slowpoke{pace: Pace{Waited: time.Minute}}) // no bytes received
 	}
 	quick := &slowpoke{pace: Pace{Bytes: 1 << 30, Waited: time.Minute}}
 	s.Add(quick)
@@ -40,7 +40,6 @@ func TestStalledUploadsEndByDoubling(t *testing.T) {
 	}
 }
 
-// TestLaterStallsEndSooner: an upload that stalls is given its time, and less of it once others have waited for so long.
 func TestLaterStallsEndSooner(t *testing.T) {
 	for _, row := range []struct {
 		sent   int64

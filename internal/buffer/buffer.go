@@ -5,14 +5,16 @@ import (
 	"unsafe"
 )
 
-// Align divides the address and the capacity of every buffer, in bytes. Direct I/O requires it.
+// Align is the alignment in bytes of the address and capacity of every buffer, as direct I/O
+// requires.
 const Align = 4096
 
-// classes are the capacities of pooled buffers in pages of Align bytes. Small ones double. Those from 17 on just fit one to five, eight,
-// sixteen and 32 sealed chunks, each with a trailer; the last holds the largest message between nodes.
+// classes lists the capacities of pooled buffers, in pages of Align bytes. The small classes double
+// in size. From 17 on, they fit 1 to 5, 8, 16 and 32 sealed chunks plus a trailer. The last class
+// fits the largest message between nodes.
 var classes = [...]int{1, 2, 4, 8, 17, 33, 49, 65, 81, 129, 257, 513, 1025, 2049}
 
-// pools are shared by the whole process: memory that one part returns serves the others. The garbage collector empties them.
+// pools holds one process-wide pool per size class. The garbage collector drains them.
 var pools [len(classes)]sync.Pool
 
 // Get returns a buffer of n bytes with arbitrary contents.
@@ -31,7 +33,7 @@ func Get(n int) *[]byte {
 	return &b
 }
 
-// Put takes back what Get returned, of whatever length it is now.
+// Put returns a buffer obtained from Get to the pool. Its length may have changed.
 func Put(b *[]byte) {
 	class := classOf(cap(*b))
 	if hostile {
@@ -43,7 +45,8 @@ func Put(b *[]byte) {
 	}
 }
 
-// classOf is the smallest class that holds n bytes, or len(classes) if n is too large to be pooled.
+// sizeClass returns the smallest class that holds n bytes, or len(classes) if n is too large to be
+// pooled.
 func classOf(n int) int {
 	for c, pages := range classes {
 		if n <= pages*Align {
@@ -53,7 +56,7 @@ func classOf(n int) int {
 	return len(classes)
 }
 
-// Size is the capacity of the buffer that Get returns for n bytes.
+// Size returns the capacity of the buffer that Get returns for n bytes.
 func Size(n int) int {
 	if c := classOf(n); c < len(classes) {
 		return classes[c] * Align
@@ -72,11 +75,11 @@ func New(n int) []byte {
 	return raw[skip : skip+n : skip+size]
 }
 
-// Pool is this package as gRPC wants it, a mem.BufferPool.
+// Pool adapts this package to gRPC's mem.BufferPool interface.
 type Pool struct{}
 
-// Get is the function Get.
+// Get calls the package-level Get.
 func (Pool) Get(n int) *[]byte { return Get(n) }
 
-// Put is the function Put.
+// Put calls the package-level Put.
 func (Pool) Put(b *[]byte) { Put(b) }

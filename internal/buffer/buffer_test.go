@@ -18,7 +18,7 @@ func TestBuffersAreAligned(t *testing.T) {
 	for range 300 {
 		sizes = append(sizes, rng.IntN(1<<(1+rng.IntN(23))))
 	}
-	for range 2 { // fresh ones, then those of others
+	for range 2 { // first with new buffers, then with reused ones
 		for _, n := range sizes {
 			b := Get(n)
 			full := (*b)[:cap(*b)]
@@ -30,7 +30,7 @@ func TestBuffersAreAligned(t *testing.T) {
 	}
 }
 
-// TestSealedChunksFitTheirClass: data that is sealed in chunks takes no more than a page beside it.
+// A whole number of sealed chunks must waste less than one page.
 func TestSealedChunksFitTheirClass(t *testing.T) {
 	const sealedChunk, trailer = 64<<10 + 16, 64
 	for _, chunks := range []int{1, 2, 3, 4, 5, 8, 16, 32} {
@@ -43,7 +43,7 @@ func TestSealedChunksFitTheirClass(t *testing.T) {
 
 func TestLastReturnedIsNextTaken(t *testing.T) {
 	needHostile(t)
-	for _, n := range []int{100, 50_000, 2 << 20} { // no other test of the package runs meanwhile
+	for _, n := range []int{100, 50_000, 2 << 20} { // No other test in this package runs concurrently.
 		a, b := Get(n), Get(n)
 		first, last := &(*a)[0], &(*b)[0]
 		Put(a)
@@ -65,7 +65,7 @@ func TestReturnedBuffersHoldGarbage(t *testing.T) {
 	}
 }
 
-// TestNextOwnerDoesNotRace: the race detector knows that a return comes before the next Get.
+// The race detector must see that Put happens before the next Get.
 func TestNextOwnerDoesNotRace(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 {
@@ -80,7 +80,7 @@ func TestNextOwnerDoesNotRace(t *testing.T) {
 	all.Wait()
 }
 
-// faults are misuses of the pool, and what its last words have to contain.
+// misuseCases returns ways to misuse the pool, each with the strings expected in the crash output.
 func faults() map[string]struct {
 	commit func()
 	words  []string
@@ -133,7 +133,7 @@ func faults() map[string]struct {
 	}
 }
 
-// needHostile skips a test in a run that measures.
+// requirePoisoning skips the test if poisoning is disabled.
 func needHostile(t *testing.T) {
 	if !hostile {
 		t.Skip("benchmarks run, and have the pool of a release")
@@ -143,7 +143,7 @@ func needHostile(t *testing.T) {
 func firstOwner(b *[]byte)  { Put(b) }
 func secondOwner(b *[]byte) { Put(b) }
 
-// TestFaultsEndTheProcess, also where panics are recovered from, as in servers.
+// Misuse must terminate the process even if the caller recovers from panics, as servers do.
 func TestFaultsEndTheProcess(t *testing.T) {
 	const variable = "HOLDFAST_BUFFER_FAULT"
 	if name := os.Getenv(variable); name != "" {

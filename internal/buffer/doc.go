@@ -1,12 +1,15 @@
-// Package buffer pools memory for bytes on their way: of bodies, shards, messages and records.
+// Package buffer pools memory for data in transit: request bodies, shards, messages and records.
 //
-// A buffer has one owner. Get makes the caller its owner. The owner may read it, write it, lend it for the time of a call, or hand
-// it over for good, which the called function then documents. The last owner calls Put, once, and uses neither the buffer nor a
-// slice of it afterwards. A buffer that is not returned costs an allocation and is no error.
+// A buffer has one owner, initially the caller of Get. The owner may read it, write it, lend it for
+// the duration of a call, or transfer ownership to a function that documents this. The last owner
+// calls Put exactly once, and must not use the buffer or any slice of it afterwards. Not calling
+// Put only costs an allocation.
 //
-// Contents are arbitrary at Get. Secrets are cleared before Put.
+// Get does not zero the buffer. Callers must clear secrets before Put.
 //
-// In tests, and in binaries linked with mode=hostile, the pool is hostile. It fills returned buffers with garbage and hands the last
-// one out first. It ends the process when a buffer is returned twice, or changes after its return, and prints the stacks of the
-// returns. A panic would not do: servers recover from those. Benchmarks (go test -bench) have the pool of a release.
+// Poisoning is enabled in tests, and in binaries linked with mode=hostile. The pool then fills
+// returned buffers with a poison pattern and reuses them in LIFO order. If a buffer is returned
+// twice or modified after Put, it prints the stacks of the Put calls and terminates the process. An
+// ordinary panic would not suffice, because servers recover from panics. Benchmarks (go test
+// -bench) use the production pool.
 package buffer

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// maxReturns and minReturns bound how many returns of a class are remembered, and maxResting the bytes of the buffers among them.
+	// maxReturns and minReturns limit the number of Put calls tracked per size class.
+	// maxQuarantineBytes limits the total size of their buffers.
 	maxReturns, minReturns = 64, 4
 	maxResting             = 8 << 20
 
 	stackDepth = 24
 )
 
-// garbage fills returned buffers.
+// poisonPage is the pattern that returned buffers are filled with.
 var garbage = func() (page [Align]byte) {
 	for i := range page {
 		page[i] = 0xDB
@@ -27,29 +28,31 @@ var garbage = func() (page [Align]byte) {
 	return page
 }()
 
-// shelves hold what was returned to hostile pools. A release leaves them empty.
+// quarantines holds the returned buffers of each size class. It is unused unless poisoning is
+// enabled.
 var shelves [len(classes)]shelf
 
 // mode is set by the linker: -ldflags=-X=holdfast/internal/buffer.mode=hostile. Unlike a build tag,
 // that does not recompile the packages that import this one.
 var mode string
 
-// hostile is set in tests, but not in those of a run that measures.
+// poisoning is enabled by mode, and in test binaries that do not run benchmarks.
 var hostile = func() bool {
 	bench := func(arg string) bool { return strings.HasPrefix(arg, "-test.bench=") }
 	return mode == "hostile" || testing.Testing() && !slices.ContainsFunc(os.Args, bench)
 }()
 
-// Hostile reports whether the process looks for faults of ownership.
+// Poisoning reports whether buffers are poisoned to detect ownership bugs.
 func Hostile() bool { return hostile }
 
-// hostileGet returns the buffer that was returned last.
+// poisoningGet implements Get when poisoning is enabled. It reuses the most recently returned
+// buffer.
 func hostileGet(class, n int) *[]byte {
 	if class < len(classes) {
 		if r := shelves[class].pop(); r.rests {
 			acquire(r.full)
 			r.check()
-			b := r.full[:n] // not the slice that was returned: its owner may still have a pointer to it
+			b := r.full[:n] // Use a new slice header, since the previous owner may still point to the old one.
 			return &b
 		}
 	}
@@ -59,7 +62,7 @@ func hostileGet(class, n int) *[]byte {
 	return &b
 }
 
-// hostilePut takes a buffer back, unless it has been returned before.
+// poisoningPut implements Put when poisoning is enabled. It terminates the process on a double Put.
 func hostilePut(class int, b *[]byte) {
 	r := returned{slice: b, full: (*b)[:cap(*b)], rests: true}
 	runtime.Callers(3, r.stack[:])
@@ -80,7 +83,8 @@ func hostilePut(class int, b *[]byte) {
 	}
 }
 
-// Spoil says that what b holds is not valid any more, where memory is used again without the pool. A hostile process fills b with garbage.
+// Poison marks the contents of b as invalid, for memory that is reused without the pool. If
+// poisoning is enabled, it overwrites b with the poison pattern.
 func Spoil(b []byte) {
 	if hostile {
 		fill(b)
@@ -88,7 +92,9 @@ func Spoil(b []byte) {
 	}
 }
 
-// fill is hidden from the race detector, which takes long for each range; mark is enough for it. The compiler would show it a copy.
+// fillPoison overwrites b with the poison pattern. It bypasses the race detector, which is slow on
+// large ranges; markWritten provides enough coverage. It avoids copy, which the compiler would
+// instrument.
 //
 //go:norace
 func fill(b []byte) {
@@ -100,21 +106,22 @@ func fill(b []byte) {
 	}
 }
 
-// Fail ends the process for a fault of ownership. A panic on the caller's goroutine could be recovered from, as servers do.
+// Fatalf terminates the process because of an ownership bug. It panics on a new goroutine, so that
+// the caller cannot recover.
 func Fail(format string, args ...any) {
 	go panic("buffer: " + fmt.Sprintf(format, args...))
 	select {}
 }
 
-// returned is a buffer that was returned.
+// freedBuffer records one call to Put.
 type returned struct {
 	slice *[]byte
-	full  []byte // nil once the buffer has another owner
-	rests bool   // it has none
+	full  []byte // nil once the buffer has a new owner
+	rests bool   // the buffer has no owner
 	stack [stackDepth]uintptr
 }
 
-// check fails if the buffer has changed since its return.
+// checkUnmodified terminates the process if the buffer was modified after Put.
 func (r *returned) check() {
 	at := changed(r.full)
 	if at < 0 {
@@ -122,12 +129,13 @@ func (r *returned) check() {
 		return
 	}
 	found := fmt.Sprintf("%x", r.full[at:min(at+32, len(r.full))])
-	mark(r.full) // a race test then tells by whom
+	mark(r.full) // lets the race detector identify the writer
 	Fail("a buffer of %d bytes was written to after its return, at %d: %s. It was returned by\n%s", len(r.full), at, found, r.by())
 }
 
-// changed is the index of the first byte that is not garbage, or -1. It is hidden from the race detector as fill is, and compares strings
-// because the compiler would show it arrays.
+// firstModifiedByte returns the index of the first byte that differs from the poison pattern, or
+// -1. Like fillPoison, it bypasses the race detector. It compares strings because the compiler
+// would instrument array comparisons.
 //
 //go:norace
 func changed(full []byte) int {
@@ -146,7 +154,7 @@ func changed(full []byte) int {
 	return -1
 }
 
-// by is the stack of the return.
+// formatStack returns the stack trace of the Put call.
 func (r *returned) by() string {
 	var s strings.Builder
 	frames := runtime.CallersFrames(r.stack[:])
@@ -161,19 +169,20 @@ func (r *returned) by() string {
 	}
 }
 
-// shelf remembers the last returns of a class in a ring. The race detector does not see what happens in it: its lock would put the uses of
-// all buffers in an order, and hide races that a release has.
+// quarantine is a ring of the most recently returned buffers of one size class. It is hidden from
+// the race detector, because its lock would order all buffer uses and so mask races that exist in
+// production.
 type shelf struct {
 	mu   sync.Mutex
 	ring [maxReturns]returned
-	last int // index of the latest return
+	last int // index of the most recent entry
 }
 
-// limit is how many returns are remembered of buffers of so many bytes.
+// quarantineLen returns how many Put calls are tracked for buffers of the given size.
 func limit(size int) int { return max(minReturns, min(maxReturns, maxResting/size)) }
 
-// push fills a buffer with garbage and keeps it, in the place of the oldest return. If the buffer has been returned before, push leaves it
-// alone and tells that return instead.
+// push poisons a buffer and stores it, evicting the oldest entry, which it returns as old. If the
+// buffer was already returned, push leaves it untouched and returns the earlier entry as first.
 //
 //go:norace
 func (s *shelf) push(r returned) (first, old returned) {
@@ -198,7 +207,7 @@ func (s *shelf) push(r returned) (first, old returned) {
 	return returned{}, old
 }
 
-// pop takes the buffer that was returned last.
+// pop removes and returns the most recently returned buffer.
 //
 //go:norace
 func (s *shelf) pop() returned {

@@ -7,10 +7,10 @@ import (
 	"unsafe"
 )
 
-// markEvery is the distance in bytes of the writes that the race detector is shown of a buffer that changes hands.
+// markEvery is the distance in bytes between the writes of markWritten.
 const markEvery = 128
 
-// mark has the race detector report others who use b now.
+// markWritten writes to b at intervals, so that the race detector reports any concurrent use.
 //
 //go:noinline
 func mark(b []byte) {
@@ -19,12 +19,12 @@ func mark(b []byte) {
 	}
 }
 
-// release says that what the caller did with b happens before what the next owner does.
+// raceRelease tells the race detector that the caller's use of b happens before the next owner's.
 func release(b []byte) { runtime.RaceReleaseMerge(unsafe.Pointer(unsafe.SliceData(b))) }
 
-// acquire says that the caller is the next owner.
+// raceAcquire tells the race detector that the caller is the next owner of b.
 func acquire(b []byte) { runtime.RaceAcquire(unsafe.Pointer(unsafe.SliceData(b))) }
 
-// Between ignoreSync and heedSync, locks put nothing in an order.
+// raceDisable makes the race detector ignore synchronization until raceEnable is called.
 func ignoreSync() { runtime.RaceDisable() }
 func heedSync()   { runtime.RaceEnable() }

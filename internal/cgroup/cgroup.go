@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// unlimited is a lower bound of the values by which cgroup v1 represents no limit.
+// unlimited is the threshold above which a cgroup v1 value means "no limit".
 const unlimited = 1 << 60
 
 // MemoryLimit returns the lowest memory limit in bytes of the process's group and its ancestors,

@@ -1,3 +1,3 @@
-// Package deadpeer ends TCP connections whose other side is gone without a word: its machine has lost power, or the network drops
-// everything. TCP alone gives up after a quarter of an hour.
+// Package deadpeer closes TCP connections whose peer has silently disappeared, for example after a
+// power failure or a network partition. By default, TCP takes about 15 minutes to detect this.
 package deadpeer

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// endUnacknowledged has the kernel end a connection on which something was not acknowledged, or not taken, for so long.
+// setUserTimeout makes the kernel close the connection if data stays unacknowledged or unsent for
+// longer than timeout.
 func endUnacknowledged(fd uintptr, after time.Duration) error {
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(after.Milliseconds()))
 }

@@ -4,5 +4,6 @@ package deadpeer
 
 import "time"
 
-// endUnacknowledged needs Linux. Elsewhere TCP gives up by itself, after minutes.
+// setUserTimeout is a no-op outside Linux, where the default TCP timeout of several minutes
+// applies.
 func endUnacknowledged(uintptr, time.Duration) error { return nil }

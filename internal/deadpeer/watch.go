@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Watch has the kernel ask the other side whether it lives when nothing was sent for idle, and end the connection if anything was not
-// acknowledged, or not taken, for limit.
+// Watch enables keepalive probes on c after it has been idle for idle. The kernel closes the
+// connection if a probe or data stays unacknowledged or unsent for limit.
 func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: limit, Count: 1}); err != nil {
 		return fmt.Errorf("watch a connection: %w", err)
@@ -25,13 +25,13 @@ func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 	return err
 }
 
-// Dialer watches the connections that it makes.
+// Dialer is a net.Dialer that calls Watch on each TCP connection.
 type Dialer struct {
 	net.Dialer
 	Idle, Limit time.Duration // see Watch
 }
 
-// DialContext is for http.Transport.
+// DialContext connects to address. It can be used as http.Transport.DialContext.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := d.Dialer.DialContext(ctx, network, address)
 	if tcp, ok := c.(*net.TCPConn); ok && err == nil {

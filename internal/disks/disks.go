@@ -1,4 +1,4 @@
-// Package disks finds the storage that a directory shares with others, from Linux's /proc and /sys.
+// Package disks uses Linux's /proc and /sys to find the physical storage behind a directory.
 package disks
 
 import (
@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Location describes the storage below a directory. Unknown parts are zero.
+// Location describes the storage behind a directory. Unknown fields are zero.
 type Location struct {
 	// Pool identifies the Btrfs file system or ZFS pool. Its subvolumes or datasets have different
 	// device numbers, but share their free space.

@@ -1,22 +1,23 @@
-// Package fields reads the little-endian fields of formats of our own.
+// Package fields decodes the little-endian fields of Holdfast's binary formats.
 package fields
 
 import "encoding/binary"
 
-// Reader reads one field after the other. After the first that is cut off, Bad is set, and all others are zero.
+// Reader reads consecutive fields from a buffer. After a truncated field, Bad is set and all
+// further reads return zero.
 type Reader struct {
 	Buf []byte
-	Off int // of the next field
+	Off int // offset of the next field
 	Bad bool
 }
 
-// More reports whether something is left, and nothing was cut off.
+// More reports whether unread bytes remain and no read has failed.
 func (r *Reader) More() bool { return !r.Bad && r.Off < len(r.Buf) }
 
-// Rest returns all that is left.
+// Rest consumes and returns the remaining bytes.
 func (r *Reader) Rest() []byte { return r.Bytes(len(r.Buf) - r.Off) }
 
-// Bytes returns the next n bytes, as a part of Buf.
+// Bytes returns the next n bytes. The result aliases Buf.
 func (r *Reader) Bytes(n int) []byte {
 	if r.Bad || n < 0 || n > len(r.Buf)-r.Off {
 		r.Bad = true
@@ -35,7 +36,7 @@ func (r *Reader) Uint8() uint8 {
 	return 0
 }
 
-// Uint16 reads two.
+// Uint16 reads a little-endian uint16.
 func (r *Reader) Uint16() uint16 {
 	if b := r.Bytes(2); b != nil {
 		return binary.LittleEndian.Uint16(b)
@@ -43,7 +44,7 @@ func (r *Reader) Uint16() uint16 {
 	return 0
 }
 
-// Uint32 reads four.
+// Uint32 reads a little-endian uint32.
 func (r *Reader) Uint32() uint32 {
 	if b := r.Bytes(4); b != nil {
 		return binary.LittleEndian.Uint32(b)
@@ -51,7 +52,7 @@ func (r *Reader) Uint32() uint32 {
 	return 0
 }
 
-// Uint64 reads eight.
+// Uint64 reads a little-endian uint64.
 func (r *Reader) Uint64() uint64 {
 	if b := r.Bytes(8); b != nil {
 		return binary.LittleEndian.Uint64(b)
@@ -69,7 +70,8 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Count reads a Uvarint that is the number of things that follow, of at least a byte each. So it is safe to allocate by it.
+// Count reads an element count as a varint. It fails if the count exceeds the number of remaining
+// bytes, so the result is safe to use as an allocation size.
 func (r *Reader) Count() int {
 	n := r.Uvarint()
 	if r.Bad = r.Bad || n > uint64(len(r.Buf)-r.Off); r.Bad {

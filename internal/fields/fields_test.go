@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// TestAFieldThatIsCutOffEndsIt: at every length, and nothing is read behind it.
 func TestAFieldThatIsCutOffEndsIt(t *testing.T) {
 	whole := []byte{1, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 'r', 'e', 's', 't'}
 	for n := range len(whole) + 1 {
@@ -23,7 +22,8 @@ func TestAFieldThatIsCutOffEndsIt(t *testing.T) {
 	}
 }
 
-// A count that is larger than what follows, a varint that is cut off, and one of more than 64 bits end the reading.
+// Reading must fail on a count that exceeds the remaining bytes, a truncated varint, or a varint of
+// more than 64 bits.
 func TestVarintsAreBounded(t *testing.T) {
 	r := Reader{Buf: []byte{0xAC, 0x02, 2, 'a', 'b'}}
 	if v, n := r.Uvarint(), r.Count(); v != 300 || n != 2 || r.Bad || r.Off != 3 {

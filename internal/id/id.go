@@ -1,6 +1,6 @@
-// Package id defines the 128-bit random identifiers of Holdfast, one Go type a noun, so that
-// a drive's ID can never be passed where a bucket's is meant. Their text form is 32 lower-case
-// hexadecimal digits; the zero value means "none".
+// Package id defines Holdfast's random 128-bit identifiers. Each kind has its own type, so that a
+// drive ID cannot be passed as a bucket ID. The text form is 32 lower-case hexadecimal digits. The
+// zero value means "none".
 package id
 
 import (
@@ -16,29 +16,30 @@ import (
 // Size is the length of every identifier in bytes.
 const Size = 16
 
-// The identifiers. Each is made once, at random, and never used again for another thing.
+// Identifier types. IDs are generated randomly and never reused.
 type (
-	// Cluster names one Holdfast cluster.
+	// Cluster identifies a Holdfast cluster.
 	Cluster [Size]byte
-	// Node names one process of a cluster.
+	// Node identifies a server process in a cluster.
 	Node [Size]byte
-	// Drive names one directory on one file system. A wiped drive gets a new one.
+	// Drive identifies a data directory. A wiped drive gets a new ID.
 	Drive [Size]byte
-	// Bucket names one incarnation of a bucket: a bucket deleted and made again has another.
+	// Bucket identifies a bucket. A bucket that is deleted and recreated gets a new ID.
 	Bucket [Size]byte
-	// Data names a run of erasure-coded stripes; with an index it names a shard. Its first four
-	// bytes are the number of the group that owns it (see NewData), the rest is random.
+	// Data identifies a sequence of erasure-coded stripes, and together with an index, a shard. The
+	// first four bytes are the number of the owning group (see NewData). The rest is random.
 	Data [Size]byte
-	// Version names one version of an object.
+	// Version identifies an object version.
 	Version [Size]byte
-	// Upload names one multipart upload. It begins with the time (see NewUpload), the rest is random.
+	// Upload identifies a multipart upload. It starts with a timestamp (see NewUpload). The rest is
+	// random.
 	Upload [Size]byte
 )
 
-// ErrInvalid is returned for text or bytes that are not an identifier.
+// ErrInvalid is returned for input that is not a valid identifier.
 var ErrInvalid = errors.New("id: not an identifier of 16 bytes")
 
-// Random reads a new identifier from rand (crypto/rand.Reader, outside tests).
+// Random generates an identifier from rand, which should be crypto/rand.Reader except in tests.
 func Random[T ~[Size]byte](rand io.Reader) (T, error) {
 	var t T
 	b := [Size]byte(t)
@@ -48,8 +49,8 @@ func Random[T ~[Size]byte](rand io.Reader) (T, error) {
 	return T(b), nil
 }
 
-// NewData makes a data ID owned by a metadata group: a shard's owner can then be asked about it
-// although the shard knows neither bucket nor key.
+// NewData generates a data ID that embeds the number of its metadata group. This allows the owner
+// of a shard to be found without knowing the bucket or key.
 func NewData(group uint32, rand io.Reader) (Data, error) {
 	d, err := Random[Data](rand)
 	if err != nil {
@@ -59,14 +60,14 @@ func NewData(group uint32, rand io.Reader) (Data, error) {
 	return d, nil
 }
 
-// Group is the number of the metadata group that owns the data.
+// Group returns the number of the metadata group that owns the data.
 func (d Data) Group() uint32 { return binary.BigEndian.Uint32(d[:4]) }
 
-// uploadTimeLen is the bytes of an upload ID that hold its time: enough until the year 4253.
+// uploadTimeLen is the length of the timestamp in an upload ID, which suffices until the year 4253.
 const uploadTimeLen = 7
 
-// NewUpload makes the ID of an upload that begins now. Its first bytes are the microseconds since 1970, because S3 lists
-// the uploads of a key in the order of their beginning, and they are stored by ID.
+// NewUpload generates the ID of an upload that starts at now. The ID begins with the Unix time in
+// microseconds, because uploads are stored by ID and S3 lists the uploads of a key by start time.
 func NewUpload(now time.Time, rand io.Reader) (Upload, error) {
 	u, err := Random[Upload](rand)
 	if err != nil {
@@ -77,7 +78,7 @@ func NewUpload(now time.Time, rand io.Reader) (Upload, error) {
 	return u, nil
 }
 
-// FromBytes takes an identifier from its 16 bytes.
+// FromBytes converts 16 bytes to an identifier.
 func FromBytes[T ~[Size]byte](b []byte) (T, error) {
 	var t T
 	if len(b) != Size {
@@ -86,7 +87,7 @@ func FromBytes[T ~[Size]byte](b []byte) (T, error) {
 	return T([Size]byte(b)), nil
 }
 
-// Parse takes an identifier from its 32 hexadecimal digits.
+// Parse parses an identifier from 32 hexadecimal digits.
 func Parse[T ~[Size]byte](s string) (T, error) {
 	var t T
 	if len(s) != 2*Size {
@@ -107,19 +108,19 @@ func (d Data) String() string    { return hex.EncodeToString(d[:]) }
 func (i Version) String() string { return hex.EncodeToString(i[:]) }
 func (i Upload) String() string  { return hex.EncodeToString(i[:]) }
 
-// LogValue writes the text form, where a log would have sixteen numbers.
+// LogValue implements slog.LogValuer, so that the ID is logged in hexadecimal.
 func (i Cluster) LogValue() slog.Value { return slog.StringValue(i.String()) }
 
-// LogValue is as that of Cluster.
+// LogValue implements slog.LogValuer.
 func (i Node) LogValue() slog.Value { return slog.StringValue(i.String()) }
 
-// LogValue is as that of Cluster.
+// LogValue implements slog.LogValuer.
 func (i Drive) LogValue() slog.Value { return slog.StringValue(i.String()) }
 
-// LogValue is as that of Cluster.
+// LogValue implements slog.LogValuer.
 func (i Bucket) LogValue() slog.Value { return slog.StringValue(i.String()) }
 
-// LogValue is as that of Cluster.
+// LogValue implements slog.LogValuer.
 func (d Data) LogValue() slog.Value { return slog.StringValue(d.String()) }
 
 // IsZero reports whether the identifier is unset.

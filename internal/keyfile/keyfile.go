@@ -1,5 +1,5 @@
-// Package keyfile reads and writes small files of secrets: whole or not at all, durable, and never
-// readable by anyone but their owner.
+// Package keyfile reads and writes small files that hold secrets. Writes are atomic and durable,
+// and never expose a secret to other users.
 package keyfile
 
 import (
@@ -16,28 +16,29 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// MaxSize is the largest file in bytes that Read takes: no secret of ours comes near.
+// MaxSize is the maximum file size in bytes that Read accepts. It is far larger than any real
+// secret.
 const MaxSize = 64 << 10
 
-// Modes of the files.
+// File modes for Create and Replace.
 const (
 	Private fs.FileMode = 0o600 // secrets
 	Public  fs.FileMode = 0o644 // certificates
 )
 
-// ErrOpen is returned for a file of secrets that others than its owner may read or write.
+// ErrInsecureMode is returned for a secret file that users other than its owner can read or write.
 var ErrOpen = errors.New("other users can read it")
 
-// Create writes a file that must not be there yet (fs.ErrExist). Of two processes that try at once,
-// one wins and neither sees half a file.
+// Create atomically creates a file, or returns fs.ErrExist if it already exists. If two processes
+// race, one succeeds and neither sees a partial file.
 func Create(path string, content []byte, mode fs.FileMode) error {
 	return write(path, content, mode, func(temp string) error {
-		// A hard link, unlike a rename, refuses to replace.
+		// Unlike a rename, a hard link fails if the target exists.
 		return os.Link(temp, path)
 	})
 }
 
-// Replace writes a file, or replaces it in one step.
+// Replace atomically creates or replaces a file.
 func Replace(path string, content []byte, mode fs.FileMode) error {
 	return write(path, content, mode, func(temp string) error { return os.Rename(temp, path) })
 }
@@ -48,7 +49,7 @@ func write(path string, content []byte, mode fs.FileMode, publish func(temp stri
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // gone already after a rename
+	defer func() { _ = os.Remove(f.Name()) }() // fails harmlessly after a rename
 	_, err = f.Write(content)
 	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 	if err != nil {
@@ -68,14 +69,15 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Permissions that a file of secrets must not give.
+// Permission bits that a secret file must not have.
 const (
 	notPrivate fs.FileMode = 0o077
-	notGroup   fs.FileMode = 0o037 // its group may read it
+	notGroup   fs.FileMode = 0o037 // allows group read access
 )
 
-// closed are the permissions that a file of secrets must not give, of which forbidden is the most. One that belongs to
-// another user could not be read without its group: so Kubernetes mounts secrets.
+// forbiddenPermissions returns the permission bits that a secret file must not have. This is
+// normally forbidden, but a file owned by another user may be group-readable, because Kubernetes
+// mounts secrets that way.
 func closed(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int64(stat.Uid) != int64(os.Geteuid()) {
 		return notGroup
@@ -83,11 +85,12 @@ func closed(info fs.FileInfo, forbidden fs.FileMode) fs.FileMode {
 	return forbidden
 }
 
-// Read returns the text in a file of secrets, without a byte-order mark and in UTF-8 if it was saved as UTF-16. It refuses
-// a file that others may read (ErrOpen), one that is not a regular file, and one over MaxSize.
+// Read returns the text of a secret file as UTF-8 without a byte order mark, converting from UTF-16
+// if necessary. It rejects files that other users can access (ErrInsecureMode), non-regular files,
+// and files larger than MaxSize.
 func Read(path string) ([]byte, error) { return read(path, notPrivate) }
 
-// ReadBytes is Read for a file that need not be text, such as one with the bytes of a key.
+// ReadBytes is like Read, but returns the raw bytes. Use it for binary keys.
 func ReadBytes(path string) ([]byte, error) { return readBytes(path, notPrivate) }
 
 func read(path string, forbidden fs.FileMode) ([]byte, error) {
@@ -100,7 +103,7 @@ func read(path string, forbidden fs.FileMode) ([]byte, error) {
 		clear(b)
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if len(text) > 0 && &text[len(text)-1] != &b[len(b)-1] { // a converted copy
+	if len(text) > 0 && &text[len(text)-1] != &b[len(b)-1] { // text is a converted copy
 		clear(b)
 	}
 	return text, nil
@@ -112,7 +115,7 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	info, err := f.Stat() // of the open file, so that what is checked is what is read
+	info, err := f.Stat() // Stat the open file, so that it cannot be swapped after the check.
 	if err != nil {
 		return nil, err
 	}
@@ -133,11 +136,12 @@ func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	return b, nil
 }
 
-// ReadLine returns the one line in a file that holds nothing but a token, a key or a password. Its errors never quote it.
+// ReadLine returns the single line of a file that holds a token, key or password. Errors never
+// include the content.
 func ReadLine(path string) (string, error) { return readLine(path, notPrivate) }
 
-// ReadGroupLine is ReadLine for files that another program writes, which the group may read: Vault Agent gives each new
-// token file mode 0640.
+// ReadGroupLine is like ReadLine, but also accepts group-readable files. Vault Agent, for example,
+// creates token files with mode 0640.
 func ReadGroupLine(path string) (string, error) { return readLine(path, notGroup) }
 
 func readLine(path string, forbidden fs.FileMode) (string, error) {

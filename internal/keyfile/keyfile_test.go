@@ -85,7 +85,7 @@ func TestReadRefusesWhatOthersMayRead(t *testing.T) {
 	}
 }
 
-// TestReadTakesASecretThroughItsGroup: as Kubernetes mounts them, owned by root and open to the container's group.
+// Kubernetes mounts secrets as owned by root and readable by the container's group.
 func TestReadTakesASecretThroughItsGroup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := keyfile.Create(path, []byte("x"), keyfile.Private); err != nil {
@@ -104,7 +104,7 @@ func TestReadTakesASecretThroughItsGroup(t *testing.T) {
 	}
 }
 
-// TestReadGroupLineTakesWhatTheGroupMayRead: Vault Agent writes such files.
+// Vault Agent writes group-readable token files.
 func TestReadGroupLineTakesWhatTheGroupMayRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	if err := keyfile.Create(path, []byte("token\n"), keyfile.Private); err != nil {

@@ -2,7 +2,7 @@ package kind
 
 import "errors"
 
-// about attaches details to an error.
+// detailedError is an error with attached details.
 type about struct {
 	error
 	pairs []string
@@ -10,8 +10,8 @@ type about struct {
 
 func (a *about) Unwrap() error { return a.error }
 
-// About attaches details to an error: names of elements that S3's answers have for it, each with its value. Its kind and
-// its sentence stay. Clients see the details, so they hold no secret.
+// WithDetails attaches name-value pairs to err, which become elements of the S3 error response. The
+// kind and message are unchanged. Clients see the details, so they must not contain secrets.
 func About(err error, pairs ...string) error {
 	if err == nil {
 		return nil
@@ -19,8 +19,8 @@ func About(err error, pairs ...string) error {
 	return &about{err, pairs}
 }
 
-// Details are the pairs that were attached to err. Those of an error that it wraps with a kind of its own are not: what the
-// client is told must not tell more than the outer error does.
+// Details returns the name-value pairs attached to err. It stops at the outermost Error, so that a
+// wrapped error cannot reveal more to the client than the outer one intends.
 func Details(err error) []string {
 	var all []string
 	for err != nil {

@@ -20,7 +20,7 @@ func TestDetailsStayWithTheirError(t *testing.T) {
 		{inner, []string{"PartNumber", "2"}},
 		{fmt.Errorf("complete: %w", inner), []string{"PartNumber", "2"}},
 		{About(inner, "ETag", "x"), []string{"ETag", "x", "PartNumber", "2"}},
-		{Wrap(AccessDenied, inner, "Access Denied"), nil}, // what is concealed stays so
+		{Wrap(AccessDenied, inner, "Access Denied"), nil}, // the inner details must not leak
 		{About(nil, "Key", "k"), nil},
 	} {
 		if got := Details(row.err); !slices.Equal(got, row.want) {

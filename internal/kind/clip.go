@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Clip is the text of an error as it may travel between nodes: valid UTF-8, which protobuf insists on, and at most so many
-// bytes, in whole characters.
+// TruncateMessage prepares an error message for sending to another node. The result is valid UTF-8,
+// as protobuf requires, and is cut at a character boundary to at most maxBytes.
 func Clip(text string, most int) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
 	if len(text) <= most {

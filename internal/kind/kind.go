@@ -1,6 +1,5 @@
-// Package kind gives errors a number that survives every hop between packages and, later,
-// between nodes. The numbers never change and are never used again; package api/s3 alone
-// turns them into HTTP.
+// Package kind classifies errors with a numeric code that is preserved across packages and nodes.
+// Codes are never changed or reused. Only package api/s3 maps them to HTTP responses.
 package kind
 
 import (
@@ -8,36 +7,39 @@ import (
 	"fmt"
 )
 
-// Kind says what went wrong, in the terms of the storage system.
+// Kind is the category of an error.
 type Kind uint16
 
-// The kinds. Append only; the numbers are wire format.
+// Error kinds. The values are part of the wire format and must never change.
 const (
-	// Unknown is an error without a kind: a bug or a fault of the machine.
+	// Unknown is the kind of an unclassified error, such as a bug or a hardware fault.
 	Unknown Kind = 0
 
-	// Unavailable: not now (no leader, too few drives, overload); the same call may work later.
+	// Unavailable indicates a temporary failure, such as no leader, too few drives or overload. A
+	// retry may succeed.
 	Unavailable Kind = 1
-	// NotLeader: ask another replica. Never leaves package meta.
+	// NotLeader means that the caller should try another replica. It never leaves package meta.
 	NotLeader Kind = 2
-	// Unbuilt: a documented operation that this version of Holdfast does not have.
+	// NotImplemented indicates a documented operation that this version of Holdfast does not
+	// support.
 	Unbuilt Kind = 3
-	// Timeout: a deadline passed; what was asked may or may not have happened.
+	// Timeout means that a deadline expired. The operation may or may not have taken effect.
 	Timeout Kind = 4
-	// Full: too little free space on too many drives.
+	// Full means that too many drives are out of space.
 	Full Kind = 5
-	// Damaged: stored bytes failed their checksum and could not be rebuilt.
+	// Corrupt means that stored data failed its checksum and could not be reconstructed.
 	Damaged Kind = 6
-	// NotFound: a shard, record or drive is not there (internal; S3 kinds are below).
+	// NotFound means that a shard, record or drive does not exist. It is internal; the S3 kinds are
+	// below.
 	NotFound Kind = 7
-	// Conflict: a concurrent change got in between; read again and decide anew.
+	// Conflict indicates a concurrent modification. The caller should read again and retry.
 	Conflict Kind = 8
-	// Canceled: the caller went away.
+	// Canceled means that the caller canceled the operation.
 	Canceled Kind = 9
-	// Exists: what was to be made is there already.
+	// Exists means that the item to be created already exists.
 	Exists Kind = 10
 
-	// NoSuchBucket and those below are what a client of the S3 API can cause.
+	// NoSuchBucket and the following kinds are caused by S3 clients.
 	NoSuchBucket        Kind = 100
 	BucketExists        Kind = 101
 	BucketOwnedByYou    Kind = 102
@@ -70,16 +72,16 @@ const (
 	MethodNotAllowed    Kind = 129 // a delete marker addressed by version
 	NoSuchKeyCondition  Kind = 130 // If-Match on a key that does not exist: 404 NoSuchKey
 
-	// InvalidAccessKeyID and those below come from request authentication (identity/sigv4).
+	// InvalidAccessKeyID and the following kinds come from request authentication (identity/sigv4).
 	InvalidAccessKeyID      Kind = 140
 	TimeTooSkewed           Kind = 141
 	AuthHeaderMalformed     Kind = 142
 	AuthQueryMalformed      Kind = 143 // AuthorizationQueryParametersError
 	InvalidToken            Kind = 145 // session token
-	SignatureNotImplemented Kind = 148 // a form of SigV4 that is documented but not built (SigV4A)
+	SignatureNotImplemented Kind = 148 // an unsupported variant of SigV4 (SigV4A)
 	ExpiredToken            Kind = 149 // session token
 
-	// SSECAlgorithm and those below are the rows of the SSE-C error table.
+	// SSECAlgorithm and the following kinds correspond to the rows of the SSE-C error table.
 	SSECAlgorithm         Kind = 200 // algorithm is not AES256
 	SSECAlgorithmMissing  Kind = 201
 	SSECKeyMissing        Kind = 202
@@ -87,37 +89,37 @@ const (
 	SSECKeyInvalid        Kind = 204 // not base64, or not 32 bytes
 	SSECMD5Mismatch       Kind = 205
 	SSECWrongKey          Kind = 206
-	SSECRequired          Kind = 207 // no headers on an SSE-C object
-	SSECNotApplicable     Kind = 208 // headers on a plain object
-	SSECIncompatible      Kind = 209 // together with SSE-S3 or SSE-KMS
-	SSECPartRequired      Kind = 210 // part without headers, upload with; and the reverse
-	SSECPartMismatch      Kind = 211 // part with another key than the upload's
+	SSECRequired          Kind = 207 // SSE-C object accessed without SSE-C headers
+	SSECNotApplicable     Kind = 208 // SSE-C headers for an object without SSE-C
+	SSECIncompatible      Kind = 209 // combined with SSE-S3 or SSE-KMS
+	SSECPartRequired      Kind = 210 // only one of the part and its upload uses SSE-C
+	SSECPartMismatch      Kind = 211 // the part's key differs from the upload's
 	SSECInsecure          Kind = 212 // over plain HTTP
 	SSECBlocked           Kind = 213 // blocked by the bucket
 	SSECMisspelledHeaders Kind = 214 // the short copy-source header names
 
-	// MalformedXML and those below are raised by api/s3 itself, for requests that never reach
-	// the engine.
+	// MalformedXML and the following kinds are returned by api/s3 for requests that never reach the
+	// engine.
 	MalformedXML         Kind = 300
 	InvalidURI           Kind = 301 // the path or the query is not percent-encoded UTF-8
 	MissingContentLength Kind = 302
-	InvalidLocation      Kind = 303 // a location constraint that is not ours
+	InvalidLocation      Kind = 303 // the location constraint is not this cluster's region
 	InvalidTag           Kind = 304
 	ACLNotSupported      Kind = 305
-	BucketACLNotAllowed  Kind = 306 // an ACL for a bucket whose owner owns all of it
+	BucketACLNotAllowed  Kind = 306 // ACL on a bucket with BucketOwnerEnforced
 	RequestTimeout       Kind = 307 // the client stopped sending
 	InvalidStorageClass  Kind = 308
 	PreflightForbidden   Kind = 309 // CORS is not enabled for the bucket
 	HeadersTooLarge      Kind = 310
-	InvalidBucketOwner   Kind = 311 // x-amz-expected-bucket-owner is the number of no account
+	InvalidBucketOwner   Kind = 311 // x-amz-expected-bucket-owner is not a valid account ID
 
-	// MalformedACL and those below come from the documents of a bucket's settings (bucket/...) and
-	// from buckets and objects that have none.
+	// MalformedACL and the following kinds indicate an invalid or missing bucket or object
+	// configuration (bucket/...).
 	MalformedACL           Kind = 320
 	BadRequest             Kind = 321
 	InvalidRetentionPeriod Kind = 322
-	InvalidBucketState     Kind = 323 // object lock and versioning that contradict each other
-	UnresolvableGrant      Kind = 324 // a grant to an e-mail address that nobody has
+	InvalidBucketState     Kind = 323 // object lock conflicts with the versioning state
+	UnresolvableGrant      Kind = 324 // grant to an unknown email address
 	NoCORS                 Kind = 325
 	NoTagSet               Kind = 326
 	NoLifecycle            Kind = 327
@@ -129,23 +131,24 @@ const (
 	NoReplication          Kind = 333
 	NoBucketPolicy         Kind = 334
 	IllegalVersioning      Kind = 335
-	QuotaExceeded          Kind = 338 // the bucket's quota
-	UnexpectedContent      Kind = 336 // a body where headers say all
+	QuotaExceeded          Kind = 338 // the bucket quota is exceeded
+	UnexpectedContent      Kind = 336 // a body in addition to the equivalent headers
 	MissingSecurityHeader  Kind = 337 // neither a body nor headers
-	MalformedPolicy        Kind = 339 // the message says what is wrong with it
+	MalformedPolicy        Kind = 339 // the message has the details
 	NoWebsite              Kind = 340
-	Importing              Kind = 341 // clients still write to the store that the bucket is imported from
+	Importing              Kind = 341 // clients still write to the source of the bucket's import
 	InvalidLogTarget       Kind = 342 // a bucket that access logs cannot be written to
 
-	// InvalidPolicyDocument and those below come from browsers' uploads by forms.
+	// InvalidPolicyDocument and the following kinds come from browser-based POST uploads.
 	InvalidPolicyDocument Kind = 380
-	MalformedPost         Kind = 381 // no well-formed multipart/form-data
+	MalformedPost         Kind = 381 // malformed multipart/form-data
 	PostFileCount         Kind = 382 // a form without a file
-	PostFieldsTooLarge    Kind = 383 // too much before the file
-	PostNoForm            Kind = 384 // a POST to a bucket that is no form
+	PostFieldsTooLarge    Kind = 383 // the fields before the file are too large
+	PostNoForm            Kind = 384 // a POST to a bucket without a form body
 )
 
-// Error carries a kind, a sentence for people, and what caused it. Neither may name a key.
+// Error is an error with a kind, a human-readable message and an optional cause. Neither the
+// message nor the cause may contain a key.
 type Error struct {
 	Kind    Kind
 	Message string
@@ -161,17 +164,17 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// New makes an error of a kind.
+// New returns an error of kind k with a formatted message.
 func New(k Kind, format string, args ...any) error {
 	return &Error{Kind: k, Message: fmt.Sprintf(format, args...)}
 }
 
-// Wrap gives err a kind and a sentence.
+// Wrap returns an error of kind k that wraps err with a formatted message.
 func Wrap(k Kind, err error, format string, args ...any) error {
 	return &Error{Kind: k, Message: fmt.Sprintf(format, args...), Err: err}
 }
 
-// Of is the kind of the outermost Error in err's chain, or Unknown.
+// Of returns the kind of the outermost Error in err's chain, or Unknown.
 func Of(err error) Kind {
 	var e *Error
 	if errors.As(err, &e) {

@@ -13,9 +13,9 @@ import (
 	"holdfast/internal/listen"
 )
 
-// BenchmarkTransfer moves bodies of 10 MiB over TLS, in a process that is client and server, and
-// reports the CPU time of both for a gigabyte. Compare "tls", the listener of crypto/tls, with
-// "listen".
+// BenchmarkTransfer sends 10 MiB bodies over TLS within one process, and reports the combined
+// client and server CPU time per gigabyte. It compares the crypto/tls listener ("tls") with this
+// package ("listen").
 func BenchmarkTransfer(b *testing.B) {
 	const size = 10 << 20
 	for _, kind := range []string{"tls", "listen"} {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Defaults of Config.
+// Default values for Config.
 const (
 	DefaultPeekTimeout = 10 * time.Second
 	DefaultMaxPending  = 1024
@@ -16,20 +16,23 @@ const (
 	DefaultHoldTime    = 2 * time.Millisecond
 )
 
-// Config says how connections are sorted.
+// Config configures a Listener.
 type Config struct {
-	// TLS serves connections that begin with a handshake; nil closes them. It is copied: versions
-	// below 1.2 and protocols other than HTTP/1.1 are taken out, and records are full from the start.
+	// TLS configures connections that start with a handshake. If it is nil, they are closed. The
+	// Listener uses a copy that requires TLS 1.2 or later, offers only HTTP/1.1 and disables
+	// dynamic record sizing.
 	TLS *tls.Config
-	// PeekTimeout is how long a new connection may be silent.
+	// PeekTimeout is how long a new connection may take to send its first byte.
 	PeekTimeout time.Duration
-	// MaxPending bounds the connections that are silent yet. Each costs a goroutine (about 4 KiB).
+	// MaxPending limits the connections that have not sent a byte yet. Each costs a goroutine
+	// (about 4 KiB).
 	MaxPending int
-	// MaxConns bounds all open connections, handed out or not.
+	// MaxConns limits all open connections, including those that Accept has not returned yet.
 	MaxConns int
-	// HoldTime is how long full TLS records may wait for more to come.
+	// HoldTime is how long full TLS records may be buffered.
 	HoldTime time.Duration
-	// Logger gets a warning, at most one a minute, when a bound closes connections; nil logs nothing.
+	// Logger, if not nil, receives at most one warning per minute when a limit causes connections
+	// to be closed.
 	Logger *slog.Logger
 }
 

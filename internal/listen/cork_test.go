@@ -33,7 +33,7 @@ func TestFullRecordsAreJoinedToOneWrite(t *testing.T) {
 		held          bool
 	}{
 		{1, 1, false},
-		{record - 64, 1, false}, // fewer are missing than a record's own bytes may be: it counts as full
+		{record - 64, 1, false}, // Any closer to a full record and the cipher overhead would make it count as full.
 		{record, 0, true},
 		{record + 1, 1, false},
 		{3*record + 5, 1, false},
@@ -65,7 +65,7 @@ func TestFullRecordsAreJoinedToOneWrite(t *testing.T) {
 	}
 }
 
-// Nothing is left to be written without a deadline, when net/http ends that of a handler.
+// Buffered records must be flushed before net/http clears the handler's deadline.
 func TestHeldRecordsLeaveUnderTheirDeadline(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
 	client, server, under := f.pair(t)
@@ -85,11 +85,11 @@ func TestHeldRecordsLeaveUnderTheirDeadline(t *testing.T) {
 	}
 }
 
-// However long a handler thinks, what it wrote arrives.
+// Buffered data must arrive even if the handler blocks.
 func TestHeldRecordsLeaveAfterTheHoldTime(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Millisecond})
 	client, server, _ := f.pair(t)
-	for range 5 { // the timer works more than once
+	for range 5 { // the timer must be reusable
 		done := readAll(client, 2*record)
 		if _, err := server.Write(make([]byte, 2*record)); err != nil {
 			t.Fatal(err)
@@ -126,7 +126,8 @@ func TestResponseThatEndsWithAFullRecordLeavesAtOnce(t *testing.T) {
 	}
 }
 
-// net/http hands an answer over in two pieces if it is larger than its buffer. Each size around that takes one write, and none waits.
+// net/http splits a response that exceeds its buffer into two writes. Sizes around that boundary
+// must result in one write, without delay.
 func TestSmallResponseTakesOneWrite(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
 	f.serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -149,7 +150,8 @@ func TestSmallResponseTakesOneWrite(t *testing.T) {
 	under := <-f.inner.conns
 	under.take()
 	sizes := []int{8 << 10, 16 << 10, 64 << 10}
-	for size := 4<<10 - 200; size <= 4<<10; size++ { // with one of them, header and body fill the buffer exactly
+	// For one of these sizes, the header and body fill the buffer exactly.
+	for size := 4<<10 - 200; size <= 4<<10; size++ {
 		sizes = append(sizes, size)
 	}
 	for _, size := range sizes {
@@ -173,7 +175,7 @@ func TestCloseOfATLSConnectionSendsWhatIsHeld(t *testing.T) {
 	}
 }
 
-// A write that failed behind the writer's back shows at the next one, and for ever.
+// The error from a background flush must be returned by all later writes.
 func TestFailedWriteOfHeldRecordsShows(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
 	_, server, under := f.pair(t)
@@ -195,7 +197,7 @@ func TestFailedWriteOfHeldRecordsShows(t *testing.T) {
 	}
 }
 
-// Buffers are shared by way of a pool, but never held by two connections at once.
+// Buffers are pooled, but two connections must never use the same one concurrently.
 func TestConnectionsDoNotShareWhatTheyHold(t *testing.T) {
 	f := setUp(t, listen.Config{HoldTime: time.Hour})
 	clientA, a, _ := f.pair(t)

@@ -21,7 +21,7 @@ import (
 	"holdfast/internal/sim"
 )
 
-// selfSigned makes a certificate for 127.0.0.1 and a pool that trusts it.
+// selfSigned returns a certificate for 127.0.0.1 and a pool that trusts it.
 func selfSigned(t testing.TB) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -45,7 +45,7 @@ func selfSigned(t testing.TB) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, roots
 }
 
-// counted records the lengths of the writes to a connection, which may be made to fail.
+// recordingConn records the size of each write, and can inject write errors.
 type counted struct {
 	net.Conn
 	mu     sync.Mutex
@@ -66,7 +66,7 @@ func (c *counted) Write(b []byte) (int, error) {
 
 func (c *counted) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
 
-// take returns the writes since the last call.
+// takeWrites returns the sizes of the writes since the last call.
 func (c *counted) take() []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,8 @@ func (c *counted) failWith(err error) {
 	c.fail = err
 }
 
-// counting is a listener whose connections count; errs are what Accept returns first.
+// recordingListener wraps each connection in a recordingConn. Accept first returns any errors
+// queued in errs.
 type counting struct {
 	net.Listener
 	conns chan *counted
@@ -122,7 +123,8 @@ func setUp(t testing.TB, cfg listen.Config) *fixture {
 	return setUpOn(t, cfg, inner, new(net.Dialer).DialContext)
 }
 
-// setUpInMemory is for tests in synctest: there no deadline passes because the machine is busy.
+// setUpInMemory creates a fixture for synctest, where a busy machine cannot cause deadlines to
+// expire.
 func setUpInMemory(t testing.TB, cfg listen.Config) *fixture {
 	t.Helper()
 	host := sim.NewNetwork(mathrand.New(mathrand.NewPCG(1, 1))).Host("127.0.0.1")
@@ -181,7 +183,7 @@ func (f *fixture) dial(t testing.TB) net.Conn {
 	return c
 }
 
-// pair connects a TLS client to what Accept returns.
+// connectTLS dials the fixture and returns both ends of the TLS connection.
 func (f *fixture) pair(t testing.TB) (client, server *tls.Conn, under *counted) {
 	t.Helper()
 	client = tls.Client(f.dial(t), &tls.Config{RootCAs: f.roots, ServerName: "127.0.0.1"})
@@ -204,7 +206,7 @@ func (f *fixture) pair(t testing.TB) (client, server *tls.Conn, under *counted) 
 	return client, server, under
 }
 
-// eventually waits until ok.
+// eventually polls until ok returns true, or fails the test.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {

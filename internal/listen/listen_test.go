@@ -33,7 +33,7 @@ func TestOnePortServesTLSAndPlainHTTP(t *testing.T) {
 		_, _ = fmt.Fprintf(w, "%s tls %x %s", r.Proto, version, body)
 	})
 	c := f.client(t, nil)
-	for range 2 { // the second by the same connections
+	for range 2 { // The second round reuses the connections.
 		for url, want := range map[string]string{
 			"https://": "HTTP/1.1 tls 304 body", // although the client offers HTTP/2
 			"http://":  "HTTP/1.1 tls 0 body",
@@ -123,7 +123,8 @@ func TestPlainRequestMayArriveByteByByte(t *testing.T) {
 	}
 }
 
-// Clients that connect and say nothing must not keep others waiting, and are closed in time.
+// Clients that connect but send nothing must not delay others, and must be closed after
+// PeekTimeout.
 func TestSilentClientsNeitherBlockNorStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := setUpInMemory(t, listen.Config{PeekTimeout: time.Second})
@@ -151,7 +152,7 @@ func TestSilentClientsNeitherBlockNorStay(t *testing.T) {
 	})
 }
 
-// A deadline of the peek must not stay on the connection.
+// The peek deadline must be cleared after the first byte.
 func TestPeekTimeoutEndsWithTheFirstByte(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const peek = 300 * time.Millisecond
@@ -164,7 +165,7 @@ func TestPeekTimeoutEndsWithTheFirstByte(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(3 * peek) // the deadline would be over
+		<-time.After(3 * peek) // long enough for the deadline to expire
 		if _, err := c.Write([]byte("ET")); err != nil {
 			t.Fatal(err)
 		}
@@ -189,7 +190,7 @@ func TestOneSilentConnectionTooManyClosesTheOldest(t *testing.T) {
 			t.Errorf("silent connection %d: %v", n, err)
 		}
 	}
-	// The younger three still wait; one of them now speaks.
+	// The three newest connections are still open. One of them now sends a request.
 	if _, err := silent[4].Write([]byte("GET / HTTP/1.0\r\n\r\n")); err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +216,7 @@ func TestConnectionsBeyondTheBoundAreClosedUntilOneEnds(t *testing.T) {
 	_, _ = a.Close(), b.Close()
 	eventually(t, "places free", func() bool { open, _, _ := f.Counts(); return open == 0 })
 	c, d := f.dial(t), f.dial(t)
-	_, _ = c.Write([]byte("G")) // never answered: the request does not end
+	_, _ = c.Write([]byte("G")) // an incomplete request, which gets no response
 	_, _ = d.Write([]byte("GET / HTTP/1.0\r\n\r\n"))
 	if _, err := io.ReadAll(d); err != nil {
 		t.Fatal(err)
@@ -223,7 +224,7 @@ func TestConnectionsBeyondTheBoundAreClosedUntilOneEnds(t *testing.T) {
 	eventually(t, "one place taken", func() bool { open, silent, _ := f.Counts(); return open == 1 && silent == 0 })
 	_ = c.Close()
 	eventually(t, "places free", func() bool { open, _, _ := f.Counts(); return open == 0 })
-	for range 5 { // a served connection gives its place back too, TLS or not
+	for range 5 { // Served connections must also release their slot, with or without TLS.
 		for _, url := range []string{"http://", "https://"} {
 			c := f.client(t, nil)
 			res, err := c.Get(url + f.addr)
@@ -240,7 +241,7 @@ func TestConnectionsBeyondTheBoundAreClosedUntilOneEnds(t *testing.T) {
 func TestCloseEndsAcceptAndWhatWasNotHandedOut(t *testing.T) {
 	f := setUp(t, listen.Config{PeekTimeout: time.Hour})
 	silent, spoken := f.dial(t), f.dial(t)
-	if _, err := spoken.Write([]byte("GET")); err != nil { // sorted, and nobody accepts it
+	if _, err := spoken.Write([]byte("GET")); err != nil { // classified, but never accepted
 		t.Fatal(err)
 	}
 	eventually(t, "one silent", func() bool { open, s, _ := f.Counts(); return open == 2 && s == 1 })
@@ -316,15 +317,15 @@ func TestAcceptErrorsThatPassArePassedOver(t *testing.T) {
 	}
 	broken := errors.New("broken")
 	c.errs <- broken
-	f.dial(t) // lets the Accept under way return, so that the next one fails
+	f.dial(t) // Unblock the pending Accept, so that the next one fails.
 	if _, err := l.Accept(); !errors.Is(err, broken) {
 		t.Fatalf("after one that does not: %v", err)
 	}
 	_ = l.Close()
 }
 
-// A server that answers before it read the whole body half-closes, so that the answer is not lost to
-// a reset.
+// A server that responds before reading the whole body half-closes the connection, so that a reset
+// does not discard the response.
 func TestPlainConnectionsCanBeHalfClosed(t *testing.T) {
 	f := setUp(t, listen.Config{})
 	c := f.dial(t)
@@ -352,7 +353,7 @@ func TestPlainConnectionsCanBeHalfClosed(t *testing.T) {
 }
 
 func TestLargeBodiesArriveWholeBothWays(t *testing.T) {
-	f := setUp(t, listen.Config{HoldTime: 100 * time.Microsecond}) // the timer gets in between often
+	f := setUp(t, listen.Config{HoldTime: 100 * time.Microsecond}) // makes the flush timer fire often
 	f.serve(t, func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		for n, step := 0, 1; n < len(b); n, step = n+step, step*3%70_001+1 {

@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// wire is an accepted connection whose first byte may have been read ahead.
+// peekedConn is an accepted connection whose first byte may have been read ahead.
 type wire struct {
 	net.Conn
 	first   byte
 	ahead   bool
 	closed  sync.Once
-	release func() // gives the place among MaxConns back
+	release func() // frees the connection's MaxConns slot
 }
 
 func (w *wire) Read(p []byte) (int, error) {
@@ -27,8 +27,8 @@ func (w *wire) Close() error {
 	return w.Conn.Close()
 }
 
-// CloseWrite lets http.Server end an answer although the request's body was not read: without it the
-// client could lose the answer to a reset.
+// CloseWrite lets http.Server half-close the connection when it has not read the request body.
+// Otherwise a TCP reset could make the client lose the response.
 func (w *wire) CloseWrite() error {
 	if c, ok := w.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()

@@ -1,11 +1,11 @@
-// Package loglevel has the level of log lines that slog has no name for.
+// Package loglevel defines an additional slog level.
 package loglevel
 
 import "log/slog"
 
-// Detail is for what goes on inside a cluster that is well, such as elections: more than an operator wants to read, and
-// far less than a line per request.
+// Detail is the level for routine events in a healthy cluster, such as elections. It is more
+// verbose than Info, but far less than one line per request.
 const Detail = slog.LevelInfo - 2
 
-// DetailName is how it is written.
+// DetailName is the name of the Detail level in log output.
 const DetailName = "DETAIL"

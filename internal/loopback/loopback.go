@@ -1,4 +1,4 @@
-// Package loopback tells addresses of this machine from others: what goes there crosses no network.
+// Package loopback identifies loopback addresses, whose traffic never leaves the machine.
 package loopback
 
 import (
@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Host reports whether a host's name or address is this machine's own.
+// IsHost reports whether host is "localhost" or a loopback IP address.
 func Host(host string) bool {
 	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
 	return strings.EqualFold(host, "localhost") || err == nil && a.Unmap().IsLoopback()
 }
 
-// Peer reports whether the other end of a connection, HOST:PORT, is on this machine.
+// IsPeer reports whether a remote address of the form HOST:PORT is a loopback address.
 func Peer(address string) bool {
 	a, err := netip.ParseAddrPort(address)
 	return err == nil && a.Addr().Unmap().IsLoopback()

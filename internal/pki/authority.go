@@ -22,10 +22,10 @@ const (
 	organization = "Holdfast"
 	caInfo       = "holdfast/ca/v1"
 	caLifetime   = 20 * 365 * 24 * time.Hour
-	clockSlack   = time.Hour // certificates begin in the past: client clocks run slow
+	clockSlack   = time.Hour // Certificates are backdated to tolerate slow client clocks.
 )
 
-// ErrForeignCA is returned when the files were made for another cluster.
+// ErrForeignCA is returned if the certificate files belong to another cluster.
 var ErrForeignCA = errors.New("pki: the certificates belong to another cluster; remove ca.pem, public.crt and private.key to make new ones")
 
 // authority is the cluster's certificate authority.
@@ -34,8 +34,8 @@ type authority struct {
 	cert *x509.Certificate
 }
 
-// authorityKey derives the authority's key. A scalar beyond the curve's order
-// (once in 2^32) is passed over for the next.
+// deriveAuthorityKey derives the authority's key from secret. If a scalar exceeds the curve order
+// (a chance of 1 in 2^32), it tries the next one.
 func authorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	for n := range 16 {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("%s/%d", caInfo, n), 32)
@@ -51,7 +51,7 @@ func authorityKey(secret []byte) (*ecdsa.PrivateKey, error) {
 	return nil, errors.New("pki: no key can be derived from this secret")
 }
 
-// openAuthority reads ca.pem, or makes it.
+// openAuthority loads ca.pem, or creates it if it does not exist.
 func openAuthority(path string, secret []byte, now time.Time, rand io.Reader) (*authority, error) {
 	key, err := authorityKey(secret)
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *authority) create(path string, now time.Time, rand io.Reader) error {
 	return nil
 }
 
-// make signs a certificate for the authority itself.
+// selfSign creates the authority's self-signed certificate.
 func (a *authority) make(name string, now time.Time, rand io.Reader) error {
 	serial, err := newSerial(rand)
 	if err != nil {
@@ -117,7 +117,7 @@ func (a *authority) make(name string, now time.Time, rand io.Reader) error {
 	return nil
 }
 
-// issued reports whether the authority signed the certificate.
+// hasIssued reports whether the authority signed c.
 func (a *authority) issued(c *x509.Certificate) bool { return c.CheckSignatureFrom(a.cert) == nil }
 
 func newSerial(rand io.Reader) (*big.Int, error) {
@@ -133,7 +133,7 @@ func certPEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: der})
 }
 
-// parseCert takes the first certificate of a PEM file.
+// parseCert parses the first certificate of a PEM file.
 func parseCert(b []byte) (*x509.Certificate, error) {
 	all, err := parseCerts(b)
 	if err != nil {

@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// MaxHosts is the largest number of names and addresses in a certificate.
+// MaxHosts is the maximum number of names and addresses in a certificate.
 const MaxHosts = 100
 
 const hostPattern = `^(\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`
 
-// hosts are the names and addresses that a server certificate is for.
+// hosts holds the DNS names and IP addresses that a server certificate must cover.
 type hosts struct {
 	names []string
 	ips   []net.IP
 }
 
-// newHosts sorts host names (a leading *. is allowed, for buckets as host names) and addresses, and
-// adds those of the machine itself.
+// newHosts splits extra into host names and IP addresses, and adds the loopback hosts. A leading
+// "*." is allowed, for virtual-hosted-style buckets.
 func newHosts(extra []string) (hosts, error) {
 	h := hosts{}
 	pattern := regexp.MustCompile(hostPattern)
@@ -46,7 +46,7 @@ func newHosts(extra []string) (hosts, error) {
 	return h, nil
 }
 
-// coveredBy reports whether the certificate has all of the hosts.
+// coveredBy reports whether c includes all of the hosts.
 func (h hosts) coveredBy(c *x509.Certificate) bool {
 	for _, name := range h.names {
 		if !slices.Contains(c.DNSNames, name) {

@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/release"
 )
 
-// Certificates between nodes live in memory alone and briefly: a node makes itself a new one at half
-// of the lifetime, and whoever has the cluster secret can make one at all.
+// Peer certificates are short-lived and exist only in memory. A node renews its certificate after
+// half of the lifetime. Issuing one requires the cluster secret.
 const (
 	PeerLifetime = 24 * time.Hour
 
@@ -28,61 +28,63 @@ const (
 	peerAuthName = "Holdfast peers"
 )
 
-// The reasons for which a peer's certificate is refused.
+// Errors returned when a peer's certificate is rejected.
 var (
-	// ErrOtherSecret: it was not made with this cluster's secret.
+	// ErrSecretMismatch means that the certificate was not issued with this cluster's secret.
 	ErrOtherSecret = errors.New("pki: another cluster secret")
-	// ErrPeerTime: it is not valid now by this node's clock.
+	// ErrPeerTime means that the certificate is not valid according to this node's clock.
 	ErrPeerTime = errors.New("pki: the certificate is not valid at this time; do the clocks differ by an hour?")
-	// ErrNotPeer: it names no node.
+	// ErrNotPeer means that the certificate does not identify a node.
 	ErrNotPeer = errors.New("pki: not a node's certificate")
-	// ErrReplaced: the cluster secret was changed, and this node has the former one.
+	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
+	// previous one.
 	ErrReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the former one")
-	// ErrFormerSecret: the peer has the secret that was in use before.
+	// ErrFormerSecret means that the peer still has the previous cluster secret.
 	ErrFormerSecret = fmt.Errorf("%w: the peer was started with the former cluster secret, which is no longer accepted", ErrOtherSecret)
 )
 
-// PeerConfig says who this node is among its peers.
+// PeerConfig configures this node's identity toward other nodes.
 type PeerConfig struct {
-	Secret []byte // 32 bytes, derived from the cluster secret for peers alone
+	Secret []byte // 32 bytes, derived from the cluster secret for this purpose only
 	Node   id.Node
 	Role   string // one word of lower-case letters
-	// Program is what the certificate says of this node's program, asked whenever one is made.
+	// Program returns the release information to embed in a certificate. It is called for each new
+	// certificate.
 	Program func() release.Peer
 	Now     func() time.Time
-	Rand    io.Reader // crypto/rand.Reader, outside tests
+	Rand    io.Reader // crypto/rand.Reader, except in tests
 }
 
-// Peer is this node's own certificates, and the authorities that it trusts. Their keys are not that of the authority
-// which S3 clients trust. Safe for concurrent use.
+// Peer holds this node's certificates and the authorities that it trusts. These are separate from
+// the authority that S3 clients trust. It is safe for concurrent use.
 type Peer struct {
 	cfg PeerConfig
 
 	mu      sync.Mutex
 	role    string
 	issuers []*issuer
-	trusted []trusted // also the authorities of issuers
-	// introductions are accepted until SetTrust: see PeerTrust.
+	trusted []trusted // includes the authorities in issuers
+	// introductions is set until the first call to SetTrust. See PeerTrust.
 	introductions bool
 }
 
 // issuer is an authority that this node can issue certificates under.
 type issuer struct {
 	*PeerAuthority
-	chain [][]byte         // shown behind the certificate
-	own   *tls.Certificate // nil: to be made
+	chain [][]byte         // sent after the leaf certificate
+	own   *tls.Certificate // nil until issued
 }
 
-// PeerName is what a peer's certificate says.
+// PeerName is the identity stated in a peer's certificate.
 type PeerName struct {
 	Node    id.Node
 	Role    string
-	Program release.Peer // zero: release 0.1.0, which does not say
-	// Authority is the mark of the authority that vouches for it; see Peer.Trusts.
+	Program release.Peer // zero for release 0.1.0, which omits it
+	// Authority is the fingerprint of the issuing authority. See Peer.Trusts.
 	Authority string
 }
 
-// NewPeer derives the authority and makes the first certificate.
+// NewPeer derives the authority and issues the first certificate.
 func NewPeer(cfg PeerConfig) (*Peer, error) {
 	switch {
 	case cfg.Node == id.Node{}:
@@ -102,7 +104,7 @@ func NewPeer(cfg PeerConfig) (*Peer, error) {
 	return p, nil
 }
 
-// SetRole makes the next certificate say another role.
+// SetRole sets the role for future certificates.
 func (p *Peer) SetRole(role string) {
 	p.mu.Lock()
 	p.role = role
@@ -110,7 +112,7 @@ func (p *Peer) SetRole(role string) {
 	p.Renew()
 }
 
-// Renew makes the next certificate a new one, as when what Program says has changed.
+// Renew discards the cached certificates. Call it when the result of PeerConfig.Program changes.
 func (p *Peer) Renew() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,12 +121,13 @@ func (p *Peer) Renew() {
 	}
 }
 
-// Certificate is this node's own, made anew when half of its life is over.
+// Certificate returns this node's certificate, renewing it after half of its lifetime.
 func (p *Peer) Certificate() (*tls.Certificate, error) {
 	return p.certificate(func(*issuer) bool { return true })
 }
 
-// certificate is one of an issuer that the peer accepts, else of the first.
+// selectCertificate returns a certificate from the first issuer that accepted approves, or else
+// from the first issuer.
 func (p *Peer) certificate(accepted func(*issuer) bool) (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,7 +176,8 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
-// Verify checks the certificate of the other side of a handshake.
+// Verify checks the certificate chain that a peer presented in a handshake, and returns its
+// identity.
 func (p *Peer) Verify(chain []*x509.Certificate) (PeerName, error) {
 	if len(chain) == 0 {
 		return PeerName{}, ErrNotPeer

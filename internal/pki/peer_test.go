@@ -27,7 +27,7 @@ func program() release.Peer {
 	return release.Peer{Version: "0.3.0+abc & more", Levels: release.Range{Min: 1, Max: 2}, Active: 1}
 }
 
-// chain is what the peer shows now.
+// currentChain returns the certificate chain that p currently presents.
 func chain(t *testing.T, p *pki.Peer) []*x509.Certificate {
 	t.Helper()
 	c, err := p.Certificate()
@@ -40,7 +40,7 @@ func chain(t *testing.T, p *pki.Peer) []*x509.Certificate {
 func TestPeersOfOneSecretKnowEachOther(t *testing.T) {
 	c := &clock{now: start()}
 	a := newPeer(t, 1, c)
-	c.add(3 * 365 * day) // a has run for long when b starts
+	c.add(3 * 365 * day) // b starts long after a
 	b := newPeer(t, 1, c)
 	for _, pair := range [][2]*pki.Peer{{a, b}, {b, a}} {
 		got, err := pair[0].Verify(chain(t, pair[1]))
@@ -60,8 +60,7 @@ func TestPeersOfOneSecretKnowEachOther(t *testing.T) {
 	}
 }
 
-// TestAPeersCertificateIsRenewedInTime: what is shown is good for half a day at least, and the old one no
-// longer than a day.
+// A presented certificate must be valid for at least half a day, and must expire within a day.
 func TestAPeersCertificateIsRenewedInTime(t *testing.T) {
 	c := &clock{now: start()}
 	a := newPeer(t, 1, c)
@@ -85,8 +84,8 @@ func TestAPeersCertificateIsRenewedInTime(t *testing.T) {
 	}
 }
 
-// TestAServersCertificateMakesNoPeer: certificates for S3 clients are from another authority, even if
-// somebody derived both from the same bytes.
+// Certificates for S3 clients must not be accepted as peer certificates, even if both authorities
+// are derived from the same bytes.
 func TestAServersCertificateMakesNoPeer(t *testing.T) {
 	c := &clock{now: start()}
 	s := open(t, config(filepath.Join(t.TempDir(), "certs"), 1, c))

@@ -11,7 +11,8 @@ import (
 	"holdfast/internal/release"
 )
 
-// The parameters of a peer's URI that describe its program: holdfast://NODE/storage?active=1&levels=1-2&version=0.2.0
+// Query parameters that describe a peer's release, as in
+// holdfast://NODE/storage?active=1&levels=1-2&version=0.2.0
 const (
 	queryVersion = "version"
 	queryLevels  = "levels"
@@ -19,7 +20,7 @@ const (
 )
 
 func programQuery(p release.Peer) string {
-	if p.Levels.IsZero() { // as release 0.1.0, which does not say
+	if p.Levels.IsZero() { // Release 0.1.0 sends no parameters.
 		return ""
 	}
 	q := url.Values{queryVersion: {p.Version}, queryLevels: {p.Levels.String()}}
@@ -29,7 +30,8 @@ func programQuery(p release.Peer) string {
 	return q.Encode()
 }
 
-// peerName reads what a certificate says. Parameters that it does not know are those of later releases.
+// parsePeerName extracts the identity from a peer certificate. It ignores unknown parameters, which
+// later releases may add.
 func peerName(leaf *x509.Certificate) (PeerName, error) {
 	if len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != peerScheme {
 		return PeerName{}, ErrNotPeer

@@ -24,7 +24,7 @@ const day = 24 * time.Hour
 
 func start() time.Time { return time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC) }
 
-// clock is a time that tests set.
+// clock is a fake clock.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time
@@ -64,7 +64,7 @@ func leaf(t *testing.T, s *pki.Server) *x509.Certificate {
 	return c.Leaf
 }
 
-// pool trusts what is in a ca.pem, as a client does.
+// loadCertPool returns a pool with the certificates in a PEM file.
 func pool(t *testing.T, path string) *x509.CertPool {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -78,8 +78,8 @@ func pool(t *testing.T, path string) *x509.CertPool {
 	return p
 }
 
-// handshake connects a client that trusts roots and asks for name, over loopback: a net.Pipe has no
-// buffer, and both sides may want to write at once.
+// handshake connects to s as a client that trusts roots and requests name. It uses loopback,
+// because net.Pipe is unbuffered and both sides may write concurrently.
 func handshake(s *pki.Server, roots *x509.CertPool, name string, now func() time.Time) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -213,7 +213,7 @@ func TestFailedRenewalServesTheOldCertificate(t *testing.T) {
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	s := open(t, cfg)
 	first := leaf(t, s)
-	if err := os.RemoveAll(dir); err != nil { // now nothing can be written there
+	if err := os.RemoveAll(dir); err != nil { // makes later writes fail
 		t.Fatal(err)
 	}
 	c.add(pki.Lifetime - 10*day)
@@ -249,7 +249,7 @@ func TestNewHostNameMakesANewCertificate(t *testing.T) {
 	}
 }
 
-// Two nodes that share the secret, each with files of its own: a client needs one ca.pem for both.
+// A client needs only one ca.pem for all nodes that share a secret.
 func TestNodesOfOneClusterAreUnderOneAuthority(t *testing.T) {
 	c := &clock{now: start()}
 	a, b := open(t, config(t.TempDir(), 1, c)), open(t, config(t.TempDir(), 1, c))
@@ -280,7 +280,7 @@ func TestFilesOfAnotherSecretAreRefusedAndKept(t *testing.T) {
 	}
 }
 
-// What a crash between the two writes leaves is mended by the next start.
+// The next start must recover from a crash between the two writes.
 func TestTornPairOfOurOwnIsMadeAnew(t *testing.T) {
 	c := &clock{now: start()}
 	for name, damage := range map[string]func(dir string) error{
@@ -305,12 +305,12 @@ func TestTornPairOfOurOwnIsMadeAnew(t *testing.T) {
 	}
 }
 
-// foreign puts a certificate of somebody else's authority into dir.
+// installExternalCert writes an externally issued certificate and its key to dir.
 func foreign(t *testing.T, dir string, c *clock) (roots *x509.CertPool) {
 	t.Helper()
 	other := t.TempDir()
 	s := open(t, config(other, 9, c, "their.example"))
-	// Their authority must not look like one of ours, so issue a self-signed certificate.
+	// Use a self-signed certificate, so that the issuer does not look like a Holdfast authority.
 	pair, err := tls.LoadX509KeyPair(filepath.Join(other, "public.crt"), filepath.Join(other, "private.key"))
 	if err != nil {
 		t.Fatal(err)
@@ -361,7 +361,7 @@ func TestRunningServerTakesTheCertificateThatIsPutThere(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for range 2 { // theirs for ours, and the next for theirs
+		for range 2 { // First replace the self-issued certificate, then the external one.
 			their, served := t.TempDir(), leaf(t, s)
 			roots := foreign(t, their, c)
 			put(their, "private.key")

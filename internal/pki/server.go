@@ -25,19 +25,19 @@ import (
 
 // Lifetimes of server certificates.
 const (
-	Lifetime    = 397 * 24 * time.Hour // the longest that browsers take
+	Lifetime    = 397 * 24 * time.Hour // the maximum that browsers accept
 	RenewBefore = 30 * 24 * time.Hour
 
-	checkEvery = time.Hour // how often a running server looks at the expiry
+	checkEvery = time.Hour // how often a running server checks the certificate
 )
 
-// Config says where certificates are and what they are for.
+// Config configures a Server.
 type Config struct {
-	Dir    string   // the directory certs; made with mode 0700 if it is not there
-	Secret []byte   // 32 bytes: the cluster secret, or what is derived from it for this purpose
-	Hosts  []string // names and addresses besides localhost, 127.0.0.1 and ::1; *.name for buckets as host names
+	Dir    string   // certificate directory; created with mode 0700 if necessary
+	Secret []byte   // 32 bytes: the cluster secret, or a key derived from it
+	Hosts  []string // names and addresses in addition to loopback; *.name for virtual-hosted-style buckets
 	Now    func() time.Time
-	Rand   io.Reader // crypto/rand.Reader, outside tests
+	Rand   io.Reader // crypto/rand.Reader, except in tests
 	Logger *slog.Logger
 }
 
@@ -54,24 +54,24 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Server holds a server's certificate and renews it. Safe for concurrent use.
+// Server holds a server's certificate and renews it. It is safe for concurrent use.
 type Server struct {
 	cfg   Config
 	hosts hosts
 	ca    *authority
 
 	current atomic.Pointer[held]
-	renewal sync.Mutex // held by whoever looks at the expiry
+	renewal sync.Mutex // held while checking or renewing the certificate
 }
 
-// held is a certificate in use.
+// activeCert is the certificate being served.
 type held struct {
 	tls     *tls.Certificate
 	own     bool
 	checkAt time.Time
 }
 
-// Open finds the certificates, or makes them.
+// Open loads the certificates from cfg.Dir, creating them if necessary.
 func Open(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -100,28 +100,29 @@ func Open(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// CAPath is where clients find the certificate to trust.
+// CAPath returns the path of the CA certificate that clients should trust.
 func (s *Server) CAPath() string { return filepath.Join(s.cfg.Dir, "ca.pem") }
 
 func (s *Server) certPath() string { return filepath.Join(s.cfg.Dir, "public.crt") }
 func (s *Server) keyPath() string  { return filepath.Join(s.cfg.Dir, "private.key") }
 
-// Leaf is the certificate in use.
+// Leaf returns the certificate being served.
 func (s *Server) Leaf() *x509.Certificate { return s.current.Load().tls.Leaf }
 
-// Own reports whether the certificate in use is under the cluster's authority, so that clients need
-// ca.pem.
+// IsSelfIssued reports whether the current certificate was issued by the cluster's authority, in
+// which case clients need ca.pem.
 func (s *Server) Own() bool { return s.current.Load().own }
 
-// GetCertificate is for tls.Config. About once an hour it looks whether there is another certificate
-// on disk, or one of ours is to be renewed; if that fails, the old one is served on.
+// GetCertificate implements tls.Config.GetCertificate. About once an hour it reloads the
+// certificate from disk, and renews a self-issued one if necessary. If that fails, it keeps serving
+// the old certificate.
 func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	h := s.current.Load()
 	if s.cfg.Now().Before(h.checkAt) || !s.renewal.TryLock() {
 		return h.tls, nil
 	}
 	defer s.renewal.Unlock()
-	if h = s.current.Load(); s.cfg.Now().Before(h.checkAt) { // somebody was faster
+	if h = s.current.Load(); s.cfg.Now().Before(h.checkAt) { // Another goroutine has just checked.
 		return h.tls, nil
 	}
 	fresh, err := s.look(h)
@@ -134,19 +135,21 @@ func (s *Server) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 	return fresh.tls, nil
 }
 
-// look is what to serve from now on. What somebody has put on disk comes first: it is never written over.
+// refresh returns the certificate to serve from now on. An externally issued certificate on disk
+// takes precedence and is never overwritten.
 func (s *Server) look(now *held) (*held, error) {
 	found, err := s.find()
 	if found != nil || err != nil {
 		return found, err
 	}
 	if now.own && !s.due(now.tls.Leaf) {
-		return now, nil // the files are gone or do not belong together: somebody may be at them
+		return now, nil // The files are missing or do not match. An operator may be replacing them.
 	}
 	return s.issue()
 }
 
-// keep puts a certificate in use.
+// install starts serving h, and warns if an externally issued certificate is invalid or expires
+// soon.
 func (s *Server) keep(h *held) {
 	now := s.cfg.Now()
 	if !h.own {
@@ -165,7 +168,8 @@ func (s *Server) due(c *x509.Certificate) bool {
 	return c.NotAfter.Sub(s.cfg.Now()) < RenewBefore || !s.hosts.coveredBy(c)
 }
 
-// find loads the certificate on disk; nil if there is none, or if it is ours and to be made anew.
+// loadFromDisk loads the certificate files. It returns nil if there are none, or if they are
+// self-issued and must be regenerated.
 func (s *Server) find() (*held, error) {
 	chain, err := readPEM(s.certPath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -200,7 +204,7 @@ func (s *Server) find() (*held, error) {
 	defer clear(text)
 	pair, err := keyPair(chain, text)
 	if own && err != nil {
-		return nil, nil // a crash between the two files
+		return nil, nil // A crash occurred between writing the two files.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("pki: %s and %s: %w", s.certPath(), s.keyPath(), err)
@@ -208,7 +212,7 @@ func (s *Server) find() (*held, error) {
 	return &held{tls: &pair, own: own}, nil
 }
 
-// issue makes a key and a certificate for it, and writes both.
+// issue generates a key and a certificate, and writes both to disk.
 func (s *Server) issue() (*held, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), s.cfg.Rand)
 	if err != nil {

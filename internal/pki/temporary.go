@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// temporaryLifetime is longer than any node waits for its cluster.
+// temporaryLifetime is longer than any node will wait for its cluster to form.
 const temporaryLifetime = 10 * 365 * 24 * time.Hour
 
-// Temporary makes a certificate that nobody vouches for. It lives in memory alone: a container may have no place to write.
+// NewTemporaryCertificate returns a self-signed certificate. It is never stored, because a
+// container may have no writable directory.
 func Temporary(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate, error) {
 	h, err := newHosts(hosts)
 	if err != nil {

@@ -13,13 +13,14 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxPEM bounds a file of certificates in bytes: all public authorities take a quarter of it.
+// maxPEMSize is the maximum size of a PEM file. A bundle of all public CAs is about a quarter of
+// this.
 const maxPEM = 1 << 20
 
 const certificateBlock = "CERTIFICATE"
 
-// tidyPEM removes what files gain on their way: indentation from a YAML file, and \n in place of line ends from JSON.
-// Neither means anything in PEM, and encoding/pem passes over a block that has them.
+// normalizePEM undoes common copy-and-paste damage: indentation from YAML, and quotes and literal
+// \n escapes from JSON. encoding/pem would silently skip such blocks.
 func tidyPEM(text []byte) []byte {
 	text = bytes.ReplaceAll(text, []byte(`\r`), nil)
 	text = bytes.ReplaceAll(text, []byte(`\n`), []byte("\n"))
@@ -30,13 +31,13 @@ func tidyPEM(text []byte) []byte {
 	return append(bytes.Join(lines, []byte("\n")), '\n')
 }
 
-// ReadPEM reads a PEM file that is parsed elsewhere.
+// ReadPEM returns the normalized text of a PEM file without parsing it.
 func ReadPEM(path string) (string, error) {
 	text, err := readPEM(path)
 	return string(text), err
 }
 
-// ReadCertificates is ReadPEM for a file that has to have certificates.
+// ReadCertificates is like ReadPEM, but fails if the file contains no certificate.
 func ReadCertificates(path string) (string, error) {
 	text, err := readPEM(path)
 	if err == nil && !x509.NewCertPool().AppendCertsFromPEM(text) {
@@ -65,7 +66,8 @@ func AddCertificates(pool *x509.CertPool, path string) error {
 	return nil
 }
 
-// LoadKeyPair reads a certificate chain and its private key from PEM files. Its errors name the mistake.
+// LoadKeyPair reads a certificate chain and its private key from PEM files. Its errors explain
+// common mistakes.
 func LoadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	chain, err := readPEM(certPath)
 	if err != nil {
@@ -83,7 +85,7 @@ func LoadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// keyPair is tls.X509KeyPair with errors that name the usual mistakes.
+// parseKeyPair is like tls.X509KeyPair, but its errors explain common mistakes.
 func keyPair(chain, key []byte) (tls.Certificate, error) {
 	pair, err := tls.X509KeyPair(chain, key)
 	if err == nil {
@@ -100,7 +102,7 @@ func keyPair(chain, key []byte) (tls.Certificate, error) {
 	case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
 		return tls.Certificate{}, errors.New("the private key is encrypted with a passphrase; decrypt it with: openssl pkey -in KEY -out NEW")
 	}
-	// The key tells which certificate is the server's.
+	// Check whether the key matches a later certificate in the chain.
 	for i, c := range certs[1:] {
 		if _, mismatch := tls.X509KeyPair(certPEM(c.Raw), key); mismatch == nil {
 			return tls.Certificate{}, fmt.Errorf("the server's certificate must come first in the chain; it is number %d", i+2)
@@ -119,7 +121,8 @@ func keyBlock(text []byte) *pem.Block {
 	}
 }
 
-// parseCerts takes the certificates of a PEM file, at least one. It passes over those that cannot be read, as clients do.
+// parseCerts returns the certificates in a PEM file, or an error if there are none. Like TLS
+// clients, it skips certificates that cannot be parsed.
 func parseCerts(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	var failed error
@@ -147,7 +150,8 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 	return nil, noCertificate(text)
 }
 
-// noCertificate says what a file without a certificate in PEM form has instead.
+// noCertificateError returns an error that describes what text contains instead of a PEM
+// certificate.
 func noCertificate(text []byte) error {
 	if block, _ := pem.Decode(text); block != nil {
 		return fmt.Errorf("no certificate in PEM form, but a %s", strings.ToLower(block.Type))
@@ -158,7 +162,8 @@ func noCertificate(text []byte) error {
 	return errors.New("no certificate in PEM form")
 }
 
-// OutOfTime says why a certificate is refused now; "" if its time is right.
+// ValidityProblem returns the reason why c is outside its validity period at now, or "" if it is
+// within it.
 func OutOfTime(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):

@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/pki"
 )
 
-// selfSigned makes a certificate and its key, in PEM.
+// selfSigned returns a PEM-encoded self-signed certificate and its key.
 func selfSigned(t *testing.T, from time.Time) (cert, key []byte) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -39,7 +39,7 @@ func selfSigned(t *testing.T, from time.Time) (cert, key []byte) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})
 }
 
-// loadPair saves a certificate and a key, and reads them.
+// loadPair writes a certificate and a key to files, and loads them with LoadKeyPair.
 func loadPair(t *testing.T, cert, key []byte) (*x509.Certificate, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -61,7 +61,7 @@ func utf16Text(text []byte) []byte {
 	return out
 }
 
-// TestKeyPairHoweverSaved: editors, PowerShell, YAML and JSON change the white space and the encoding, not the certificates.
+// Editors, PowerShell, YAML and JSON can change the white space and encoding of a PEM file.
 func TestKeyPairHoweverSaved(t *testing.T) {
 	cert, key := selfSigned(t, time.Now())
 	other, _ := selfSigned(t, time.Now())
@@ -125,7 +125,7 @@ func TestCertificatesOutOfTimeSayWhy(t *testing.T) {
 	}
 }
 
-// FuzzCertificateText: any file is certificates or an error.
+// FuzzCertificateText checks that any input yields either certificates or an error.
 func FuzzCertificateText(f *testing.F) {
 	f.Add([]byte("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"))
 	f.Add([]byte("\xff\xfe-\x00"))

@@ -16,35 +16,40 @@ import (
 	"time"
 )
 
-// While the cluster secret is changed there are two authorities, and a node may know the key of one alone. Each side of a
-// handshake says which authorities it trusts (a client by the server name, a server by its list of authorities), and
-// the other shows a certificate of one of them if it can. If it cannot, a voucher behind the certificate may help: a
-// certificate by which one authority speaks of the other.
+// During a rotation of the cluster secret there are two authorities, and a node may have the key of
+// only one. Each side of a handshake advertises the authorities that it trusts: the client in the
+// server name, and the server in its list of acceptable CAs. The other side presents a certificate
+// from one of them if it can. Otherwise a voucher in the chain may help. A voucher is a certificate
+// that one authority issues for the other.
 const (
-	// vouchIntroduction: the new authority introduces the former one to nodes that know only the new secret.
+	// vouchIntroduction marks a voucher in which the new authority introduces the previous one to
+	// nodes that know only the new secret.
 	vouchIntroduction = "/introduction"
-	// vouchSuccessor: the former authority says that the new one took its place. It admits nobody, and explains the
-	// refusal to a node that has the former secret.
+	// vouchSuccessor marks a voucher in which the previous authority identifies its replacement. It
+	// grants no access. It lets a node with the previous secret determine why it is rejected.
 	vouchSuccessor = "/successor"
 	voucherHost    = "authority"
 
-	// IntroductionLifetime bounds how long the former secret can pose as a node towards one that knows nothing but the new one.
+	// IntroductionLifetime limits how long a node that knows only the new secret accepts peers with
+	// the previous one.
 	IntroductionLifetime = 7 * 24 * time.Hour
 
 	markSize = 8
-	// sniSuffix makes the list of marks a host name, which is all that crypto/tls sends.
+	// sniSuffix turns the list of fingerprints into a host name, because crypto/tls sends only host
+	// names.
 	sniSuffix = ".holdfast"
-	// maxChain is how many certificates of a peer are looked at.
+	// maxChain is the maximum number of certificates examined in a peer's chain.
 	maxChain = 4
 )
 
-// PeerAuthority is the authority of peers' certificates under one cluster secret.
+// PeerAuthority is the authority that issues peer certificates for one cluster secret.
 type PeerAuthority struct {
 	*authority
 	mark string
 }
 
-// NewPeerAuthority derives it from 32 bytes, which are derived from the cluster secret for peers alone.
+// NewPeerAuthority derives an authority from secret, which must be 32 bytes derived from the
+// cluster secret for this purpose only.
 func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthority, error) {
 	if len(secret) != 32 {
 		return nil, fmt.Errorf("pki: a secret of %d bytes, want 32", len(secret))
@@ -54,34 +59,37 @@ func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthor
 		return nil, err
 	}
 	a := &authority{key: key}
-	// Begun long ago: this copy lives as long as the process and must outlive steps of the clock.
+	// Backdate the certificate by years. It lasts as long as the process and must survive clock
+	// jumps.
 	if err := a.make(peerAuthName, now.Add(-caLifetime/2), rand); err != nil {
 		return nil, err
 	}
 	return &PeerAuthority{a, mark(a.cert)}, nil
 }
 
-// mark tells authorities apart, which all have one name. It is no secret.
+// fingerprint returns a public identifier for an authority. All peer authorities have the same
+// name.
 func mark(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 	return hex.EncodeToString(sum[:markSize])
 }
 
-// trusted is an authority whose certificates are accepted.
+// trustedAuthority is an authority whose certificates are accepted.
 type trusted struct {
 	*x509.Certificate
 	mark string
 }
 
-// Certificate is the authority's own, in DER: anybody with it can verify peers, and issue nothing.
+// Certificate returns the authority's DER-encoded certificate, which can verify peers but not issue
+// certificates.
 func (a *PeerAuthority) Certificate() []byte { return a.cert.Raw }
 
-// Introduce makes the voucher by which this authority introduces the former one.
+// IssueIntroduction returns a voucher in which a introduces the previous authority.
 func (a *PeerAuthority) Introduce(former *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.vouch(former, vouchIntroduction, now, IntroductionLifetime, rand)
 }
 
-// Resign makes the voucher by which this authority says that another took its place.
+// IssueSuccession returns a voucher in which a declares that successor has replaced it.
 func (a *PeerAuthority) Resign(successor *PeerAuthority, now time.Time, rand io.Reader) ([]byte, error) {
 	return a.vouch(successor, vouchSuccessor, now, caLifetime, rand)
 }
@@ -100,7 +108,7 @@ func (a *PeerAuthority) vouch(other *PeerAuthority, what string, now time.Time, 
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		MaxPathLenZero:        true,
-		AuthorityKeyId:        a.cert.SubjectKeyId, // crypto/x509 leaves it out between equal names
+		AuthorityKeyId:        a.cert.SubjectKeyId, // crypto/x509 omits it if the names are equal
 		URIs:                  []*url.URL{{Scheme: peerScheme, Host: voucherHost, Path: what}},
 	}
 	der, err := x509.CreateCertificate(rand, template, a.cert, &other.key.PublicKey, a.key)
@@ -110,22 +118,24 @@ func (a *PeerAuthority) vouch(other *PeerAuthority, what string, now time.Time, 
 	return der, nil
 }
 
-// PeerTrust says whose certificates a node shows and accepts. Until it is set, a node has one authority, and accepts what
-// that introduces: it may have been started with the new secret while others have the former one.
+// PeerTrust specifies which certificates a node presents and accepts. Until SetTrust is called, a
+// node has one authority and also accepts any authority introduced by it, because the node may have
+// been started with the new secret while others still have the previous one.
 type PeerTrust struct {
-	// Own are the authorities that this node can issue under. The first serves peers that do not say whom they trust.
+	// Own lists the authorities that this node can issue certificates under. The first is the
+	// default for peers that advertise none of them.
 	Own []OwnAuthority
-	// Accepted are certificates (DER) of authorities whose key this node does not have.
+	// Accepted lists the DER certificates of trusted authorities whose key this node does not have.
 	Accepted [][]byte
 }
 
-// OwnAuthority is one whose secret this node has.
+// OwnAuthority is an authority whose secret this node has.
 type OwnAuthority struct {
 	Secret   []byte   // see NewPeerAuthority
-	Vouchers [][]byte // shown with its certificates
+	Vouchers [][]byte // sent along with its certificates
 }
 
-// SetTrust replaces what NewPeer began with.
+// SetTrust replaces the authorities that the node uses and accepts.
 func (p *Peer) SetTrust(t PeerTrust) error {
 	if len(t.Own) == 0 {
 		return errors.New("pki: no authority of this node's own")
@@ -152,14 +162,16 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 	return nil
 }
 
-// Trusts reports whether an authority, by its mark, is trusted now. One that was introduced is until SetTrust.
+// Trusts reports whether the authority with the given fingerprint is currently trusted. Introduced
+// authorities are trusted until SetTrust is called.
 func (p *Peer) Trusts(authority string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.introductions || slices.ContainsFunc(p.trusted, func(c trusted) bool { return c.mark == authority })
 }
 
-// ServerName is what a client sends to say which authorities it trusts.
+// ServerName returns the TLS server name in which a client advertises the authorities that it
+// trusts.
 func (p *Peer) ServerName() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -170,8 +182,9 @@ func (p *Peer) ServerName() string {
 	return strings.Join(marks, ".") + sniSuffix
 }
 
-// Authorities is what a server sends to say the same. crypto/tls sends the subjects of the pool and verifies nothing by it, so
-// the marks are made subjects.
+// Authorities returns the pool in which a server advertises the authorities that it trusts. The
+// fingerprints are encoded as subjects, because crypto/tls sends only the subjects. The pool is not
+// used for verification.
 func (p *Peer) Authorities() *x509.CertPool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,26 +197,26 @@ func (p *Peer) Authorities() *x509.CertPool {
 
 func subject(mark string) []byte {
 	b, err := asn1.Marshal(pkix.Name{CommonName: mark}.ToRDNSequence())
-	if err != nil { // a name of letters and digits has an encoding
+	if err != nil { // An alphanumeric name can always be encoded.
 		panic(err)
 	}
 	return b
 }
 
-// ServerCertificate is for tls.Config.GetCertificate.
+// ServerCertificate implements tls.Config.GetCertificate.
 func (p *Peer) ServerCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	marks := strings.Split(strings.TrimSuffix(hello.ServerName, sniSuffix), ".")
 	return p.certificate(func(i *issuer) bool { return slices.Contains(marks, i.mark) })
 }
 
-// ClientCertificate is for tls.Config.GetClientCertificate.
+// ClientCertificate implements tls.Config.GetClientCertificate.
 func (p *Peer) ClientCertificate(asked *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	return p.certificate(func(i *issuer) bool {
 		return slices.ContainsFunc(asked.AcceptableCAs, func(name []byte) bool { return string(name) == string(subject(i.mark)) })
 	})
 }
 
-// authorityOf finds the authority that vouches for a peer.
+// findAuthority returns the trusted authority that issued a peer's certificate.
 func (p *Peer) authorityOf(chain []*x509.Certificate, now time.Time) (trusted, error) {
 	p.mu.Lock()
 	known, issuers, introductions := p.trusted, p.issuers, p.introductions
@@ -228,7 +241,8 @@ func (p *Peer) authorityOf(chain []*x509.Certificate, now time.Time) (trusted, e
 			}
 		}
 	}
-	for _, i := range issuers { // this node shows who came before: it may be that one
+	// Check whether the peer uses the previous authority, which signed one of our vouchers.
+	for _, i := range issuers {
 		for _, der := range i.chain {
 			if v, err := x509.ParseCertificate(der); err == nil && len(leaf.AuthorityKeyId) > 0 && string(v.AuthorityKeyId) == string(leaf.AuthorityKeyId) {
 				return trusted{}, ErrFormerSecret

@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/pki"
 )
 
-// rotation is what a change of secret 1 to secret 2 has: both authorities, and what each says of the other.
+// rotation holds the authorities and vouchers for a rotation from secret 1 to secret 2.
 type rotation struct {
 	former, next            *pki.PeerAuthority
 	introduction, successor []byte
@@ -42,7 +42,7 @@ func own(secret byte, vouchers ...[]byte) pki.OwnAuthority {
 	return pki.OwnAuthority{Secret: bytes.Repeat([]byte{secret}, 32), Vouchers: vouchers}
 }
 
-// meet makes the handshake between a client and a server, without TLS.
+// simulateHandshake exchanges and verifies certificates between a client and a server, without TLS.
 func meet(t *testing.T, client, server *pki.Peer) (ofClient, ofServer error) {
 	t.Helper()
 	shown, err := server.ServerCertificate(&tls.ClientHelloInfo{ServerName: client.ServerName()})
@@ -70,7 +70,7 @@ func parsed(t *testing.T, c *tls.Certificate) (chain []*x509.Certificate) {
 	return chain
 }
 
-// TestPeersMeetWhileTheSecretChanges: every pair of nodes that an operator may have at the same time.
+// The table covers every pair of node states that can coexist during a rotation.
 func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
 	c := &clock{now: start()}
 	r := rotate(t, c)
@@ -106,7 +106,8 @@ func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
 		{"new and joins", "former dropped", nil, nil},
 		{"both", "former dropped", nil, nil},
 		{"former dropped", "both", nil, nil},
-		{"new and joins", "was down", pki.ErrOtherSecret, pki.ErrOtherSecret}, // until that has heard of the change
+		// until the server learns of the rotation
+		{"new and joins", "was down", pki.ErrOtherSecret, pki.ErrOtherSecret},
 		{"was down", "former dropped", pki.ErrReplaced, pki.ErrFormerSecret},
 		{"former secret", "former dropped", nil, pki.ErrFormerSecret},
 		{"former dropped", "former secret", pki.ErrFormerSecret, nil},
@@ -122,7 +123,7 @@ func TestPeersMeetWhileTheSecretChanges(t *testing.T) {
 	}
 }
 
-// TestVouchersNeedTheirAuthority: nobody introduces himself.
+// An untrusted authority cannot introduce itself.
 func TestVouchersNeedTheirAuthority(t *testing.T) {
 	c := &clock{now: start()}
 	r := rotate(t, c)

@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Check reports by line and column where text is in another encoding than UTF-8.
+// ValidateUTF8 returns an error with the line and column of the first invalid UTF-8 sequence in
+// text.
 func Check(text []byte) error {
 	for at, n := 0, 0; at < len(text); at += n {
 		var r rune
@@ -17,7 +18,7 @@ func Check(text []byte) error {
 	return nil
 }
 
-// Position is the line and column of an offset, counted from 1.
+// Position formats a byte offset in text as a 1-based line and column.
 func Position(text []byte, at int) string {
 	before := text[:min(at, len(text))]
 	line := 1 + bytes.Count(before, []byte("\n"))

@@ -6,7 +6,7 @@ import (
 	"os"
 )
 
-// ReadFile returns the text in a file as UTF8 does. It refuses a file of more than limit bytes.
+// ReadFile reads a file and converts it with ToUTF8. It rejects files larger than limit bytes.
 func ReadFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

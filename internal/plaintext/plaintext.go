@@ -1,5 +1,5 @@
-// Package plaintext reads text as programs save it. PowerShell and Notepad write UTF-16 or put a byte-order mark in front
-// of UTF-8; everything behind this package sees UTF-8 without a mark.
+// Package plaintext normalizes text files to UTF-8 without a byte order mark. PowerShell and
+// Notepad write UTF-16, or UTF-8 with a byte order mark.
 package plaintext
 
 import (
@@ -10,14 +10,14 @@ import (
 	"unicode/utf8"
 )
 
-// ErrUTF16 is returned for text that begins with a UTF-16 byte-order mark and is cut short or damaged.
+// ErrUTF16 is returned for text that has a UTF-16 byte order mark but is truncated or malformed.
 var ErrUTF16 = errors.New("the text is marked as UTF-16 and is not valid UTF-16; save it as UTF-8")
 
-// ErrUTF32 is returned for text that begins with a UTF-32 byte-order mark.
+// ErrUTF32 is returned for text that has a UTF-32 byte order mark.
 var ErrUTF32 = errors.New("the text is UTF-32; save it as UTF-8")
 
-// UTF8 removes a byte-order mark, and converts UTF-16 with a byte-order mark to UTF-8. Other bytes are returned as they
-// are, also those that are not UTF-8: what they mean is for the caller to decide. The result may share memory with b.
+// ToUTF8 removes a byte order mark, and converts the text if the mark indicates UTF-16. Other input
+// is returned unchanged, even if it is not valid UTF-8. The result may alias b.
 func UTF8(b []byte) ([]byte, error) {
 	var order binary.ByteOrder
 	switch {

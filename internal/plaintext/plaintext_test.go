@@ -26,7 +26,7 @@ func TestUTF8DecodesEveryMarkedEncoding(t *testing.T) {
 			"UTF-16BE":        encode(binary.BigEndian, want),
 		} {
 			if name == "UTF-16LE" && len(want) > 0 && want[0] == 0 {
-				continue // the same bytes as the mark of UTF-32
+				continue // indistinguishable from a UTF-32 byte order mark
 			}
 			if got, err := UTF8(saved); err != nil || string(got) != want {
 				t.Fatalf("%s: %q, %v; want %q", name, got, err, want)
@@ -47,8 +47,8 @@ func TestUTF8RefusesDamagedText(t *testing.T) {
 	for text, want := range map[string]error{
 		"\xff\xfea":                     ErrUTF16, // half a character
 		"\xff\xfe\x00\xd8":              ErrUTF16, // half a surrogate pair
-		"\xff\xfe\x00\xd8a\x00":         ErrUTF16, // a letter in its place
-		"\xff\xfe\x00\xdc\x00\xd8":      ErrUTF16, // the halves in the wrong order
+		"\xff\xfe\x00\xd8a\x00":         ErrUTF16, // high surrogate followed by a letter
+		"\xff\xfe\x00\xdc\x00\xd8":      ErrUTF16, // surrogates in the wrong order
 		"\xff\xfe\x00\x00a\x00\x00\x00": ErrUTF32,
 	} {
 		if got, err := UTF8([]byte(text)); !errors.Is(err, want) {

@@ -1,7 +1,8 @@
-// Package ports reserves ports for tests and harnesses: for a server whose address must be known before it listens, or stay the
-// same over a restart.
+// Package ports reserves ports for test servers whose address must be known before they listen, or
+// must stay the same across a restart.
 //
-// A port that the system picked and that was closed again does not do: any connection may get it meanwhile.
+// Listening on port 0 and closing the listener is not sufficient, because the kernel may then
+// assign the port to any outgoing connection.
 package ports
 
 import (
@@ -14,15 +15,16 @@ import (
 	"time"
 )
 
-// Reserved ports are odd ones from first on, below those that systems give to connections: Linux begins at 32768, gVisor at 16000.
-// The even port before each is its lock: the process that listens there may use the odd one.
+// Reserved ports are the odd ports above firstPort. They lie below the ephemeral range, which
+// starts at 32768 on Linux and at 16000 on gVisor. The preceding even port acts as a lock: the
+// process that listens on it owns the odd port.
 const (
 	first = 10_000
 	pairs = 3000
 )
 
-// Reserve returns an address (host:port) for TCP and UDP. Nothing else takes it until release is called or the process ends,
-// whether a server listens there or not.
+// Reserve returns a host:port address for TCP and UDP. The address stays reserved until release is
+// called or the process exits, whether or not a server is listening on it.
 func Reserve(host string) (address string, release func(), err error) {
 	start := rand.IntN(pairs)
 	for i := range pairs {
@@ -46,8 +48,9 @@ func reserve(host string, lock int) (string, func(), error) {
 	return address, func() { _ = held.Close() }, nil
 }
 
-// unused fails where a program with a fixed port listens. It opens no TCP port to find out: a process that is forked at that moment would have it as
-// well, and the port would stay taken until that process runs its program.
+// checkUnused returns an error if another program is using address. It dials instead of listening
+// on the TCP port, because a concurrently forked child would inherit the listener and hold the port
+// until it calls exec.
 func unused(address string) error {
 	if c, err := net.DialTimeout("tcp", address, time.Second); err == nil {
 		return errors.Join(errors.New("ports: a program listens on "+address), c.Close())

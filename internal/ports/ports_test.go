@@ -12,7 +12,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestReservedPortStaysFree: neither the system nor another test gets it, with and without a server there.
+// Neither the kernel nor another test may take a reserved port, whether or not a server is
+// listening.
 func TestReservedPortStaysFree(t *testing.T) {
 	address, release, err := Reserve("127.0.0.1")
 	if err != nil {
@@ -51,7 +52,6 @@ func TestReservedPortStaysFree(t *testing.T) {
 	}
 }
 
-// TestReservedPortCanBeUsedAtOnce while other goroutines start programs.
 func TestReservedPortCanBeUsedAtOnce(t *testing.T) {
 	var starts sync.WaitGroup
 	defer starts.Wait()
@@ -64,7 +64,7 @@ func TestReservedPortCanBeUsedAtOnce(t *testing.T) {
 				case <-done:
 					return
 				default:
-					_ = exec.Command("true").Run() // it matters that it starts, not what it says
+					_ = exec.Command("true").Run() // Only the fork matters, not the result.
 				}
 			}
 		})
@@ -83,7 +83,7 @@ func TestReservedPortCanBeUsedAtOnce(t *testing.T) {
 	}
 }
 
-// systemPorts is the range from which Linux takes ports for connections and for port 0.
+// ephemeralPortRange returns the range that Linux uses for outgoing connections and for port 0.
 func systemPorts() (low, high int) {
 	text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
 	if err != nil {
@@ -93,7 +93,7 @@ func systemPorts() (low, high int) {
 	return low, high
 }
 
-// TestReleasedPortIsReservedAgain: a long run of tests needs more ports than there are.
+// A long test run makes more reservations than there are ports.
 func TestReleasedPortIsReservedAgain(t *testing.T) {
 	slowtest.Integration(t)
 	for range pairs + 1 {
@@ -105,7 +105,7 @@ func TestReleasedPortIsReservedAgain(t *testing.T) {
 	}
 }
 
-// TestFixedPortIsNotReserved: a program may listen on a port of the range without a lock.
+// Another program may use a port in the range without holding its lock.
 func TestFixedPortIsNotReserved(t *testing.T) {
 	address, release, err := Reserve("127.0.0.1")
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package quantity parses sizes and durations as people write them: 500 GB, 1.5TiB, 7d, 90 min.
+// Package quantity parses human-readable sizes and durations, such as 500 GB, 1.5TiB, 7d and 90
+// min.
 package quantity
 
 import (
@@ -10,10 +11,12 @@ import (
 	"unicode"
 )
 
-// maxDigits bounds a number in a size or duration. It is far beyond what either can hold.
+// maxDigits is the maximum length of a number. It is far more than any valid size or duration
+// needs.
 const maxDigits = 40
 
-// next takes a number and the word behind it from the beginning of text: "1.5 days 3h" begins with 1.5 and "days".
+// cutQuantity parses a leading number and its unit. For "1.5 days 3h" it returns 1.5, "days" and
+// "3h".
 func next(text string) (n *big.Rat, unit, rest string, ok bool) {
 	number := prefix(text, func(r rune) bool { return r == '.' || r >= '0' && r <= '9' })
 	if number == "" || len(number) > maxDigits {
@@ -25,16 +28,18 @@ func next(text string) (n *big.Rat, unit, rest string, ok bool) {
 	return n, unit, strings.TrimSpace(text[len(unit):]), ok
 }
 
-// prefix is the longest beginning of text of which all characters are in a class.
+// leadingRun returns the longest prefix of text whose runes all satisfy in.
 func prefix(text string, in func(rune) bool) string {
 	return text[:len(text)-len(strings.TrimLeftFunc(text, in))]
 }
 
-// MaxBytes is the largest size: sums of two sizes fit an int64, too.
+// MaxBytes is the largest size that ParseBytes accepts. It leaves headroom in an int64 for adding
+// sizes.
 const MaxBytes = 1 << 62
 
-// Bytes parses a size such as 500GB, 1.5 TiB, 512MiB or a plain number of bytes. As in Kubernetes, KB, MB, GB and TB, and K,
-// M, G and T alone, are powers of 1000; KiB, MiB, GiB and TiB are powers of 1024.
+// ParseBytes parses a size such as 500GB, 1.5 TiB, 512MiB or a plain number of bytes. As in
+// Kubernetes, K, M, G and T, with or without B, are powers of 1000. KiB, MiB, GiB and TiB are
+// powers of 1024.
 func Bytes(text string) (int64, error) {
 	n, unit, rest, ok := next(strings.TrimPrefix(strings.TrimSpace(text), "+"))
 	scale := sizeUnit(unit)
@@ -75,13 +80,14 @@ func sizeUnit(unit string) int64 {
 	return scale
 }
 
-// floor is n times scale without its fraction.
+// mulFloor returns n times scale, rounded down.
 func floor(n *big.Rat, scale int64) *big.Int {
 	n = new(big.Rat).Mul(n, new(big.Rat).SetInt64(scale))
 	return new(big.Int).Quo(n.Num(), n.Denom())
 }
 
-// Duration parses what time.ParseDuration does, and also days, weeks, spaces and whole words: 7d, 1w, 90 min, 1 day 12 hours.
+// ParseDuration is like time.ParseDuration, but also accepts days, weeks, spaces and spelled-out
+// units, as in 7d, 1w, 90 min and 1 day 12 hours.
 func Duration(text string) (time.Duration, error) {
 	text = strings.TrimSpace(text)
 	if d, err := time.ParseDuration(text); err == nil {

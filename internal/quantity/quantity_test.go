@@ -50,7 +50,6 @@ func TestDurationsAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// TestSizesAndDurationsFollowTheirUnits compares both parsers with plain arithmetic.
 func TestSizesAndDurationsFollowTheirUnits(t *testing.T) {
 	sizes := map[string]int64{"": 1, "B": 1, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
 	times := map[string]time.Duration{"ms": time.Millisecond, "s": time.Second, "min": time.Minute, "hours": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}
@@ -73,7 +72,7 @@ func TestSizesAndDurationsFollowTheirUnits(t *testing.T) {
 	})
 }
 
-// sizeBefore is how 0.1.0 read a size.
+// parseLegacySize is the size parser of release 0.1.0.
 func sizeBefore(text string) (int64, bool) {
 	digits, shift := text, 0
 	for unit, s := range map[string]int{"KiB": 10, "MiB": 20, "GiB": 30, "TiB": 40} {
@@ -85,7 +84,8 @@ func sizeBefore(text string) (int64, bool) {
 	return n << shift, err == nil && n >= 0 && n <= (1<<62)>>shift
 }
 
-// FuzzBytes: sizes of 0.1.0 mean the same, and none is negative.
+// FuzzBytes checks that sizes accepted by release 0.1.0 keep their value, and that no result is
+// negative.
 func FuzzBytes(f *testing.F) {
 	for _, s := range []string{"512MiB", "500 GB", "+1", "-0", "1.5TiB", "4611686018427387904", "99999999999999999999999", "1..5", "00012KiB"} {
 		f.Add(s)
@@ -101,7 +101,7 @@ func FuzzBytes(f *testing.F) {
 	})
 }
 
-// FuzzDuration: durations of Go mean what they mean there.
+// FuzzDuration checks that ParseDuration agrees with time.ParseDuration on inputs that both accept.
 func FuzzDuration(f *testing.F) {
 	for _, s := range []string{"168h0m0s", "7 days", "1d12h", "-5m", "1.5w", "9999999w", "µs", "1M", ".5h"} {
 		f.Add(s)

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Text is a size for people: three digits that matter, and a unit.
+// FormatBytes formats a size with three significant digits and a binary unit.
 func Text(n int64) string {
 	if n < 1<<10 {
 		return strconv.FormatInt(n, 10) + " B"

@@ -1,8 +1,8 @@
-// Package redact removes the secrets of presigned URLs from text that is about to be logged.
+// Package redact removes the secrets of presigned URLs from text before it is logged.
 //
-// A client that encodes a presigned URL once too often moves its query into the object key or into
-// the value of another parameter. From there it reaches URIs, resource names and error messages,
-// so all of them are treated alike: as text that may contain a query, encoded any number of times.
+// If a client double-encodes a presigned URL, the query ends up in the object key or in the value
+// of another parameter. From there it reaches URIs, resource names and error messages. All of these
+// are therefore treated as text that may contain a query, encoded any number of times.
 package redact
 
 import (
@@ -91,8 +91,8 @@ func endsWithSecretName(text []byte) bool {
 	if bytes.HasSuffix(name, []byte("awsaccesskeyid")) || bytes.HasSuffix(name, []byte("webidentitytoken")) {
 		return true
 	}
-	// The remaining names count only in a query: "signature=1" is also a plausible part of a key.
-	// A name with an invalid escape cannot be identified, so it counts as secret.
+	// The remaining names are secret only inside a query, since "signature=1" could also be part of
+	// a key. A name with an invalid escape cannot be identified, so it is treated as secret.
 	inQuery := start > 0 && strings.IndexByte(`?&;," `, text[start-1]) >= 0
 	return inQuery && (string(name) == "signature" || bytes.HasPrefix(name, []byte("%")))
 }

@@ -57,7 +57,7 @@ func escapeAll(s string) string {
 	return b.String()
 }
 
-// transforms are what clients, proxies and error messages do to a URL.
+// transforms lists the ways in which clients, proxies and error messages re-encode a URL.
 var transforms = []func(string) string{
 	url.QueryEscape, url.PathEscape, escapeAll, strconv.Quote, strings.ToUpper,
 	strings.NewReplacer("?", "%3F").Replace,

@@ -2,17 +2,18 @@ package release
 
 import "fmt"
 
-// Peer is what a node says of its program to the others.
+// Peer describes a node's release to other nodes.
 type Peer struct {
 	Version string
-	Levels  Range // zero: it knows none
-	Active  Level // of its cluster, as far as it knows; 0 while it has none
+	Levels  Range // zero for release 0.1.0
+	Active  Level // the cluster's active level as known to the node, or 0
 }
 
-// unlevelled is the version of all programs that know no levels.
+// preLevelVersion is the only release that predates protocol levels.
 const unlevelled = "0.1.0"
 
-// Check says why two programs cannot work together, and what to do about it; nil if they can.
+// CheckCompatible returns nil if two nodes can work together. Otherwise the error explains why not
+// and how to fix it.
 func Check(own, peer Peer) error {
 	if peer.Levels.IsZero() {
 		return fmt.Errorf("the peer runs %s and this node runs %s: they do not understand each other; stop all nodes, then start all of them with %s",

@@ -1,20 +1,22 @@
-// Package release says which version this program is, and which protocol levels it speaks.
+// Package release defines this program's version and the protocol levels that it supports.
 //
-// A level numbers what nodes of different versions must agree on: messages between nodes, commands and records whose
-// fields change what a replica stores, and formats on drives. Each node speaks a range of levels. The cluster has one
-// active level, stored in the system group, which all of its nodes speak. A feature that an older node would
-// misread has a named level here, and is used only while the active level is at least that:
+// A protocol level covers everything that nodes of different versions must agree on: messages
+// between nodes, commands and records whose fields affect what a replica stores, and on-disk
+// formats. Each node supports a range of levels. The cluster has one active level, which is stored
+// in the system group and supported by all nodes. A feature that an older node would misinterpret
+// has a named level here, and may be used only once the active level has reached it:
 //
 //	if active >= release.UploadConflicts {
 //		command.IfUnchangedSince = …
 //	}
 //
-// Applying a command must never ask for the active level or the version: replicas of different versions apply the same
-// log to the same state. The proposer decides, and the command carries what was decided, together with the level that a
-// replica needs to apply it.
+// Applying a command must never depend on the active level or the version, because replicas of
+// different versions must reach the same state from the same log. The proposer makes the decision
+// and puts it in the command, along with the level required to apply it.
 //
-// To add a level: name it below, raise newest, and gate its use where the feature begins. To drop an old one in
-// a later release, raise oldest; a cluster must then have passed it before it can be upgraded.
+// To add a level, define it below, raise maxLevel, and gate the feature at its entry point. To drop
+// an old level in a later release, raise minLevel. A cluster must then reach that level before it
+// can be upgraded.
 package release
 
 import (
@@ -24,13 +26,13 @@ import (
 	"strings"
 )
 
-// Version is that of the release to come, or of this one where nothing follows the number.
+// Version is the release version. A -dev suffix marks development toward that release.
 const Version = "0.4.0-dev"
 
-// revisionLen is how much of a commit's hash stands in a version.
+// revisionLen is the number of commit hash digits in a version string.
 const revisionLen = 12
 
-// Text is the version with the commit that it was built from, where the Go toolchain knows it.
+// FullVersion returns Version followed by the commit that the binary was built from, if known.
 func Text() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -54,44 +56,47 @@ func text(revision string, modified bool) string {
 	return t
 }
 
-// Level is a protocol level. 0 is that of release 0.1.0, which knows no levels.
+// Level is a protocol level. Level 0 stands for release 0.1.0, which predates levels.
 type Level uint32
 
-// The levels, each with what it gates.
+// Protocol levels, named after the features that they enable.
 const (
-	// Base is the first level: nodes talk over gRPC alone, and commands say which level they need.
+	// Base is the first level. Nodes communicate only over gRPC, and commands specify the level
+	// that they require.
 	Base Level = 1
-	// Outbox: commands carry events, and groups keep them until they are delivered.
+	// Outbox lets commands carry events, which groups store until they are delivered.
 	Outbox Level = 2
-	// Sources: a version may be here while its data is still at the store that it is imported from.
+	// Sources lets a version exist locally while its data is still in the store that it is being
+	// imported from.
 	Sources Level = 2
-	// Replication: a version has a time of its own beside the command's, and replicas never weaken locks.
+	// Replication gives a version a timestamp separate from the command's, and prevents replicas
+	// from weakening object locks.
 	Replication Level = 3
-	// Writers: versions name who stored them, and groups count what each writer has.
+	// Writers records who stored each version, and makes groups track usage per writer.
 	Writers Level = 3
-	// AccessLogs: every node logs the requests to buckets that have such a log.
+	// AccessLogs makes every node log the requests to buckets that have access logging enabled.
 	AccessLogs Level = 3
 )
 
-// The levels that this program speaks.
+// The range of levels that this program supports.
 const (
 	oldest = Base
 	newest = Replication
 )
 
-// Range is what a program speaks, from Min to Max.
+// Range is an inclusive range of protocol levels.
 type Range struct{ Min, Max Level }
 
-// Levels are those of this program.
+// Levels returns the levels that this program supports.
 func Levels() Range { return Range{Min: oldest, Max: newest} }
 
-// IsZero reports whether the program knows no levels, as 0.1.0.
+// IsZero reports whether r is unset, as it is for release 0.1.0.
 func (r Range) IsZero() bool { return r == Range{} }
 
-// Has reports whether a program of this range speaks a level.
+// Contains reports whether l is in r.
 func (r Range) Has(l Level) bool { return r.Min <= l && l <= r.Max }
 
-// Meets reports whether two programs have a level in common.
+// Overlaps reports whether r and other have a level in common.
 func (r Range) Meets(other Range) bool { return max(r.Min, other.Min) <= min(r.Max, other.Max) }
 
 func (r Range) String() string {
@@ -101,7 +106,7 @@ func (r Range) String() string {
 	return fmt.Sprintf("%d-%d", r.Min, r.Max)
 }
 
-// ParseRange reads what String wrote.
+// ParseRange parses the output of Range.String.
 func ParseRange(text string) (Range, error) {
 	from, to, two := strings.Cut(text, "-")
 	if !two {

@@ -41,7 +41,7 @@ func TestCheck(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		own, peer Peer
-		want      []string // in the error; none: they work together
+		want      []string // substrings of the error; nil if compatible
 	}{
 		{"same release", peer("0.2.0", 1, 1, 1), peer("0.2.0", 1, 1, 1), nil},
 		{"next release", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 1), nil},

@@ -21,11 +21,12 @@ import (
 )
 
 const (
-	answer = "test.Answer" // sends back what comes in
+	answer = "test.Answer" // echoes each frame
 	denied = "test.Denied" // fails after a frame
 )
 
-// channels makes a node that takes channels. ended is told how those of answer end.
+// serveChannels starts a node with channel handlers. The error that ends each echoChannel call is
+// sent to ended.
 func channels(t testing.TB, ended chan error) *rpctest.Node {
 	t.Helper()
 	n := rpctest.New(t, nil)
@@ -67,7 +68,7 @@ func open(t testing.TB, from *rpctest.Node, address, method string) *rpc.Channel
 	return c
 }
 
-// TestFramesGoBothWaysAtTheSameTime, of any length, and nobody reads them on the wire.
+// Frames of any size must arrive intact, and must be encrypted on the wire.
 func TestFramesGoBothWaysAtTheSameTime(t *testing.T) {
 	n := channels(t, make(chan error, 1))
 	proxy := rpctest.NewProxy(t, n.Address).Record()
@@ -94,7 +95,7 @@ func TestFramesGoBothWaysAtTheSameTime(t *testing.T) {
 	}
 }
 
-// TestChannelSaysWhyItEnded: by the handler's error, a refusal, an end that nobody meant, a frame beyond bounds.
+// The cases are a handler error, a rejection, an unexpected close and an oversized frame.
 func TestChannelSaysWhyItEnded(t *testing.T) {
 	ended := make(chan error, 1)
 	n := channels(t, ended)
@@ -112,7 +113,7 @@ func TestChannelSaysWhyItEnded(t *testing.T) {
 	if _, err := c.Recv(1); err == nil || err == io.EOF || !strings.Contains(n.Log.String(), "disco") {
 		t.Errorf("a panic: %v", err)
 	}
-	for range 5 { // also when much was sent before the refusal could be read
+	for range 5 { // The rejection must arrive even if the client has already sent a lot of data.
 		c = open(t, n, n.Address, "test.Front")
 		_ = c.Send(make([]byte, 300_000))
 		if _, err := c.Recv(1); !errors.Is(err, rpc.ErrRole) {
@@ -140,7 +141,7 @@ func TestChannelSaysWhyItEnded(t *testing.T) {
 	}
 }
 
-// TestChannelEndsWithItsContext, at both ends.
+// Canceling the context must end the channel on both sides.
 func TestChannelEndsWithItsContext(t *testing.T) {
 	ended := make(chan error, 2)
 	n := channels(t, ended)
@@ -161,14 +162,14 @@ func TestChannelEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// TestChannelGivesUpAPeerThatTakesNothing after Config.Patience.
+// The channel must fail after Config.PeerTimeout if the peer stops reading.
 func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
 		t.Skip("takes 3 s")
 	}
 	t.Parallel()
-	n := rpctest.New(t, func(c *rpc.Config) { c.Patience = 0 }) // the default; only a kernel shows this
+	n := rpctest.New(t, func(c *rpc.Config) { c.Patience = 0 }) // Use the default. This test needs real TCP.
 	if err := n.Server.HandleChannel("test.Busy", rpc.Storage, func(ctx context.Context, _ *rpc.Channel) error { <-ctx.Done(); return nil }); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +192,7 @@ func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
 	}
 }
 
-// TestLastAnswersOfAChannelLeaveWhenAServerStops, which does not wait for its end.
+// Stop does not wait for a channel to end, but must let its last responses through.
 func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
 	simulated(t, func(t testing.TB) {
 		n := rpctest.New(t, nil)
@@ -199,7 +200,7 @@ func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
 		err := n.Server.HandleChannel("test.Late", rpc.Storage, func(ctx context.Context, c *rpc.Channel) error {
 			close(begun)
 			<-stopping
-			time.Sleep(20 * time.Millisecond) // Stop is at work
+			time.Sleep(20 * time.Millisecond) // let Stop start
 			_ = c.Send([]byte("last"))
 			<-ctx.Done()
 			return nil
@@ -218,7 +219,7 @@ func TestLastAnswersOfAChannelLeaveWhenAServerStops(t *testing.T) {
 	})
 }
 
-// TestMalformedChannelIsCutOff: a peer with a good certificate that breaks the rules costs a connection and no more.
+// A protocol violation by an authenticated peer must affect only its own connection.
 func TestMalformedChannelIsCutOff(t *testing.T) { simulated(t, malformedChannelIsCutOff) }
 
 func malformedChannelIsCutOff(t testing.TB) {

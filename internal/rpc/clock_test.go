@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// TestRefusedCertificateIsNoProofOfAnotherSecret: a node whose clock is ahead shows a certificate that is not valid yet.
+// A node whose clock is ahead presents a certificate that is not valid yet. This must not be blamed
+// on the secret alone.
 func TestRefusedCertificateIsNoProofOfAnotherSecret(t *testing.T) {
 	ahead, _ := serve(t, func(c *rpc.Config) { c.Now = func() time.Time { return time.Now().Add(3 * time.Hour) } })
 	if _, err := say(t, rpctest.New(t, nil), ahead, hello, "x"); err == nil || !strings.Contains(err.Error(), "clocks") {

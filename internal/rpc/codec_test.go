@@ -14,14 +14,14 @@ import (
 	"holdfast/proto/nodepb"
 )
 
-// own copies bytes to a buffer that can be given away.
+// pooledCopy copies b into a buffer from buffer.Get.
 func own(b []byte) *[]byte {
 	given := buffer.Get(len(b))
 	copy(*given, b)
 	return given
 }
 
-// TestBulkIsProtobuf: the generated code reads what Bulk writes, and Bulk reads what it writes, in any order of fields.
+// Bulk and the generated code must read each other's output, in any field order.
 func TestBulkIsProtobuf(t *testing.T) {
 	c := codec{}
 	for _, size := range []int{0, 1, 5000, copiedBulk, copiedBulk + 1, 300_000} {
@@ -52,7 +52,7 @@ func TestBulkIsProtobuf(t *testing.T) {
 		for name, wire := range map[string][]byte{"last": wire, "first": slices.Concat(wire[len(head):], head)} {
 			var got nodepb.WriteRequest
 			b := Bulk{Message: &got, Room: func(n int) ([]byte, error) { return make([]byte, n), nil }}
-			var parts mem.BufferSlice // as HTTP/2 cuts them
+			var parts mem.BufferSlice // split as HTTP/2 would
 			for part := range slices.Chunk(wire, 4099) {
 				parts = append(parts, mem.SliceBuffer(part))
 			}
@@ -63,7 +63,7 @@ func TestBulkIsProtobuf(t *testing.T) {
 	}
 }
 
-// TestMalformedBulkIsRefused, and asks for no memory.
+// A malformed message must be rejected without allocating a buffer.
 func TestMalformedBulkIsRefused(t *testing.T) {
 	long := protowire.AppendVarint(protowire.AppendTag(nil, BulkField, protowire.BytesType), 1<<40)
 	for name, wire := range map[string][]byte{

@@ -14,20 +14,20 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Role is what a node is to its peers. It stands in its certificate.
+// Role is a node's function in the cluster. It is stated in the node's certificate.
 type Role uint8
 
-// The roles. Their bits are used in memory alone; a certificate has the word.
+// Node roles. The bit values are used only in memory; certificates contain the name.
 const (
-	Storage Role = 1 << iota // has drives, belongs to a cluster
-	Front                    // has no drives, belongs to a cluster
-	Forming                  // belongs to no cluster yet
+	Storage Role = 1 << iota // a cluster member with drives
+	Front                    // a cluster member without drives
+	Forming                  // not yet a member of a cluster
 )
 
-// Roles is a set of roles, made by |.
+// Roles is a bit set of roles.
 type Roles = Role
 
-// The sets that most methods want.
+// Common sets of roles.
 const (
 	Members = Storage | Front
 	Anyone  = Members | Forming
@@ -46,10 +46,11 @@ func (r Role) String() string {
 	return strings.Join(words, "|")
 }
 
-// single reports whether r is one role.
+// isSingle reports whether r is exactly one role.
 func (r Role) single() bool { return r == Storage || r == Front || r == Forming }
 
-// parseRole takes a role from its word; 0 if it is none, which no method allows.
+// parseRole returns the role with the given name. For an unknown name it returns 0, which no method
+// permits.
 func parseRole(word string) Role {
 	for _, r := range []Role{Storage, Front, Forming} {
 		if r.String() == word {
@@ -59,30 +60,31 @@ func parseRole(word string) Role {
 	return 0
 }
 
-// Config says who this process is among its peers.
+// Config configures an Identity.
 type Config struct {
-	// Secret is the cluster secret: the authority of all peers' certificates derives from it.
+	// Secret is the cluster secret, from which the peer certificate authority is derived.
 	Secret secret.Cluster
-	// Node is this node's ID; every peer learns it from the certificate.
+	// Node is this node's ID, which peers read from its certificate.
 	Node id.Node
-	// Role is what this node is at first; see Identity.SetRole.
+	// Role is the initial role. See Identity.SetRole.
 	Role Role
-	// Cluster is the cluster that this node belongs to, zero while it forms one. Asked at every call.
+	// Cluster returns the ID of this node's cluster, or zero during formation. It is called for
+	// every RPC.
 	Cluster func() id.Cluster
-	// Replaced is called when a peer proves that the cluster secret was changed and this node has the former one. It may
-	// be called often, and must not block. May be nil.
+	// OnSecretReplaced, if not nil, is called when a peer proves that the cluster secret was
+	// rotated and this node has the previous one. It may be called often, and must not block.
 	Replaced func(error)
-	// Version and Levels are those of this program. Default: package release's.
+	// Version and Levels describe this program. The defaults come from package release.
 	Version string
 	Levels  release.Range
-	// Patience is how long a peer may take to connect and shake hands, to answer a ping, and to acknowledge bytes. Then the
-	// connection ends. Default 3 s.
+	// PeerTimeout is how long a peer may take to connect, complete the handshake, respond to a ping
+	// or acknowledge data before the connection is closed. The default is 3 s.
 	Patience time.Duration
-	// Now is the clock by which certificates are made and checked. Default time.Now.
+	// Now is the clock for issuing and verifying certificates. The default is time.Now.
 	Now func() time.Time
-	// Rand is crypto/rand.Reader, outside tests.
+	// Rand should be crypto/rand.Reader, except in tests.
 	Rand io.Reader
-	// Logger takes what operators should know; default none.
+	// Logger receives messages for operators. By default they are discarded.
 	Logger *slog.Logger
 }
 
@@ -111,36 +113,39 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Limits and times that both sides share.
+// Limits and timeouts shared by clients and servers.
 const (
-	// MaxMessage is the largest message in bytes: a metadata command (4 MiB) with what else is sent beside it, and room.
-	// Callers that have more send several.
+	// MaxMessage is the maximum message size in bytes. It fits a metadata command (4 MiB) and its
+	// envelope with space to spare. Callers must split larger payloads.
 	MaxMessage = 8 << 20
-	// CallTimeout is given to unary calls whose context has no deadline, on both sides.
+	// CallTimeout applies on both sides to unary calls whose context has no deadline.
 	CallTimeout = 10 * time.Second
 
-	// serverWindow is how much of a stream may wait at a server whose drive is slow, in bytes: some blocks of a shard, so that
-	// no sender waits for an update in the middle of one. A client reads what it asked for at once; clientWindow is longer
-	// because each quarter of a window costs an update. HTTP/2 shares connWindow among the streams of a connection.
+	// Flow control windows, in bytes. serverWindow limits the data buffered per stream at a server
+	// with a slow drive. It covers several shard blocks, so that a sender does not stall in the
+	// middle of one. clientWindow is larger, because clients read responses immediately and each
+	// quarter of a window costs an update. connWindow is shared by all streams of a connection.
 	serverWindow = 4 << 20
 	clientWindow = 16 << 20
 	connWindow   = 64 << 20
 
-	// maxHeaders bounds the metadata of a call in bytes.
+	// maxHeaders is the maximum size of a call's metadata in bytes.
 	maxHeaders = 16 << 10
 
-	// pingAfter quiet, a peer is asked whether it lives (gRPC takes no less at a client).
+	// pingInterval is how long a connection may be idle before the peer is pinged. It is the
+	// minimum that gRPC allows for clients.
 	pingAfter = 10 * time.Second
 	// idleTimeout is how long a connection is kept without calls.
 	idleTimeout = 10 * time.Minute
 )
 
-// ServerConfig bounds what peers may ask of a Server.
+// ServerConfig holds the resource limits of a Server.
 type ServerConfig struct {
-	// MaxStreams is the number of calls under way on one connection; further ones wait at their
-	// callers. Default 1,024.
+	// MaxStreams limits the concurrent calls per connection. Further calls wait on the client side.
+	// The default is 1,024.
 	MaxStreams int
-	// MaxConns is the number of connections. Default 4,096: a cluster of a thousand nodes.
+	// MaxConns limits the number of connections. The default of 4,096 suffices for about a thousand
+	// nodes.
 	MaxConns int
 }
 

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/kind"
 )
 
-// conn is what callers keep: an address, and a link of the pool at each call.
+// conn is a lightweight handle for a peer's address. Each call acquires a link from the pool.
 type conn struct {
 	pool    *Pool
 	address string
@@ -46,17 +46,18 @@ func (c *conn) Invoke(ctx context.Context, method string, args, reply any, opts 
 	return nil
 }
 
-// unsent is the error of a call for which there is no link.
+// notSentError returns the error for a call that failed before it was sent.
 func (c *conn) unsent(err error, method string) error {
 	return kind.Wrap(kind.Unavailable, fmt.Errorf("%w, %w", ErrNotSent, err), "rpc: %s at %s", method, c.address)
 }
 
-// outgoing adds what every call says of this node.
+// outgoingContext adds this node's cluster ID to the call metadata.
 func (c *conn) outgoing(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, clusterKey, clusterText(c.pool.identity.cfg.Cluster()))
 }
 
-// checkCluster refuses the answer of a node of another cluster. Its server should have refused the call.
+// checkCluster rejects a response from a node of a different cluster. Normally that node has
+// already rejected the call.
 func (c *conn) checkCluster(header metadata.MD) error {
 	theirs, err := clusterOf(header)
 	if err != nil {
@@ -71,10 +72,10 @@ func (c *conn) checkCluster(header metadata.MD) error {
 	return nil
 }
 
-// fault is the error of a call, as callers see it.
+// callError converts a gRPC error to the error that is returned to the caller.
 func (c *conn) fault(l *link, err error, method string, sent bool) error {
 	if code := status.Code(err); !sent && (code == codes.Unavailable || code == codes.DeadlineExceeded) {
-		if cause := l.failure.Load(); cause != nil { // why there is no connection, rather than that there is none
+		if cause := l.failure.Load(); cause != nil { // Report the underlying dial or handshake error.
 			k := kind.Unavailable
 			if code == codes.DeadlineExceeded {
 				k = kind.Timeout
@@ -90,7 +91,8 @@ func (c *conn) fault(l *link, err error, method string, sent bool) error {
 	return err
 }
 
-// NewStream implements grpc.ClientConnInterface. Streams are opened by Pool.Stream and Pool.Exchange.
+// NewStream implements grpc.ClientConnInterface. Streams are opened by Pool.Stream and
+// Pool.Exchange.
 func (c *conn) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, kind.New(kind.Unbuilt, "rpc: %s at %s: no streams here", method, c.address)
 }

@@ -17,17 +17,17 @@ import (
 	"holdfast/internal/rpc/record"
 )
 
-// Peer is who is at the other end of a call.
+// Peer identifies the node at the other end of a call.
 type Peer struct {
 	Node    id.Node
 	Role    Role
-	Address string // of its connection; not where it listens
+	Address string // remote address of the connection, not the listen address
 	Program release.Peer
 
-	authority string // that vouches for it; see pki.PeerName
+	authority string // fingerprint of the issuing authority; see pki.PeerName
 }
 
-// PeerOf says who made the call whose context a handler was given.
+// PeerFromContext returns the caller of the RPC that ctx belongs to.
 func PeerOf(ctx context.Context) (Peer, bool) {
 	p, ok := peer.FromContext(ctx)
 	info := infoOf(ctx)
@@ -37,7 +37,8 @@ func PeerOf(ctx context.Context) (Peer, bool) {
 	return Peer{Node: info.node, Role: info.role, Address: p.Addr.String(), Program: info.program, authority: info.authority}, true
 }
 
-// infoOf is what is known of the connection under a call; its conn is nil where there is none.
+// authInfoFromContext returns the handshake result for the call's connection. Its conn is nil if
+// there is none.
 func infoOf(ctx context.Context) authInfo {
 	if p, ok := peer.FromContext(ctx); ok {
 		info, _ := p.AuthInfo.(authInfo)
@@ -46,7 +47,7 @@ func infoOf(ctx context.Context) authInfo {
 	return authInfo{}
 }
 
-// authInfo is what a handshake found out.
+// authInfo is the result of a handshake.
 type authInfo struct {
 	credentials.CommonAuthInfo
 	node    id.Node
@@ -60,23 +61,23 @@ type authInfo struct {
 // AuthType implements credentials.AuthInfo.
 func (authInfo) AuthType() string { return "holdfast" }
 
-// creds makes the handshakes. A client's creds call failed after each handshake, with its error or nil. A server's
-// channel takes the connections that are not gRPC's.
+// creds implements gRPC's transport credentials. On a client, onHandshake is called with the result
+// of each handshake. On a server, serveChannel takes over the connections that do not use gRPC.
 type creds struct {
 	identity *Identity
 	failed   func(error)
 	channel  func(raw net.Conn, peer authInfo)
 }
 
-// The names by which TLS chooses what is spoken (RFC 7301).
+// ALPN protocol names (RFC 7301).
 const (
-	// protocol is gRPC over the records of package record. It gets another name only if those change: what gRPC carries is
-	// versioned by protocol levels (package release).
+	// protocol is gRPC over package record. The name changes only if the record format does. The
+	// gRPC payloads are versioned by protocol levels (see package release).
 	protocol = "holdfast/1"
-	// channelProtocol is a Channel over the same records.
+	// channelProtocol is a Channel over package record.
 	channelProtocol = "holdfast-channel/1"
-	// oldProtocol and oldTransfers are those of release 0.1.0. A client offers the first, so that the handshake tells which
-	// release it talks to.
+	// oldProtocol and oldTransfers are the protocols of release 0.1.0. Clients offer oldProtocol so
+	// that the handshake can identify a peer that runs that release.
 	oldProtocol  = "h2"
 	oldTransfers = "holdfast-transfer/3"
 )
@@ -122,24 +123,26 @@ func (c *creds) note(raw net.Conn, err error) {
 	}
 }
 
-// handshake finds out who the peer is and which protocol it speaks, and takes the connection over from TLS.
+// handshake authenticates the peer, negotiates the protocol, and switches the connection from TLS
+// to package record.
 func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, spoken string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.Patience)
 	defer cancel()
 	var (
 		name         pki.PeerName
-		old          bool // a client that knows release 0.1.0's protocol alone
+		old          bool // the client offers only a protocol of release 0.1.0
 		ours, theirs *record.Keys
 	)
 	cfg := c.identity.tlsConfig(func(n pki.PeerName) { name = n }, protocols)
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		old = slices.Equal(hello.SupportedProtos, []string{oldProtocol}) || slices.Equal(hello.SupportedProtos, []string{oldTransfers})
-		return nil, nil // TLS refuses it with an alert that it understands
+		return nil, nil // TLS rejects the client with an alert that it understands.
 	}
 	conn := side(&leashed{Conn: raw}, cfg)
 	err = conn.HandshakeContext(ctx)
 	if err == nil || old {
-		// After the handshake, so that both sides have the other's certificate and can say why.
+		// Check after the handshake, so that both sides have the other's certificate and can report
+		// the reason.
 		if why := release.Check(c.identity.Program(), name.Program); why != nil {
 			c.identity.met(raw.RemoteAddr().String(), why)
 			err = fmt.Errorf("%w: %w", ErrVersion, why)
@@ -165,13 +168,14 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 	}, conn.ConnectionState().NegotiatedProtocol, nil
 }
 
-// errCertificate: the peer refused this node's certificate. An alert (RFC 8446 section 6.2) says so, without the reason.
+// errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
+// 8446, section 6.2) does not include the reason.
 var errCertificate = fmt.Errorf("%w: the peer does not accept this node's certificate: it has another cluster secret, or the clocks differ by an hour", ErrRefused)
 
-// ErrFormerSecret is the ErrSecret of a peer that was not restarted with the new secret.
+// ErrFormerSecret is the ErrSecret for a peer that has not been restarted with the new secret.
 var ErrFormerSecret = fmt.Errorf("%w, the one that was in use before: start that node with the new secret, by --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
 
-// refusal turns what crypto/tls says of a refused certificate into what it means here.
+// translateHandshakeError maps certificate errors and TLS alerts to this package's errors.
 func refusal(err error) error {
 	switch {
 	case errors.Is(err, pki.ErrReplaced):
@@ -194,7 +198,8 @@ func refusal(err error) error {
 	return err
 }
 
-// refusedAlerts are bad_certificate and unknown_ca, as crypto/tls puts them.
+// certificateAlerts returns the crypto/tls error strings for the bad_certificate and unknown_ca
+// alerts.
 func refusedAlerts() []string {
 	return []string{tls.AlertError(42).Error(), tls.AlertError(48).Error()}
 }
@@ -207,5 +212,6 @@ func (*creds) Info() credentials.ProtocolInfo {
 // Clone implements credentials.TransportCredentials.
 func (c *creds) Clone() credentials.TransportCredentials { d := *c; return &d }
 
-// OverrideServerName implements credentials.TransportCredentials; names prove nothing here.
+// OverrideServerName implements credentials.TransportCredentials. It is a no-op, because server
+// names are not verified.
 func (*creds) OverrideServerName(string) error { return nil }

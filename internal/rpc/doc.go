@@ -1,29 +1,33 @@
-// Package rpc is how nodes talk: gRPC over mutual TLS 1.3. It knows no service.
+// Package rpc is the transport between nodes: gRPC over mutual TLS 1.3. It defines no services.
 //
-//	Identity   who this process is: certificate, role, cluster, version
-//	Server     answers peers; each method is registered with the roles that may call it
-//	Pool       the connections to peers: Conn for unary calls, Exchange and Stream for what is long
-//	Bulk       a protobuf message with one long field, which is not copied
-//	Channel    short messages in both directions without HTTP/2, for metadata groups
+//	Identity   this process's certificate, role, cluster and version
+//	Server     serves peers; each method is registered with the roles that may call it
+//	Pool       connections to peers: Conn for unary calls, Exchange and Stream for large transfers
+//	Bulk       a protobuf message with one large field that is not copied
+//	Channel    short bidirectional messages without HTTP/2, for metadata groups
 //
-// TLS makes the handshake. Then package record encrypts, with keys that TLS exports, because TLS's own records cost two more
-// copies of each byte. gRPC sees an ordinary net.Conn.
+// TLS performs only the handshake. Package record then encrypts the connection with keys exported
+// from TLS, because TLS records would cost two more copies of each byte. gRPC sees an ordinary
+// net.Conn.
 //
-// What always holds:
+// Invariants:
 //
-//   - Both sides show a certificate made from the cluster secret, or there is no connection (ErrSecret).
-//   - Both speak a common protocol level (package release), or there is none either (ErrVersion).
-//   - A call says the caller's cluster, and is answered with the server's. Between two different ones no call is
-//     made (ErrCluster); between a node with a cluster and one without, only methods that a Forming node may call.
-//     Refusals are logged on both sides, once a minute per reason.
-//   - Errors keep their kind (package kind) across the wire. Errors of gRPC itself have kind Unavailable, Timeout or
-//     Canceled. errors.Is(err, ErrNotSent) means that the peer saw nothing of the call; without it, it may have happened.
-//   - A unary call or a step of an Exchange without a deadline gets CallTimeout. Streams and channels end with their context.
-//   - A panic of a handler is that call's error, and a line in the log.
-//   - Stop waits for unary calls, streams, and exchanges under way; not for idle streams and channels.
-//   - A stream whose exchange did not end as both sides meant is never used again.
+//   - Both sides must present a certificate derived from the cluster secret (ErrSecret).
+//   - Both sides must support a common protocol level (ErrVersion; see package release).
+//   - Each request and response carries the sender's cluster ID. Calls between different clusters
+//     are rejected (ErrCluster). If only one side belongs to a cluster, only methods that permit
+//     the Forming role may be called. Both sides log rejections, once per minute for each reason.
+//   - Errors keep their kind (see package kind) across the wire. gRPC's own errors have the kind
+//     Unavailable, Timeout or Canceled. If errors.Is(err, ErrNotSent), the peer never saw the call.
+//     Otherwise the call may have been executed.
+//   - A unary call or a step of an Exchange that has no deadline gets CallTimeout. Streams and
+//     channels last until their context is done.
+//   - A panic in a handler is logged and returned as the call's error.
+//   - Stop waits for unary calls, streams and exchanges in progress, but not for idle streams or
+//     channels.
+//   - A stream whose exchange did not complete normally is never reused.
 //
-// How the protocol may change while a cluster runs: proto/nodepb has the rules for messages and methods. The form of records
-// and channels is named in the TLS handshake (ALPN, creds.go); a new form gets a new name, and servers take both names for
-// a release.
+// See proto/nodepb for the rules on changing messages and methods in a running cluster. The format
+// of records and channels is negotiated by ALPN (see creds.go). A new format gets a new name, and
+// servers accept both names for one release.
 package rpc

@@ -2,7 +2,8 @@ package rpc
 
 import "io"
 
-// dropping stands in for gRPC's stream: the peer ends it while a message is on its way into the queue, and gRPC forgets the message.
+// droppingStream simulates a gRPC stream that the peer ends while a message is being queued, so
+// that the message is never released.
 type dropping struct{ end func() }
 
 func (d dropping) SendMsg(m any) error {
@@ -15,7 +16,8 @@ func (d dropping) SendMsg(m any) error {
 
 func (dropping) RecvMsg(any) error { return io.EOF }
 
-// SendDropped sends a message that gRPC forgets, and reports whether the connection outlives that. It is for a client's stream.
+// SendDropped sends a message that gRPC never releases on a client stream, and reports whether the
+// connection survives.
 func (s *Stream) SendDropped(data []byte) (connected bool, err error) {
 	s.stream = dropping{s.cancel}
 	err = s.Send(&Bulk{Data: data})

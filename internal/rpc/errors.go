@@ -12,38 +12,41 @@ import (
 	"holdfast/internal/kind"
 )
 
-// What errors.Is finds in the errors of calls, besides their kinds.
+// Sentinel errors that failed calls may wrap, in addition to having a kind.
 var (
-	// ErrRefused: one of the two nodes does not talk to the other. No later call will do better, until
-	// an operator has changed something. ErrSecret, ErrReplaced, ErrCluster, ErrRole and ErrVersion are all ErrRefused.
+	// ErrRefused means that one node rejects the other. Retrying will not help until an operator
+	// intervenes. ErrSecret, ErrSecretReplaced, ErrCluster, ErrRole and ErrVersion all wrap it.
 	ErrRefused = errors.New("rpc: refused")
-	// ErrSecret: the peer has another cluster secret.
+	// ErrSecret means that the peer has a different cluster secret.
 	ErrSecret = fmt.Errorf("%w: the peer has another cluster secret", ErrRefused)
-	// ErrReplaced: the cluster secret was changed while this node was away, or without regard for it.
+	// ErrSecretReplaced means that the cluster secret was rotated without this node, for example
+	// while it was offline.
 	ErrReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, by --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
-	// ErrCluster: the peer belongs to another cluster, or to one and this node to none.
+	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
+	// to a cluster.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)
-	// ErrRole: the method is not for nodes of this one's role.
+	// ErrRole means that this node's role may not call the method.
 	ErrRole = fmt.Errorf("%w: not allowed for this node's role", ErrRefused)
-	// ErrVersion: the two nodes run versions that do not understand each other. The text names both, and what to do.
+	// ErrVersion means that the two nodes run incompatible versions. The full message includes both
+	// versions and the remedy.
 	ErrVersion = fmt.Errorf("%w: versions that cannot work together", ErrRefused)
-	// ErrNotSent: the call did not reach the peer: nothing has happened there.
+	// ErrNotSent means that the call did not reach the peer, so it had no effect.
 	ErrNotSent = errors.New("rpc: not sent")
 )
 
-// SecretFiles are what all nodes of a cluster need alike.
+// SecretFiles describes the files that must be identical on all nodes, for use in messages.
 const SecretFiles = "cluster.secret and credentials (with the package, in /etc/holdfast)"
 
-// Codes in which the refusals of a server travel; errors of handlers never use them.
+// gRPC codes with which a server rejects a call. Handler errors never use them.
 const (
 	codeCluster = codes.Unauthenticated
 	codeRole    = codes.PermissionDenied
 )
 
-// maxErrorText keeps an error's text within what headers may hold, in bytes.
+// maxErrorLen limits the length of an error message in bytes, so that it fits in the headers.
 const maxErrorText = 2 << 10
 
-// toStatus is how a handler's error travels: the text, and the kind as a detail.
+// toStatus converts a handler's error to a gRPC status, with the kind attached as a detail.
 func toStatus(err error) error {
 	if err == nil {
 		return nil
@@ -56,7 +59,7 @@ func toStatus(err error) error {
 	case errors.Is(err, context.Canceled):
 		k = kind.Canceled
 	default:
-		if s, ok := status.FromError(err); ok { // of gRPC itself, such as a message that is too large
+		if s, ok := status.FromError(err); ok { // an error from gRPC itself, such as an oversized message
 			return s.Err()
 		}
 	}
@@ -71,7 +74,8 @@ func toStatus(err error) error {
 	case kind.Unbuilt:
 		code = codes.Unimplemented
 	}
-	s := status.New(code, kind.Clip(err.Error(), maxErrorText)) // with other text, gRPC would drop the kind
+	// gRPC drops the details if the text is not valid UTF-8
+	s := status.New(code, kind.Clip(err.Error(), maxErrorText))
 	if k != kind.Unknown {
 		if with, err := s.WithDetails(wrapperspb.UInt32(uint32(k))); err == nil {
 			s = with
@@ -80,13 +84,13 @@ func toStatus(err error) error {
 	return s.Err()
 }
 
-// refused is a server's refusal of a call.
+// rejectionError returns the status error with which a server rejects a call.
 func refused(code codes.Code, format string, args ...any) error {
 	return status.Errorf(code, format, args...)
 }
 
-// fromStatus turns what gRPC returns to a client into an error of a kind. sent is false where the call
-// surely did not reach the peer.
+// fromStatus converts a gRPC client error to an error with a kind. sent is false if the call
+// definitely did not reach the peer.
 func fromStatus(err error, method, address string, sent bool) error {
 	s := status.Convert(err)
 	k, answered := kindOf(s)
@@ -105,7 +109,8 @@ func fromStatus(err error, method, address string, sent bool) error {
 	return kind.New(k, "rpc: %s at %s: %s", method, address, text)
 }
 
-// kindOf finds the kind of a status. answered says that a handler chose it.
+// statusKind returns the error kind of a status. fromHandler reports whether the remote handler set
+// the kind.
 func kindOf(s *status.Status) (k kind.Kind, answered bool) {
 	for _, d := range s.Details() {
 		if v, ok := d.(*wrapperspb.UInt32Value); ok && v.GetValue() <= 0xFFFF {
@@ -119,7 +124,7 @@ func kindOf(s *status.Status) (k kind.Kind, answered bool) {
 		return kind.Timeout, false
 	case codes.Canceled:
 		return kind.Canceled, false
-	case codes.Unimplemented: // a node of an older version
+	case codes.Unimplemented: // The peer runs an older version.
 		return kind.Unbuilt, false
 	}
 	return kind.Unknown, false

@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// streamIdle is how long a stream is kept without an exchange, and maxIdleStreams how many are per method of a peer: as many
-	// as a burst of uploads has shards under way. Each costs some KiB on either side.
+	// streamIdleTimeout is how long an unused stream is kept. maxIdleStreams limits the idle
+	// streams per peer and method, and covers the shards in flight during a burst of uploads. Each
+	// stream costs a few KiB on both sides.
 	streamIdle     = time.Minute
 	maxIdleStreams = 128
 )
 
-// Exchange is a request with its answers on a stream that serves others before and after it, which saves the cost of
-// opening one. It is used by one goroutine.
+// Exchange is a request and its responses on a pooled stream, which avoids the cost of opening a
+// stream per request. It is not safe for concurrent use.
 type Exchange struct {
 	pool   *Pool
 	key    streamKey
@@ -28,19 +29,20 @@ type Exchange struct {
 
 type streamKey struct{ address, method string }
 
-// idleStream waits for its next exchange.
+// idleStream is a pooled stream that awaits its next exchange.
 type idleStream struct {
 	*Stream
 	since time.Time
 }
 
-// Exchange begins a request, of which the peer hears with the first Do. The method's handler uses Stream.Next.
+// Exchange starts a request. Nothing is sent until the first call to Do. The method's handler must
+// use Stream.Next.
 func (p *Pool) Exchange(address, method string) *Exchange {
 	return &Exchange{pool: p, key: streamKey{address, method}}
 }
 
-// Do sends a message and receives the answer to it, which may be nil for none. It ends when ctx does, or after CallTimeout if
-// ctx has no deadline. After an error, Close is all that is left.
+// Do sends req and, unless resp is nil, receives a response into resp. It returns early when ctx is
+// done, or after CallTimeout if ctx has no deadline. After an error, only Close may be called.
 func (x *Exchange) Do(ctx context.Context, q, a any) error {
 	if x.failed {
 		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has failed before", x.key.method, x.key.address)
@@ -67,19 +69,19 @@ func (x *Exchange) do(ctx context.Context, q, a any) error {
 		if err != io.EOF {
 			return err
 		}
-		x.stream.Close() // it had ended before: the peer has seen nothing of this request
+		x.stream.Close() // The stream had already ended, so the peer has not seen this request.
 		x.stream = nil
 	}
 	err := x.on(ctx, q, a)
 	for err == io.EOF {
-		if err = x.stream.Recv(&Bulk{}); err == nil { // the error says why the peer has ended it
+		if err = x.stream.Recv(&Bulk{}); err == nil { // Recv returns the reason why the peer ended the stream.
 			err = io.EOF
 		}
 	}
 	return err
 }
 
-// open makes a stream, which outlives ctx.
+// open creates a stream that outlives ctx.
 func (x *Exchange) open(ctx context.Context) error {
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
@@ -91,7 +93,8 @@ func (x *Exchange) open(ctx context.Context) error {
 	return err
 }
 
-// on uses the stream. io.EOF: it had ended before the message was sent.
+// roundTrip sends req and receives resp on the current stream. It returns io.EOF if the stream
+// ended before req was sent.
 func (x *Exchange) on(ctx context.Context, q, a any) error {
 	stop := context.AfterFunc(ctx, x.stream.Close)
 	err := x.stream.Send(q)
@@ -106,7 +109,7 @@ func (x *Exchange) on(ctx context.Context, q, a any) error {
 	return err
 }
 
-// ended is the error of an exchange whose context is over.
+// contextError returns the error for an exchange whose context is done.
 func (x *Exchange) ended(ctx context.Context, cause error) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -115,8 +118,8 @@ func (x *Exchange) ended(ctx context.Context, cause error) error {
 	return kind.Wrap(k, cause, "rpc: %s at %s", x.key.method, x.key.address)
 }
 
-// Close ends the exchange. Over says that it went as both sides meant, so that the stream can serve another; else the peer
-// sees it canceled.
+// Close ends the exchange. If it completed normally, the stream is returned to the pool. Otherwise
+// the stream is canceled.
 func (x *Exchange) Close(over bool) {
 	if x.stream != nil && (!over || x.failed || !x.pool.keep(x.key, x.stream)) {
 		x.stream.Close()
@@ -124,7 +127,8 @@ func (x *Exchange) Close(over bool) {
 	x.stream = nil
 }
 
-// reuse finds a stream that waits. The one used last is used first, so that the rest can go.
+// takeIdleStream removes and returns an idle stream, or nil. It picks the most recently used, so
+// that surplus streams expire.
 func (p *Pool) reuse(key streamKey) *Stream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,7 +144,7 @@ func (p *Pool) reuse(key streamKey) *Stream {
 	return nil
 }
 
-// keep takes a stream back, unless there are enough.
+// putIdleStream returns a stream to the pool. It returns false if the pool is full or closed.
 func (p *Pool) keep(key streamKey, s *Stream) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,10 +155,10 @@ func (p *Pool) keep(key streamKey, s *Stream) bool {
 	return true
 }
 
-// sweepStreams closes streams that were idle for too long. p.mu is held.
+// sweepStreams closes the streams that have been idle for too long. The caller must hold p.mu.
 func (p *Pool) sweepStreams(now time.Time) {
 	for key, all := range p.idle {
-		for len(all) > 0 && now.Sub(all[0].since) >= streamIdle { // the oldest are first
+		for len(all) > 0 && now.Sub(all[0].since) >= streamIdle { // oldest first
 			all[0].Close()
 			all = all[1:]
 		}

@@ -11,24 +11,25 @@ import (
 	"holdfast/internal/release"
 )
 
-// The protocols, for tests that are a peer by themselves.
+// Protocol names, for tests that act as a peer.
 const (
 	Protocol        = protocol
 	ChannelProtocol = channelProtocol
 )
 
-// TLS is what this node shows and asks for, for tests that break the rules above it.
+// TLSConfig returns this node's TLS configuration, for tests that violate the protocol above TLS.
 func (i *Identity) TLS(protocols ...string) *tls.Config {
 	return i.tlsConfig(func(pki.PeerName) {}, protocols)
 }
 
-// Speak makes the handshake as a client of a protocol. What is written to the connection is encrypted as it should be.
+// ClientHandshake performs the client handshake for a protocol, and returns the encrypted
+// connection.
 func (i *Identity) Speak(ctx context.Context, raw net.Conn, protocol string) (net.Conn, error) {
 	info, _, err := (&creds{identity: i}).handshake(ctx, raw, tls.Client, protocol, oldProtocol)
 	return info.conn, err
 }
 
-// IdleStreams is the number of streams that wait for an exchange.
+// IdleStreams returns the number of pooled idle streams.
 func (p *Pool) IdleStreams() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,15 +39,16 @@ func (p *Pool) IdleStreams() (n int) {
 	return n
 }
 
-// LongLinks is the number of connections to a peer that streams share.
+// MaxStreamLinks is the maximum number of stream connections per peer.
 const LongLinks = longLinks
 
-// AwaitGoaway waits until the peer has told this side to open no more streams on the stream's connection.
+// AwaitGoaway waits until the peer has sent GOAWAY on the stream's connection.
 func (s *Stream) AwaitGoaway(ctx context.Context) bool {
 	return s.link.conn.WaitForStateChange(ctx, connectivity.Ready)
 }
 
-// Age has this node say of itself what one of release 0.1.0 does: nothing.
+// MimicRelease010 removes the release information from this node's certificate, as in release
+// 0.1.0.
 func (i *Identity) Age() {
 	i.cfg.Levels = release.Range{}
 	i.peer.Renew()

@@ -31,7 +31,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// stranger is a certificate that names a node, under no authority at all.
+// selfSignedNodeCert returns a self-signed certificate that claims a node identity.
 func stranger(t testing.TB) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -50,7 +50,7 @@ func stranger(t testing.TB) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// TestAServerRefusesWhoDoesNotCheckIt: the server does not count on the client's own check.
+// The server must not rely on the client's verification.
 func TestAServerRefusesWhoDoesNotCheckIt(t *testing.T) {
 	a, _ := serve(t, nil)
 	own := stranger(t)
@@ -62,7 +62,7 @@ func TestAServerRefusesWhoDoesNotCheckIt(t *testing.T) {
 		c, err := tls.Dial("tcp", a.Address, cfg)
 		if err == nil {
 			_ = c.SetDeadline(time.Now().Add(30 * time.Second))
-			_, err = io.ReadAll(c) // with TLS 1.3 a client learns of its refusal when it reads
+			_, err = io.ReadAll(c) // In TLS 1.3, the client sees the rejection only when it reads.
 			c.Close()
 		}
 		if err == nil || errors.Is(err, net.ErrClosed) {
@@ -81,8 +81,8 @@ func TestClocksThatDifferAreNamed(t *testing.T) {
 	}
 }
 
-// TestAHungPeerHoldsNobody: one that answers nothing, one that never finishes a handshake, and one that
-// was stopped between two calls.
+// The cases are a hung handler, a peer that never completes the handshake, and a peer that is
+// suspended between calls.
 func TestAHungPeerHoldsNobody(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t testing.TB) {
@@ -118,7 +118,7 @@ func TestAHungPeerHoldsNobody(t *testing.T) {
 	})
 }
 
-// TestNobodyWaitsWithoutEnd: a call without a deadline has one all the same, against who accepts and is silent.
+// A call without a deadline must still fail if the peer accepts the connection but never responds.
 func TestNobodyWaitsWithoutEnd(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -133,7 +133,7 @@ func TestNobodyWaitsWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestAHungHandlerHoldsNoCallWithoutDeadline takes CallTimeout.
+// This test takes as long as CallTimeout.
 func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
 	slowtest.Integration(t)
 	if testing.Short() {
@@ -149,12 +149,12 @@ func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
 	if err := call(); err != nil {
 		t.Fatal(err)
 	}
-	proxy.Hold(true) // so that the server's own limit is of no help
+	proxy.Hold(true) // so that the server-side timeout cannot end the call
 	done := make(chan error, 1)
 	go func() { done <- call() }()
 	select {
 	case err := <-done:
-		if !kind.Is(err, kind.Timeout) { // a keepalive that fails, later, would be Unavailable
+		if !kind.Is(err, kind.Timeout) { // A keepalive failure would come later and return Unavailable.
 			t.Errorf("got %v", err)
 		}
 	case <-time.After(time.Minute):
@@ -175,7 +175,7 @@ func TestAPeerThatComesBackIsFoundAgain(t *testing.T) {
 	}
 }
 
-// TestACallThatWasCutIsNotCalledUnsent: whoever retries must know that it may have happened.
+// A caller that retries must know that the call may have been executed.
 func TestACallThatWasCutIsNotCalledUnsent(t *testing.T) {
 	a, _ := serve(t, nil)
 	proxy := rpctest.NewProxy(t, a.Address)
@@ -222,7 +222,7 @@ func TestCallsOfAConnectionAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Serve(t)
-	if _, err := say(t, a, a, greet, "x"); err != nil { // the limit is known once the peer has said it
+	if _, err := say(t, a, a, greet, "x"); err != nil { // The client learns the limit from the first connection.
 		t.Fatal(err)
 	}
 	var all sync.WaitGroup
@@ -283,7 +283,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	waitFor(t, "room", func() bool { _, err := say(t, a, a, greet, "x"); return err == nil })
 }
 
-// TestNothingIsReadOnTheWire looks for a payload in what passes, and finds it where there is no TLS.
+// The payload must not appear on the wire. A control run without TLS checks that the test could
+// find it.
 func TestNothingIsReadOnTheWire(t *testing.T) {
 	canary := bytes.Repeat([]byte("canary of the plain text/"), 200)
 	a, _ := serve(t, nil)

@@ -14,11 +14,11 @@ import (
 	"holdfast/internal/id"
 )
 
-// clusterKey is the metadata in which both sides say which cluster they belong to: 32 hexadecimal
-// digits, or nothing while there is none.
+// clusterKey is the metadata key for the sender's cluster ID. The value is 32 hexadecimal digits,
+// or empty if the sender has no cluster yet.
 const clusterKey = "holdfast-cluster"
 
-// unary guards every unary method.
+// interceptUnary adds authorization, a default deadline and panic recovery to every unary method.
 func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
 	ctx, c := s.begin(ctx)
 	defer c.end()
@@ -39,7 +39,8 @@ func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, ha
 	return answer, nil
 }
 
-// admit decides whether the peer may call the method, and answers with this node's cluster.
+// admit checks that the peer may call the method, and adds this node's cluster ID to the response
+// header.
 func (s *Server) admit(ctx context.Context, method string) error {
 	p, ok := PeerOf(ctx)
 	if !ok {
@@ -56,10 +57,10 @@ func (s *Server) admit(ctx context.Context, method string) error {
 	return s.check(p, theirs, method)
 }
 
-// check refuses who may not call a method.
+// authorize returns an error if p may not call the method.
 func (s *Server) check(p Peer, theirs id.Cluster, method string) error {
 	roles, own := s.methods[method], s.identity.cfg.Cluster()
-	if !s.identity.peer.Trusts(p.authority) { // the connection is older than the change
+	if !s.identity.peer.Trusts(p.authority) { // The connection predates a secret rotation.
 		return refused(codeRole, "%s", ErrFormerSecret)
 	}
 	if theirs != own && (roles&Forming == 0 || !theirs.IsZero() && !own.IsZero()) {
@@ -89,7 +90,7 @@ func clusterName(c id.Cluster) string {
 	return "cluster " + c.String()
 }
 
-// clusterOf is the cluster in metadata; zero if there is none.
+// parseClusterID returns the cluster ID in md, or zero if there is none.
 func clusterOf(md metadata.MD) (id.Cluster, error) {
 	all := md[clusterKey]
 	if len(all) == 0 || len(all) == 1 && all[0] == "" {
@@ -102,7 +103,8 @@ func clusterOf(md metadata.MD) (id.Cluster, error) {
 	return c, nil
 }
 
-// recovered turns a panic of a handler into an error: one bad request does not end a node.
+// recoverPanic converts a handler's panic to an error, so that one bad request cannot crash the
+// node.
 func (s *Server) recovered(ctx context.Context, method string, err *error) {
 	if r := recover(); r != nil {
 		s.identity.cfg.Logger.LogAttrs(ctx, slog.LevelError, "panic in a call; report this line",

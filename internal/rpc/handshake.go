@@ -5,15 +5,16 @@ import (
 	"net"
 )
 
-// leashed is the connection under a TLS handshake. crypto/tls reads ahead, which it must not do here: what a client sends
-// behind the handshake is not TLS's.
+// handshakeConn prevents crypto/tls from reading past the current record, because the data after
+// the handshake is not TLS.
 type leashed struct {
 	net.Conn
 	lead   []byte
-	record int // bytes of the record that is being read which are still to come
+	record int // unread bytes of the current record
 }
 
-// recordLead is the length of what every record of TLS begins with: type, version and length (RFC 8446, section 5.1).
+// tlsRecordHeaderLen is the size of a TLS record header: type, version and length (RFC 8446,
+// section 5.1).
 const recordLead = 5
 
 // Read implements net.Conn.

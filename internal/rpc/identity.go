@@ -12,20 +12,21 @@ import (
 	"holdfast/internal/release"
 )
 
-// Identity is who this process is: its certificate, its role, its cluster. Server and Pool share it.
-// Safe for concurrent use.
+// Identity holds this process's certificate, role and cluster. It is shared by Server and Pool, and
+// is safe for concurrent use.
 type Identity struct {
 	cfg       Config
 	peer      *pki.Peer
 	role      atomic.Uint32
-	active    atomic.Uint32 // protocol level of the cluster
-	changes   atomic.Uint64 // of role and level: connections of before still say the old ones
+	active    atomic.Uint32 // the cluster's active protocol level
+	changes   atomic.Uint64 // incremented when role, level or trust change, which makes existing connections stale
 	refusals  refusals
 	watches   watches
 	strangers strangers
 }
 
-// NewIdentity derives the peers' authority from the secret and makes this node's certificate.
+// NewIdentity derives the peer authority from the cluster secret and issues this node's
+// certificate.
 func NewIdentity(cfg Config) (*Identity, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -45,14 +46,14 @@ func NewIdentity(cfg Config) (*Identity, error) {
 	return i, nil
 }
 
-// Node is this node's ID.
+// Node returns this node's ID.
 func (i *Identity) Node() id.Node { return i.cfg.Node }
 
-// Role is what this node is now.
+// Role returns this node's current role.
 func (i *Identity) Role() Role { return Role(i.role.Load()) }
 
-// SetRole says that this node is something else now, as when its cluster was formed. Calls that begin
-// after it carry the new role; those under way end with the old one.
+// SetRole changes this node's role, for example after cluster formation. New calls use the new
+// role. Calls in progress keep the old one.
 func (i *Identity) SetRole(r Role) error {
 	if !r.single() {
 		return errors.New("rpc: SetRole needs one role")
@@ -66,12 +67,13 @@ func (i *Identity) SetRole(r Role) error {
 	return nil
 }
 
-// Program is what this node says of its program to its peers.
+// Program returns the release information that this node advertises to its peers.
 func (i *Identity) Program() release.Peer {
 	return release.Peer{Version: i.cfg.Version, Levels: i.cfg.Levels, Active: release.Level(i.active.Load())}
 }
 
-// SetActive says at which protocol level the cluster works. Nodes that do not speak it are refused from then on.
+// SetActiveLevel sets the cluster's active protocol level. Nodes that do not support it are
+// rejected from then on.
 func (i *Identity) SetActive(l release.Level) {
 	if i.active.Swap(uint32(l)) != uint32(l) {
 		i.peer.Renew()
@@ -79,20 +81,21 @@ func (i *Identity) SetActive(l release.Level) {
 	}
 }
 
-// tlsConfig is TLS 1.3 with a certificate on both sides. Who the other side is, pki.Peer.Verify says:
-// host names prove nothing here, and every handshake is a full one, so that a role is never a stale one.
-// protocols are those that this side speaks.
+// tlsConfig returns a mutual TLS 1.3 configuration that offers the given protocols. Peers are
+// authenticated by pki.Peer.Verify, not by host name. Session resumption is disabled, so that a
+// peer's role is never stale.
 func (i *Identity) tlsConfig(verified func(pki.PeerName), protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             protocols,
 		Time:                   i.cfg.Now,
 		ClientAuth:             tls.RequireAnyClientCert,
-		InsecureSkipVerify:     true, // VerifyConnection takes its place
+		InsecureSkipVerify:     true, // replaced by VerifyConnection
 		SessionTicketsDisabled: true,
-		// Connections between nodes live long and carry shards: no small records to begin with.
+		// Connections between nodes are long-lived and carry shards, so use full-size records from
+		// the start.
 		DynamicRecordSizingDisabled: true,
-		// Both sides say which authorities they trust: there are two while the cluster secret is changed.
+		// Both sides advertise their trusted authorities. There are two during a secret rotation.
 		ServerName:           i.peer.ServerName(),
 		ClientCAs:            i.peer.Authorities(),
 		GetCertificate:       i.peer.ServerCertificate,

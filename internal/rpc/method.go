@@ -6,14 +6,17 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Unary makes the description of a unary method by hand. S is the implementation's type; Q and A are
-// protobuf messages, by value: Unary("Stat", (*Service).stat) for
-// func (s *Service) stat(ctx context.Context, q *pb.StatRequest) (*pb.StatAnswer, error).
+// Unary builds the descriptor of a unary method without generated code. S is the service type, and
+// Q and A are the request and response message types. For example, Unary("Stat", (*Service).stat)
+// describes
+//
+//	func (s *Service) stat(ctx context.Context, q *pb.StatRequest) (*pb.StatAnswer, error)
 func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, error)) grpc.MethodDesc {
 	return grpc.MethodDesc{
 		MethodName: name,
 		Handler: func(impl any, ctx context.Context, decode func(any) error, guard grpc.UnaryServerInterceptor) (any, error) {
-			handler := func(ctx context.Context, _ any) (any, error) { // nothing is decoded for whom the guard refuses
+			// Decode only after the interceptor has authorized the call.
+			handler := func(ctx context.Context, _ any) (any, error) {
 				q := new(Q)
 				if err := decode(q); err != nil {
 					return nil, err
@@ -29,7 +32,7 @@ func Unary[S, Q, A any](name string, call func(S, context.Context, *Q) (*A, erro
 	}
 }
 
-// Call makes a unary call and returns its answer.
+// Call makes a unary call and returns the response.
 func Call[A any](ctx context.Context, conn grpc.ClientConnInterface, method string, q any) (*A, error) {
 	a := new(A)
 	if err := conn.Invoke(ctx, method, q, a); err != nil {

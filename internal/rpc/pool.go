@@ -18,8 +18,8 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// Pool has the connections to peers: made when first used, kept while used, made anew when they break.
-// Safe for concurrent use.
+// Pool manages the connections to peers. It dials them on first use, reconnects after failures, and
+// closes them when idle. It is safe for concurrent use.
 type Pool struct {
 	identity *Identity
 	connect  func(ctx context.Context, address string) (net.Conn, error)
@@ -31,26 +31,28 @@ type Pool struct {
 	closed bool
 }
 
-// longLinks is how many connections for streams there are to a peer at most. One goroutine per connection encrypts.
+// maxStreamLinks is the maximum number of stream connections per peer. Each connection encrypts on
+// a single goroutine.
 const longLinks = 4
 
-// linkKey names a connection: 0 is for unary calls, 1 to longLinks for streams, so that neither waits for the other.
+// linkKey identifies a connection. Number 0 carries unary calls, and 1 to maxStreamLinks carry
+// streams, so that they do not block each other.
 type linkKey struct {
 	address string
 	n       int
 }
 
-// link is one connection, as gRPC keeps it.
+// link is one gRPC client connection.
 type link struct {
 	conn    *grpc.ClientConn
-	changes uint64 // of the identity when it was made
+	changes uint64 // Identity.generation when the link was created
 	failure atomic.Pointer[error]
 
-	calls int // under way; guarded by the pool's mutex, as is last
+	calls int // calls in progress; calls and lastUsed are guarded by Pool.mu
 	last  time.Time
 }
 
-// NewPool makes an empty pool. dial connects to the address of a peer; nil: by TCP.
+// NewPool returns an empty pool that connects to peers with dial, or over TCP if dial is nil.
 func NewPool(identity *Identity, dial func(ctx context.Context, address string) (net.Conn, error)) *Pool {
 	if dial == nil {
 		dialer := net.Dialer{Timeout: identity.cfg.Patience}
@@ -61,13 +63,14 @@ func NewPool(identity *Identity, dial func(ctx context.Context, address string) 
 	return &Pool{identity: identity, connect: dial, links: map[linkKey]*link{}, idle: map[streamKey][]idleStream{}, swept: identity.cfg.Now()}
 }
 
-// Conn is the way to the peer that listens at address (host:port). It may be kept for ever, costs
-// nothing until it is used, and finds the peer again after either side was away.
+// Conn returns a client for the peer at address (host:port). The client connects lazily, reconnects
+// after an outage, and may be kept indefinitely.
 func (p *Pool) Conn(address string) grpc.ClientConnInterface {
 	return &conn{pool: p, address: address}
 }
 
-// Close breaks off all calls but channels, which end with their contexts. Later calls fail.
+// Close aborts all calls and makes later ones fail. Channels are unaffected and end with their
+// contexts.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	links := p.links
@@ -80,7 +83,7 @@ func (p *Pool) Close() {
 
 var errClosed = errors.New("rpc: the pool is closed")
 
-// take finds or makes a link, for one call; done ends it.
+// acquireLink returns the link for key, creating it if necessary. The caller must call releaseLink.
 func (p *Pool) take(key linkKey) (*link, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +109,7 @@ func (p *Pool) take(key linkKey) (*link, error) {
 	return l, nil
 }
 
-// quietest is the link for streams that has the fewest calls.
+// leastBusyLink returns the key of the stream link with the fewest calls.
 func (p *Pool) quietest(address string) linkKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +126,7 @@ func (p *Pool) quietest(address string) linkKey {
 	return best
 }
 
-// done ends a call of take.
+// releaseLink releases a link returned by acquireLink.
 func (p *Pool) done(l *link) {
 	p.mu.Lock()
 	l.calls--
@@ -137,7 +140,7 @@ func (p *Pool) done(l *link) {
 	}
 }
 
-// drop forgets a link; it is closed when its last call ends.
+// dropLink removes a link from the pool. The link is closed when its last call ends.
 func (p *Pool) drop(key linkKey, l *link) {
 	delete(p.links, key)
 	l.last = time.Time{}
@@ -146,7 +149,8 @@ func (p *Pool) drop(key linkKey, l *link) {
 	}
 }
 
-// sweep drops idle streams, and links without calls, now and then. Nodes ask each other how they are all the time.
+// sweep periodically closes idle streams and links. It needs no timer, because the nodes' health
+// checks use the pool constantly.
 func (p *Pool) sweep(now time.Time) {
 	if now.Sub(p.swept) < streamIdle/4 {
 		return
@@ -181,7 +185,7 @@ func (p *Pool) dial(address string) (*link, error) {
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage), grpc.MaxCallSendMsgSize(MaxMessage), grpc.ForceCodecV2(codec{})),
 		experimental.WithBufferPool(buffer.Pool{}),
-		grpc.WithReadBufferSize(0), // package record has them
+		grpc.WithReadBufferSize(0), // package record does the buffering
 		grpc.WithWriteBufferSize(0),
 		grpc.WithStaticStreamWindowSize(clientWindow),
 		grpc.WithStaticConnWindowSize(connWindow),

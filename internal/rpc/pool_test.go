@@ -14,7 +14,6 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// TestConnectionsAreKeptWhileUsedAndClosedWhenNot, and made again.
 func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
 	var ahead atomic.Int64
 	a, _ := serve(t, nil)
@@ -48,7 +47,7 @@ func TestConnectionsAreKeptWhileUsedAndClosedWhenNot(t *testing.T) {
 	ask(proxy)
 }
 
-// TestARoleMayChangeAmongCalls: none of them fails for it.
+// Changing the role must not make concurrent calls fail.
 func TestARoleMayChangeAmongCalls(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, nil)
@@ -99,7 +98,7 @@ func TestNoSecretIsPrinted(t *testing.T) {
 	}
 }
 
-// TestPoolDialsByItsConfig, for calls and for channels: a simulation has a network of its own.
+// Simulations need both calls and channels to use the custom dialer.
 func TestPoolDialsByItsConfig(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, nil)

@@ -12,28 +12,30 @@ import (
 )
 
 const (
-	refusalEvery  = time.Minute     // a reason is logged once in it, with all peers that it concerns …
-	refusalGather = 5 * time.Second // … or after this time, if it concerns another peer by now
-	refusalPeers  = 256             // of which it is remembered; beyond, refusals go unlogged
+	refusalEvery  = time.Minute     // how often a reason is logged, with all affected peers
+	refusalGather = 5 * time.Second // shorter interval if a new peer is affected
+	refusalPeers  = 256             // rejections of further peers are not logged
 )
 
-// refusals logs who was refused and why, rarely: a peer that is refused tries again every second.
+// rejectionLog logs rejected peers with rate limiting, because a rejected peer retries every
+// second.
 type refusals struct {
 	logger *slog.Logger
 	now    func() time.Time
 
 	mu     sync.Mutex
-	causes map[string]*cause // by reason
-	peers  int               // of all reasons
+	causes map[string]*cause // keyed by message
+	peers  int               // total across all reasons
 }
 
-// cause is one reason and the hosts that it concerns.
+// rejectionReason tracks the hosts that were rejected for one reason.
 type cause struct {
 	logged time.Time
-	peers  map[string]bool // by host, whether the log has it
+	peers  map[string]bool // whether each host has been logged
 }
 
-// note logs a refusal of the peer at address, together with others for the same reason.
+// record logs that the peer at address was rejected, batched with other peers rejected for the same
+// reason.
 func (r *refusals) note(address, why string) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -45,7 +47,8 @@ func (r *refusals) note(address, why string) {
 	}
 }
 
-// due takes a refusal in, and returns the hosts to log for its reason now, if any.
+// hostsToLog adds a rejection, and returns the hosts that should be logged for its reason now, if
+// any.
 func (r *refusals) due(host, why string, now time.Time) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,7 +59,7 @@ func (r *refusals) due(host, why string, now time.Time) []string {
 	if c == nil {
 		c = &cause{peers: map[string]bool{}}
 	}
-	if now.Sub(c.logged) >= refusalEvery { // those peers may be accepted by now
+	if now.Sub(c.logged) >= refusalEvery { // The earlier peers may have been accepted since.
 		r.peers -= len(c.peers)
 		clear(c.peers)
 	}
@@ -78,7 +81,7 @@ func (r *refusals) due(host, why string, now time.Time) []string {
 	return slices.Sorted(maps.Keys(c.peers))
 }
 
-// forget drops the reasons that were not logged for a while.
+// evictStale removes the reasons that have not been logged for rejectionLogInterval.
 func (r *refusals) forget(now time.Time) {
 	if r.causes == nil {
 		r.causes = map[string]*cause{}

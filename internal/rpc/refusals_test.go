@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestRefusalsAreLoggedByReason: a node with another secret refuses all others, each every second.
+// A node with a different secret rejects every other node once per second, which must not flood the
+// log.
 func TestRefusalsAreLoggedByReason(t *testing.T) {
 	var log bytes.Buffer
 	now := time.Unix(1_000_000, 0)

@@ -28,10 +28,10 @@ const (
 	hang  = "/test.Example/Hang"
 )
 
-// example is a service.
+// example is a test service.
 type example struct {
 	hold    chan struct{}
-	entered chan struct{} // told of each call of hang, if there is one
+	entered chan struct{} // if not nil, signaled by each call to hang
 }
 
 func (e *example) greet(ctx context.Context, q *wrapperspb.StringValue) (*wrapperspb.StringValue, error) {
@@ -81,7 +81,7 @@ func roles() map[string]rpc.Roles {
 	return map[string]rpc.Roles{"Greet": rpc.Members, "Hello": rpc.Anyone, "Echo": rpc.Storage, "Hang": rpc.Members}
 }
 
-// serve makes a node with the service.
+// serve starts a node with the example service.
 func serve(t testing.TB, edit func(*rpc.Config)) (*rpctest.Node, *example) {
 	t.Helper()
 	n, e := rpctest.New(t, edit), &example{hold: make(chan struct{})}
@@ -108,7 +108,7 @@ func TestPeersOfOneClusterTalk(t *testing.T) {
 	if got, err := say(t, b, a, greet, "ada"); err != nil || got != "hello ada from "+b.Identity.Node().String()+" front" {
 		t.Errorf("%q, %v", got, err)
 	}
-	// A call without a deadline is given one.
+	// A call without a deadline gets the default.
 	if _, err := rpc.Call[wrapperspb.StringValue](context.Background(), b.Pool.Conn(a.Address), greet, wrapperspb.String("x")); err != nil {
 		t.Error(err)
 	}
@@ -122,7 +122,7 @@ func TestKindsCrossTheWire(t *testing.T) {
 	}
 }
 
-// TestKindsSurviveAnyErrorText: gRPC drops the details of a status whose text is not UTF-8.
+// gRPC drops the details of a status whose message is not valid UTF-8.
 func TestKindsSurviveAnyErrorText(t *testing.T) {
 	a, _ := serve(t, nil)
 	for name, want := range map[string]string{"long": "ä€ä€", "raw": "key \uFFFD"} {
@@ -203,7 +203,7 @@ func TestAPanicIsOneCallsError(t *testing.T) {
 	}
 }
 
-// waitFor asks until it is so.
+// waitFor polls until ok returns true, or fails the test.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !ok(); {
@@ -214,7 +214,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// TestVersionsThatCannotWorkTogetherAreRefused: both sides say so, and name both versions.
+// Both sides must report the rejection, with both versions.
 func TestVersionsThatCannotWorkTogetherAreRefused(t *testing.T) {
 	old := rpctest.New(t, func(c *rpc.Config) { c.Version, c.Levels = "0.7.0", release.Range{Min: 7, Max: 8} }).Serve(t)
 	next := rpctest.New(t, func(c *rpc.Config) { c.Version, c.Levels = "0.8.0", release.Range{Min: 8, Max: 9} })
@@ -231,19 +231,19 @@ func TestVersionsThatCannotWorkTogetherAreRefused(t *testing.T) {
 		t.Errorf("two releases apart: %v", err)
 	}
 	for _, n := range []*rpctest.Node{old, far} {
-		var met []string // the server sees it a moment after the client
+		var met []string // The server records the rejection slightly later than the client.
 		waitFor(t, "a node that was refused", func() bool { met = n.Identity.Strangers(); return len(met) > 0 })
 		if len(met) != 1 || !strings.Contains(met[0], "0.7.0") || !strings.Contains(met[0], "0.9.0") {
 			t.Errorf("the operator is told %q", met)
 		}
 	}
-	next.Identity.SetActive(9) // the cluster has left the old release behind
+	next.Identity.SetActive(9) // a level that the old release does not support
 	if err := call(next); !errors.Is(err, rpc.ErrVersion) {
 		t.Errorf("after the level was raised: %v", err)
 	}
 }
 
-// simulated runs a test with a fake clock and a network in memory; see rpctest.Bubble.
+// runSimulated runs a test with a fake clock and an in-memory network. See rpctest.Bubble.
 func simulated(t *testing.T, test func(testing.TB)) {
 	t.Helper()
 	rpctest.Bubble(t, sim.NewNetwork(rand.New(rand.NewPCG(1, 1))).Host("127.0.0.1"), test)

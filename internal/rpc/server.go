@@ -16,26 +16,26 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// Server answers peers.
+// Server serves RPCs from peers.
 type Server struct {
 	identity *Identity
 	cfg      ServerConfig
 	grpc     *grpc.Server
-	// By full name, and written before Serve: who may call, and what answers channels.
+	// methods and channels are keyed by full method name, and are read-only once Serve is called.
 	methods  map[string]Roles
 	channels map[string]func(context.Context, *Channel) error
 
-	life    context.Context // of channels; ends with Stop
+	life    context.Context // canceled by Stop
 	end     context.CancelFunc
-	lasting atomic.Int32 // channels
+	lasting atomic.Int32
 
 	mu       sync.Mutex
-	calls    int // under way, but for those that said Unawaited
+	calls    int // calls in progress, excluding streams that are waiting in Stream.Next
 	stopping bool
 	idle     chan struct{} // closed once stopping and calls == 0
 }
 
-// NewServer makes a server without methods.
+// NewServer returns a server with no registered methods.
 func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 		grpc.Creds(&creds{identity: identity, channel: s.serveChannel}),
 		grpc.ForceServerCodecV2(codec{}),
 		experimental.BufferPool(buffer.Pool{}),
-		grpc.ReadBufferSize(0), // package record has them
+		grpc.ReadBufferSize(0), // package record does the buffering
 		grpc.WriteBufferSize(0),
 		grpc.StaticStreamWindowSize(serverWindow),
 		grpc.StaticConnWindowSize(connWindow),
@@ -64,8 +64,8 @@ func NewServer(identity *Identity, cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// Handle registers a service before Serve. roles says for each of its methods, by its short name, who may
-// call it; a method that is missing there, or that is not there, is an error.
+// Handle registers a service. It must be called before Serve. roles maps each short method name to
+// the roles that may call it, and must list exactly the methods of the service.
 func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles) error {
 	var names []string
 	for _, m := range desc.Methods {
@@ -93,7 +93,7 @@ func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles
 	return nil
 }
 
-// Serve accepts peers until Stop.
+// Serve accepts connections on l until Stop is called.
 func (s *Server) Serve(l net.Listener) error {
 	err := s.grpc.Serve(newBoundedListener(l, s.cfg.MaxConns))
 	if err == nil || errors.Is(err, grpc.ErrServerStopped) {
@@ -102,14 +102,15 @@ func (s *Server) Serve(l net.Listener) error {
 	return fmt.Errorf("rpc: serve %s: %w", l.Addr(), err)
 }
 
-// flushTime is for the last answers to leave on channels and streams that have no end of their own.
+// flushTimeout is how long Stop waits for the last responses to be sent on channels and long-lived
+// streams.
 const flushTime = 200 * time.Millisecond
 
-// Stop takes no new calls, waits for those under way until ctx ends, and breaks the rest off.
+// Stop rejects new calls, waits for calls in progress until ctx is done, and then aborts the rest.
 func (s *Server) Stop(ctx context.Context) {
 	drained := make(chan struct{})
 	go func() {
-		s.grpc.GracefulStop() // peers are told
+		s.grpc.GracefulStop() // sends GOAWAY to peers
 		close(drained)
 	}()
 	s.mu.Lock()
@@ -145,7 +146,7 @@ func (s *Server) checkIdle() {
 	}
 }
 
-// call is one call under way.
+// call tracks one call in progress.
 type call struct {
 	s       *Server
 	counted bool // guarded by s.mu
@@ -171,7 +172,7 @@ func (c *call) end() {
 	}
 }
 
-// again counts a call that had ended, unless the server stops.
+// resume counts a finished call as in progress again. It returns false if the server is stopping.
 func (c *call) again() bool {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -182,7 +183,7 @@ func (c *call) again() bool {
 	return c.counted
 }
 
-// boundedListener closes connections beyond a number at once.
+// boundedListener immediately closes connections that exceed its limit.
 type boundedListener struct {
 	net.Listener
 	slots chan struct{}

@@ -8,13 +8,15 @@ import (
 )
 
 const (
-	// strangerTime is how long a refused node is remembered: one that is still there tries again every few seconds.
+	// incompatibleTTL is how long a rejected node is tracked. A node that is still running retries
+	// every few seconds.
 	strangerTime = 30 * time.Second
-	// maxStrangers bounds how many are remembered.
+	// maxIncompatiblePeers limits the number of tracked nodes.
 	maxStrangers = 256
 )
 
-// strangers are the nodes whose versions cannot work with this one, so that an operator is told of them.
+// incompatiblePeers tracks the nodes that were rejected because of their version, for reporting to
+// the operator.
 type strangers struct {
 	now func() time.Time
 
@@ -27,7 +29,7 @@ type stranger struct {
 	at  time.Time
 }
 
-// met notes that the node at an address was refused because of its version.
+// recordIncompatible records that the node at address was rejected because of its version.
 func (i *Identity) met(address string, why error) {
 	i.refusals.note(address, why.Error())
 	host, _, err := net.SplitHostPort(address)
@@ -45,7 +47,8 @@ func (i *Identity) met(address string, why error) {
 	}
 }
 
-// Strangers says which nodes were refused lately because of their versions, and what to do about it; a line each.
+// IncompatiblePeers returns one line for each node that was recently rejected because of its
+// version, including the remedy.
 func (i *Identity) Strangers() (lines []string) {
 	s := &i.strangers
 	s.mu.Lock()

@@ -10,24 +10,28 @@ import (
 	"holdfast/internal/secret"
 )
 
-// purposePeers separates the key of the peers' authority from others of the cluster secret.
+// purposePeers is the key derivation label for the peer authority.
 const purposePeers = "peer-ca"
 
-// Trust says under which cluster secrets this node is a peer. There are two while the secret is changed.
+// Trust specifies the cluster secrets that this node uses and accepts. There are two during a
+// rotation.
 type Trust struct {
-	// Own are the secrets that this node has. The first serves peers that do not say what they accept.
+	// Own lists the secrets that this node has. The first is the default for peers that advertise
+	// none of them.
 	Own []OwnSecret
-	// Accepted are certificates (DER) of authorities of secrets that this node does not have.
+	// Accepted lists the DER certificates of trusted authorities whose secret this node does not
+	// have.
 	Accepted [][]byte
 }
 
-// OwnSecret is one with what its certificates are shown with; see pki.PeerAuthority.
+// OwnSecret is a cluster secret and the vouchers to send with its certificates. See
+// pki.PeerAuthority.
 type OwnSecret struct {
 	Secret   secret.Cluster
 	Vouchers [][]byte
 }
 
-// Authority is that of the peers' certificates under a secret.
+// NewAuthority derives the peer certificate authority from a cluster secret.
 func Authority(s secret.Cluster, now time.Time, rand io.Reader) (*pki.PeerAuthority, error) {
 	key, err := s.Derive(purposePeers, 32)
 	if err != nil {
@@ -37,8 +41,8 @@ func Authority(s secret.Cluster, now time.Time, rand io.Reader) (*pki.PeerAuthor
 	return pki.NewPeerAuthority(key, now, rand)
 }
 
-// SetTrust replaces what NewIdentity began with: the secret of Config alone. Connections to and from peers of a secret
-// that is no longer trusted end, also in the middle of a call.
+// SetTrust replaces the set of trusted secrets, which is initially just Config.Secret. Connections
+// to peers that are no longer trusted are closed, even in the middle of a call.
 func (i *Identity) SetTrust(t Trust) error {
 	peers := pki.PeerTrust{Accepted: t.Accepted}
 	for _, o := range t.Own {
@@ -57,7 +61,8 @@ func (i *Identity) SetTrust(t Trust) error {
 	return nil
 }
 
-// watches has the connections that outlast single calls, to be ended with the trust in their peer's authority.
+// trustWatchers tracks long-lived connections, so that they can be closed when their peer's
+// authority is no longer trusted.
 type watches struct {
 	mu  sync.Mutex
 	all map[*watch]struct{}
@@ -68,7 +73,8 @@ type watch struct {
 	end       func()
 }
 
-// add has end called when the authority is no longer trusted, until stop is called.
+// add registers end to be called when the authority is no longer trusted. Calling stop unregisters
+// it.
 func (w *watches) add(authority string, end func()) (stop func()) {
 	entry := &watch{authority, end}
 	w.mu.Lock()

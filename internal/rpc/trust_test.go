@@ -11,7 +11,7 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// TestDroppedSecretEndsConnections: also those that began before, and in the middle of a call.
+// Dropping a secret must also close existing connections, even in the middle of a call.
 func TestDroppedSecretEndsConnections(t *testing.T) {
 	former, next := rpctest.Secret(t, 1), rpctest.Secret(t, 2)
 	a, err := rpc.Authority(former, time.Now(), rand.Reader)
@@ -65,7 +65,7 @@ func TestDroppedSecretEndsConnections(t *testing.T) {
 	open(t, fresh, server.Address, answer).Close()
 }
 
-// TestNobodyGoesOnAskingAPeerOfADroppedSecret: the side that began a channel or a stream may be the one that drops it.
+// The side that opened a channel or stream may be the one that drops the secret.
 func TestNobodyGoesOnAskingAPeerOfADroppedSecret(t *testing.T) {
 	entered := make(chan struct{}, 1)
 	server, other := channels(t, make(chan error, 1)), serveStreams(t, &streams{entered: entered, release: make(chan struct{})}, nil)
@@ -96,7 +96,7 @@ func TestNobodyGoesOnAskingAPeerOfADroppedSecret(t *testing.T) {
 	}
 }
 
-// TestDroppedSecretRefusesCalls over a connection that is older than the change.
+// Calls must be rejected even on a connection that predates the change.
 func TestDroppedSecretRefusesCalls(t *testing.T) {
 	server, _ := serve(t, nil)
 	old := rpctest.New(t, nil)

@@ -12,8 +12,9 @@ import (
 	"holdfast/internal/rpc/rpctest"
 )
 
-// TestRelease010IsRefusedByName: a node of release 0.1.0 and one of this release cannot talk. Both ways, the log of this one names
-// both versions and the way out, and release 0.1.0 gets the alert that it logs as another version.
+// Release 0.1.0 is incompatible with this one. In both directions, this node must report both
+// versions and the remedy, and the old node must receive the TLS alert that it logs as a version
+// mismatch.
 func TestRelease010IsRefusedByName(t *testing.T) {
 	old := rpctest.New(t, nil)
 	old.Identity.Age()

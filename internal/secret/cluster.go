@@ -18,8 +18,8 @@ import (
 // Size is the length of a cluster secret in bytes.
 const Size = 32
 
-// minDistinct is how many different bytes a secret must have. Thirty-two random bytes have fewer
-// than eight once in 10^30 times; "AAAA…" and other inventions of people do not have them.
+// minDistinct is the minimum number of distinct byte values in a secret. It rejects hand-written
+// secrets such as "AAAA…". The chance that 32 random bytes fail is 1 in 10^30.
 const minDistinct = 8
 
 // ErrInvalid is returned for text that is not a cluster secret.
@@ -28,8 +28,8 @@ var ErrInvalid = errors.New("secret: not a cluster secret, which is 32 random by
 // Cluster is the secret that all nodes of a cluster share.
 type Cluster struct{ hidden }
 
-// Parse takes a secret from its base64 text, such as an environment variable holds. Quotes around it, the URL-safe alphabet
-// and a lost = at the end leave no doubt about the bytes. Its error never quotes the text.
+// Parse decodes a secret from base64. It tolerates surrounding quotes, the URL-safe alphabet and
+// missing padding. Errors never include the text.
 func Parse(text string) (Cluster, error) {
 	text = strings.Trim(strings.TrimSpace(text), `"'`)
 	if raw, err := hex.DecodeString(text); err == nil && len(raw) == Size {
@@ -56,7 +56,7 @@ func Parse(text string) (Cluster, error) {
 	return Cluster{hide(b)}, nil
 }
 
-// Load reads a secret from its file.
+// Load reads a cluster secret from a file.
 func Load(path string) (Cluster, error) {
 	b, err := keyfile.Read(path)
 	if err != nil {
@@ -70,8 +70,8 @@ func Load(path string) (Cluster, error) {
 	return c, nil
 }
 
-// LoadOrCreate reads the secret from its file, which it makes of rand when it is not there. created
-// says which it was.
+// LoadOrCreate reads the cluster secret from path. If the file does not exist, it generates a
+// secret from rand and saves it. created reports whether it did so.
 func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err error) {
 	c, err = Load(path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -90,19 +90,20 @@ func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err err
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return Cluster{}, false, fmt.Errorf("secret: write cluster secret: %w", err)
 	}
-	created = err == nil // else another process was first: take what it wrote
+	created = err == nil // Otherwise another process created the file first, so use its secret.
 	c, err = Load(path)
 	return c, created && err == nil, err
 }
 
-// Reveal gives out the text that Parse takes, for a file that an operator keeps in a safe place. Nothing else may have it.
+// Reveal returns the secret in the form that Parse accepts. Use it only to write a file that the
+// operator stores securely.
 func (c Cluster) Reveal() string { return base64.StdEncoding.EncodeToString(c.bytes()) }
 
-// IsZero reports whether there is no secret.
+// IsZero reports whether the secret is unset.
 func (c Cluster) IsZero() bool { return len(c.bytes()) == 0 }
 
-// Derive makes n bytes for one purpose, such as "gossip": HKDF-SHA256 with the purpose behind a
-// domain of our own, so that no two purposes share a key.
+// Derive returns an n-byte key for a purpose, such as "gossip". It uses HKDF-SHA256 with the
+// purpose under a Holdfast-specific prefix, so different purposes never share a key.
 func (c Cluster) Derive(purpose string, n int) ([]byte, error) {
 	if c.IsZero() {
 		return nil, errors.New("secret: no cluster secret")

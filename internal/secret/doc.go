@@ -1,10 +1,11 @@
-// Package secret keeps the two secrets that a cluster starts with, each in a file of mode 0600:
+// Package secret manages the two secrets that a cluster starts with, each stored in a file with
+// mode 0600:
 //
-//	cluster secret     32 random bytes, as base64 on one line; it makes a process a node, and opens the root key
-//	root credentials   the first user's name and password, as lines that a shell can source
+//	cluster secret     32 random bytes, as one line of base64; authenticates nodes and unseals the root key
+//	root credentials   the first user's name and password, in a format that a shell can source
 //
-// Both print as REDACTED, by every verb and also inside another struct. Files that others than
-// their owner may read are refused: a start with a leaked secret is worse than none.
+// Both print as REDACTED with every fmt verb, even inside another struct. Files that other users
+// can read are rejected, because failing to start is safer than running with a leaked secret.
 package secret
 
 import (
@@ -13,11 +14,11 @@ import (
 	"log/slog"
 )
 
-// Redacted stands where a secret would print.
+// Redacted is printed in place of a secret.
 const Redacted = "REDACTED"
 
-// hidden holds bytes behind two pointers: where fmt cannot call methods (unexported fields) it
-// follows one pointer for a verb that does not fit, but never two.
+// redactedBytes holds a secret behind two pointers. fmt cannot call methods on unexported fields,
+// and for a mismatched verb it follows one pointer, but never two.
 type hidden struct{ p **[]byte }
 
 func hide(b []byte) hidden {
@@ -38,7 +39,7 @@ func (hidden) GoString() string { return Redacted }
 // Format implements fmt.Formatter for every verb and flag.
 func (hidden) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, Redacted) }
 
-// MarshalJSON and MarshalText serve encoders of any kind.
+// MarshalJSON and MarshalText redact the secret for encoders.
 func (hidden) MarshalJSON() ([]byte, error) { return []byte(`"` + Redacted + `"`), nil }
 func (hidden) MarshalText() ([]byte, error) { return []byte(Redacted), nil }
 

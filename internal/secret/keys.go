@@ -8,7 +8,8 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// keyNames are how files name an access key and a secret key: those of MinIO, of AWS's tools, and of Holdfast.
+// keyNames returns the variable names that MinIO, the AWS tools and Holdfast use for an access key
+// and for a secret key.
 func keyNames() [2][]string {
 	return [2][]string{
 		{"MINIO_ROOT_USER", "MINIO_ACCESS_KEY", "AWS_ACCESS_KEY_ID", EnvUser, "ACCESS_KEY"},
@@ -16,8 +17,8 @@ func keyNames() [2][]string {
 	}
 }
 
-// LoadKeys reads an S3 access key and its secret key from a file that has them as lines, such as MinIO's environment file or
-// AWS's credentials file with one profile. Its errors never quote a value.
+// LoadKeys reads an S3 access key and secret key from a file of NAME=VALUE lines, such as a MinIO
+// environment file or an AWS credentials file with one profile. Errors never include a value.
 func LoadKeys(path string) (access, secretKey string, err error) {
 	b, err := keyfile.Read(path)
 	if err != nil {
@@ -28,7 +29,7 @@ func LoadKeys(path string) (access, secretKey string, err error) {
 	n := 0
 	for line := range strings.SplitSeq(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b)), "\n") {
 		n++
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") { // a profile
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") { // profile header
 			continue
 		}
 		name, value, err := assignment(line)

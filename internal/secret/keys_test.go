@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLoadKeys: files as MinIO, AWS's tools and people write them.
+// The cases cover MinIO, AWS and hand-written files.
 func TestLoadKeys(t *testing.T) {
 	for text, want := range map[string]string{
 		"MINIO_ROOT_USER=admin\nMINIO_ROOT_PASSWORD=\"pass word\"\nMINIO_VOLUMES=/data\n":            "admin pass word",

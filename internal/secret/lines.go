@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// assignment reads a line NAME=value as a shell does, so that one file serves both. It differs in two points: it takes
-// spaces around the equals sign, and expands nothing, since passwords have dollar signs. name is "" for a line without an
-// assignment. The error never quotes the line.
+// parseAssignment parses a NAME=value line with shell syntax, so that a shell can source the same
+// file. Unlike a shell, it allows spaces around the equals sign, and expands nothing, because
+// passwords may contain dollar signs. name is "" for a blank line or a comment. Errors never
+// include the line.
 func assignment(line string) (name, value string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
@@ -29,7 +30,8 @@ func assignment(line string) (name, value string, err error) {
 	return name, value, err
 }
 
-// shellValue removes the quotes around a value, and a comment behind it. spaced says that white space precedes the value.
+// parseShellValue removes the quotes around a value and any trailing comment. spaced reports
+// whether white space preceded the value.
 func shellValue(text string, spaced bool) (string, error) {
 	if text == "" || text[0] != '"' && text[0] != '\'' {
 		for i := range len(text) {
@@ -59,7 +61,7 @@ func shellValue(text string, spaced bool) (string, error) {
 	return "", fmt.Errorf("the closing %c is missing; if the value itself contains this quote, use the other kind of quotes around it", quote)
 }
 
-// shellQuote is text as shellValue and a shell read it back.
+// shellQuote quotes text so that both parseShellValue and a shell read it back unchanged.
 func shellQuote(text string) string {
 	plain := !strings.ContainsFunc(text, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._@+-=/:,%", r)

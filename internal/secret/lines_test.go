@@ -36,7 +36,7 @@ func TestRootFileTakesShellSpelling(t *testing.T) {
 		`HOLDFAST_ROOT_PASSWORD="a\"b\\c\$d\e$fgh"`:        `a"b\c$d\e$fgh`,
 		`HOLDFAST_ROOT_PASSWORD='a"b\\c$d#'`:               `a"b\\c$d#`,
 		`HOLDFAST_ROOT_PASSWORD="with # inside"`:           "",
-		// Without quotes in front, every character counts, as it always has.
+		// Without a leading quote, every character is literal, for backward compatibility.
 		`HOLDFAST_ROOT_PASSWORD=pass'wo"rd#1\$x`: `pass'wo"rd#1\$x`,
 		`HOLDFAST_ROOT_PASSWORD=#pass=word"`:     `#pass=word"`,
 	} {
@@ -71,7 +71,7 @@ func TestRootFileErrorsNameTheLine(t *testing.T) {
 	}
 }
 
-// TestSavedPasswordsAreReadBack, by Holdfast and by a shell.
+// Both Holdfast and a shell must read a saved password unchanged.
 func TestSavedPasswordsAreReadBack(t *testing.T) {
 	dir := t.TempDir()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -102,7 +102,8 @@ func TestSavedPasswordsAreReadBack(t *testing.T) {
 	}
 }
 
-// FuzzRootFile: a password that has always been taken as it stands still is, and no error quotes a value.
+// FuzzRootFile checks that valid unquoted passwords are read literally, and that errors never
+// include a value.
 func FuzzRootFile(f *testing.F) {
 	for _, value := range []string{"password1", `"password1"`, `'pass`, ` "a\" # b`, "pass#word", "pass #word", `pa\$ssword`, "#password"} {
 		f.Add(value)
@@ -121,7 +122,7 @@ func FuzzRootFile(f *testing.F) {
 	})
 }
 
-// TestClusterSecretSurvivesCopying: quotes, missing padding and the URL-safe alphabet do not change the secret.
+// Quotes, missing padding and the URL-safe alphabet must not change the secret.
 func TestClusterSecretSurvivesCopying(t *testing.T) {
 	const text = "+/vv8g4fHh0cGxoZGBcWFRQTEhEQDw4NDAsKCQgHBgU="
 	want, err := Parse(text)

@@ -11,30 +11,30 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// Names of the environment variables, and of the lines in the file.
+// Names of the root credentials, both as environment variables and in the credentials file.
 const (
 	EnvUser     = "HOLDFAST_ROOT_USER"
 	EnvPassword = "HOLDFAST_ROOT_PASSWORD"
 )
 
-// Bounds and shape of root credentials. The user name is an S3 access key ID: it stands between
-// slashes and commas in a signature's header.
+// Constraints on root credentials. The user name is an S3 access key ID, which is delimited by
+// slashes and commas in the Authorization header.
 const (
 	rootUser       = "holdfast-root"
-	passwordLength = 40 // characters of 62: 238 bits
+	passwordLength = 40 // 238 bits with an alphabet of 62
 	minPassword    = 8
 	maxPassword    = 128
 	userPattern    = `^[A-Za-z0-9][A-Za-z0-9._@+-]{2,127}$`
 	alphabet       = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 )
 
-// Root is the name and password of the first user, the access key and secret key of S3.
+// Root holds the first user's name and password, which serve as the S3 access key and secret key.
 type Root struct {
 	User     string
 	password hidden
 }
 
-// NewRoot checks credentials that a person chose.
+// NewRoot validates user-supplied root credentials.
 func NewRoot(user, password string) (Root, error) {
 	switch {
 	case user == "" || password == "":
@@ -51,7 +51,7 @@ func NewRoot(user, password string) (Root, error) {
 	return Root{User: user, password: hide([]byte(password))}, nil
 }
 
-// GenerateRoot makes credentials of a random source.
+// GenerateRoot generates root credentials from rand.
 func GenerateRoot(rand io.Reader) (Root, error) {
 	password := make([]byte, 0, passwordLength)
 	var one [1]byte
@@ -62,7 +62,7 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 		if _, err := io.ReadFull(rand, one[:]); err != nil {
 			return Root{}, fmt.Errorf("secret: read random bytes: %w", err)
 		}
-		// Bytes from the last, incomplete run of the alphabet would favour its beginning.
+		// Discard high values to avoid modulo bias.
 		if n := int(one[0]); n < 256/len(alphabet)*len(alphabet) {
 			password = append(password, alphabet[n%len(alphabet)])
 		}
@@ -70,13 +70,13 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 	return NewRoot(rootUser, string(password))
 }
 
-// Password is the password, for whoever verifies signatures or prints it to its owner.
+// Password returns the plaintext password, for verifying signatures or showing it to its owner.
 func (r Root) Password() string { return string(r.password.bytes()) }
 
-// IsZero reports whether there are no credentials.
+// IsZero reports whether the credentials are unset.
 func (r Root) IsZero() bool { return r.User == "" }
 
-// LoadRoot reads credentials from their file.
+// LoadRoot reads root credentials from a file.
 func LoadRoot(path string) (Root, error) {
 	b, err := keyfile.Read(path)
 	if err != nil {
@@ -93,7 +93,8 @@ func LoadRoot(path string) (Root, error) {
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		case name != EnvUser && name != EnvPassword && strings.Contains(name, "ROOT"):
 			return Root{}, fmt.Errorf("secret: %s line %d: unknown name; the file can have %s=… and %s=… only", path, n, EnvUser, EnvPassword)
-		case name == "", name != EnvUser && name != EnvPassword: // such as other settings in the .env of docker-compose
+		// unrelated settings, as in a docker-compose .env file
+		case name == "", name != EnvUser && name != EnvPassword:
 		case values[name] != "":
 			return Root{}, fmt.Errorf("secret: %s line %d: %s is set twice", path, n, name)
 		default:
@@ -116,7 +117,8 @@ func SaveRoot(path string, r Root) error {
 	return nil
 }
 
-// LoadOrCreateRoot reads credentials from their file, which it makes of rand when it is not there.
+// LoadOrCreateRoot reads root credentials from path. If the file does not exist, it generates
+// credentials from rand and saves them.
 func LoadOrCreateRoot(path string, rand io.Reader) (r Root, created bool, err error) {
 	r, err = LoadRoot(path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -128,7 +130,7 @@ func LoadOrCreateRoot(path string, rand io.Reader) (r Root, created bool, err er
 	switch err := SaveRoot(path, r); {
 	case err == nil:
 		return r, true, nil
-	case errors.Is(err, fs.ErrExist): // another process was first
+	case errors.Is(err, fs.ErrExist): // Another process created the file first.
 		r, err = LoadRoot(path)
 		return r, false, err
 	default:

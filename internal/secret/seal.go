@@ -16,10 +16,11 @@ const (
 	tagSize         = 16
 )
 
-// ErrSealed is returned for a box that another secret sealed, or that was altered.
+// ErrSealed is returned by Open for data that was sealed with a different secret or has been
+// modified.
 var ErrSealed = errors.New("secret: encrypted with another cluster secret, or damaged")
 
-// Generate draws a secret.
+// Generate returns a new random cluster secret.
 func Generate(rand io.Reader) (Cluster, error) {
 	b := make([]byte, Size)
 	if _, err := io.ReadFull(rand, b); err != nil {
@@ -33,7 +34,8 @@ func (c Cluster) Equal(other Cluster) bool {
 	return subtle.ConstantTimeCompare(c.bytes(), other.bytes()) == 1
 }
 
-// Fingerprint is 12 hexadecimal digits that tell secrets apart, and nothing else about them. It is "" without a secret.
+// Fingerprint returns 12 hexadecimal digits that identify the secret without revealing it, or "" if
+// the secret is unset.
 func (c Cluster) Fingerprint() string {
 	b, err := c.Derive("fingerprint", fingerprintSize)
 	if err != nil {
@@ -42,8 +44,8 @@ func (c Cluster) Fingerprint() string {
 	return hex.EncodeToString(b)
 }
 
-// Seal encrypts another secret under this one: nonce | AES-256-GCM. Each context has a key of its own, so a box
-// opens only where the same context is expected.
+// Seal encrypts inner under c, and returns the nonce followed by the AES-256-GCM ciphertext. The
+// key depends on context, so Open must be given the same context.
 func (c Cluster) Seal(inner Cluster, context string, rand io.Reader) ([]byte, error) {
 	if len(inner.bytes()) != Size {
 		return nil, errors.New("secret: nothing to seal")
@@ -59,7 +61,7 @@ func (c Cluster) Seal(inner Cluster, context string, rand io.Reader) ([]byte, er
 	return aead.Seal(nonce, nonce, inner.bytes(), nil), nil
 }
 
-// Open decrypts what Seal made.
+// Open decrypts the output of Seal.
 func (c Cluster) Open(sealed []byte, context string) (Cluster, error) {
 	aead, err := c.aead(context)
 	if err != nil {

@@ -1,13 +1,13 @@
 package secret
 
-// Text is a secret that somebody else made up: a token, a password. It prints as REDACTED.
+// Text is an externally supplied secret, such as a token or a password. It prints as REDACTED.
 type Text struct{ hidden }
 
-// NewText hides a string. The string itself stays in memory until it is collected.
+// NewText wraps s. The original string stays in memory until it is garbage collected.
 func NewText(s string) Text { return Text{hide([]byte(s))} }
 
-// Reveal is the string, for whoever sends it to where it belongs.
+// Reveal returns the plaintext. Use it only to send the secret to its intended recipient.
 func (t Text) Reveal() string { return string(t.bytes()) }
 
-// IsZero reports whether there is no text.
+// IsZero reports whether t is empty.
 func (t Text) IsZero() bool { return len(t.bytes()) == 0 }

@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/keyfile"
 )
 
-// LoadValues reads a file of lines NAME=VALUE, each of which is one of the names. Its errors never quote a value.
+// LoadValues reads a file of NAME=VALUE lines, in which every NAME must be one of names. Errors
+// never include a value.
 func LoadValues(path string, names ...string) (map[string]string, error) {
 	b, err := keyfile.Read(path)
 	if err != nil {
@@ -26,7 +27,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("secret: %s line %d: %w", path, n, err)
-		case name == "": // a comment
+		case name == "": // blank line or comment
 		case !slices.Contains(names, name):
 			return nil, fmt.Errorf("secret: %s line %d: the name is not one of %s", path, n, strings.Join(names, ", "))
 		case twice:

@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-// TestValuesThatAreAllEmptyAreRefused: what needs credentials would go without, and nobody would notice.
+// Otherwise the caller would silently run without credentials.
 func TestValuesThatAreAllEmptyAreRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	for text, want := range map[string]string{"TOKEN=\n": "no value for TOKEN", "USER=a\nPASSWORD=\n": "", "# nothing\n": "none of the lines"} {

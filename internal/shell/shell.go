@@ -1,16 +1,19 @@
-// Package shell writes texts into the commands that messages suggest. Readers copy these, so a name must not bring a second command along.
+// Package shell sanitizes values for the commands that messages suggest. Users copy these commands,
+// so a value must not be able to inject another command.
 package shell
 
 import "strings"
 
 const (
-	// maxWord bounds a word in bytes: nobody looks through a longer one.
+	// maxWordLen is the maximum length of a word in bytes. A user cannot easily review a longer
+	// one.
 	maxWord = 200
-	// marks are the characters besides letters and digits that mean nothing to a shell, wherever they stand.
+	// safePunctuation lists the non-alphanumeric characters that a shell treats literally.
 	marks = "-_./:@%+,="
 )
 
-// Word returns text if a shell reads it as one plain word, and else a placeholder, such as NAME.
+// Word returns text if a shell would read it as one literal word. Otherwise it returns placeholder,
+// such as NAME.
 func Word(text, placeholder string) string {
 	if text == "" || len(text) > maxWord || text[0] == '-' || strings.ContainsFunc(text, special) {
 		return placeholder

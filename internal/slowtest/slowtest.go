@@ -36,7 +36,8 @@ func Integration(t testing.TB) {
 }
 
 // EnforceLimits reports whether a test should fail when a latency, a memory size or a count of
-// wake-ups exceeds its limit. Such figures are reliable only on an idle machine.
+// wake-ups exceeds its limit. Such measurements are reliable only on an idle machine.
 //
-// Call it in the Test function itself: "make limits" finds the tests by searching for the call.
+// Call it in the Test function itself, because "make limits" finds the tests by searching for the
+// call.
 func EnforceLimits() bool { return os.Getenv("TEST_LIMITS") == "1" }

@@ -2,11 +2,11 @@ package telemetry
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Bucket is what a bucket has.
+// Bucket holds the usage stats of a bucket.
 type Bucket struct {
 	Name                     string
 	Objects, Versions, Bytes int64
-	UploadBytes              int64 // of incomplete multipart uploads
+	UploadBytes              int64 // size of incomplete multipart uploads
 }
 
 func bucketCollector(read func() []Bucket) prometheus.Collector {

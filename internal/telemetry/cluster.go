@@ -7,17 +7,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Drive is one drive's state at a scrape.
+// Drive holds the state of a drive at scrape time.
 type Drive struct {
 	ID, Path   string
-	Out        bool // an I/O error took it out
-	ReadOnly   bool // the reserve is reached
+	Out        bool // taken offline after an I/O error
+	ReadOnly   bool // free space has dropped to the reserve
 	TotalBytes int64
 	FreeBytes  int64
 	Shards     int64
 }
 
-// Group is one metadata group as its best replica in this process sees it.
+// Group holds the state of a metadata group, as seen by the most up-to-date local replica.
 type Group struct {
 	Number  uint32
 	Leader  bool // a leader is known
@@ -25,29 +25,29 @@ type Group struct {
 	Applied uint64 // index of the last applied entry
 }
 
-// Repair is the state of repair, scrub and reclaim at a scrape. Counters begin at the
-// process's start.
+// Repair holds the stats of repair, scrub and garbage collection at scrape time. Counters are reset
+// when the process starts.
 type Repair struct {
-	// FullRedundancy is true when every shard that should be somewhere is, as far as is known.
+	// FullRedundancy is true if no shard is known to be missing.
 	FullRedundancy bool
-	Queued         int64     // data IDs that wait for repair, in all groups
+	Queued         int64     // data IDs awaiting repair, in all groups
 	RebuiltShards  int64     // counter
-	FailedRebuilds int64     // counter: tried again later
+	FailedRebuilds int64     // counter; failed rebuilds are retried
 	ScrubbedShards int64     // counter
-	DamagedShards  int64     // counter: found bad by scrub
-	WrongShards    int64     // counter: those of them that only the other shards accuse
-	LostData       int64     // data IDs of which too few shards are left
-	UndecidedData  int64     // data IDs whose shards contradict each other, after the last scrub
+	DamagedShards  int64     // counter; corrupt or missing shards found by scrub
+	WrongShards    int64     // counter; the subset detected only by comparison with other shards
+	LostData       int64     // data IDs with too few shards left
+	UndecidedData  int64     // data IDs with inconsistent shards after the last scrub
 	DamagedObjects int64     // found by the last deep scrub
-	Scrubs         int64     // counter: complete ones
-	LastScrub      time.Time // end of the last complete one; zero: none
-	GarbageData    int64     // data IDs that wait to be reclaimed
+	Scrubs         int64     // counter; completed scrubs
+	LastScrub      time.Time // end of the last completed scrub, or zero
+	GarbageData    int64     // data IDs awaiting garbage collection
 	ReclaimedData  int64     // counter
-	OrphanShards   int64     // counter: removed since no manifest named them
+	OrphanShards   int64     // counter; removed because no manifest references them
 }
 
-// snapshot collects a fixed table of metrics from one reading of the state, so that the figures
-// of a scrape belong together.
+// snapshotCollector emits a fixed set of metrics from a single reading of the state, so that the
+// values of a scrape are consistent.
 type snapshot struct {
 	descs   []*prometheus.Desc
 	collect func(emit func(metric int, value float64, labels ...string))

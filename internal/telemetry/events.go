@@ -6,12 +6,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Events is what a node knows of a target of events, for the groups that it leads.
+// Events holds the delivery stats of an event target, for the groups that this node leads.
 type Events struct {
-	Delivered, Failed, Dropped uint64        // counters: events, attempts, events
-	Backlog                    uint64        // events that wait
-	Behind                     time.Duration // age of the oldest of them
-	Refused                    uint64        // counter: versions that cannot be replicated
+	Delivered, Failed, Dropped uint64        // counters; Failed counts attempts, the others events
+	Backlog                    uint64        // undelivered events
+	Behind                     time.Duration // age of the oldest undelivered event
+	Refused                    uint64        // counter; versions that cannot be replicated
 }
 
 func eventsCollector(read func() map[string]Events) prometheus.Collector {

@@ -13,24 +13,25 @@ import (
 )
 
 const (
-	// SampleInterval is the time that one Sample covers.
+	// SampleInterval is the period that one Sample covers.
 	SampleInterval = 10 * time.Second
-	// kept is how many samples a node remembers: an hour.
+	// maxSamples is the number of samples retained, which covers one hour.
 	kept = 360
 )
 
-// Sample is what the S3 API did in one interval. Samples of several nodes for the same moment can be added up.
+// Sample holds the S3 request stats for one interval. Samples from several nodes with the same
+// timestamp can be summed.
 type Sample struct {
-	At       time.Time `json:"at"`       // the end of the interval, a multiple of it
-	Requests int64     `json:"requests"` //
+	At       time.Time `json:"at"` // end of the interval; a multiple of SampleInterval
+	Requests int64     `json:"requests"`
 	Rejected int64     `json:"rejected"` // status 4xx
 	Failed   int64     `json:"failed"`   // status 5xx
 	Received int64     `json:"received_bytes"`
 	Sent     int64     `json:"sent_bytes"`
-	Latency  []int64   `json:"latency"` // requests by duration: one count per bucket, and one for longer requests
+	Latency  []int64   `json:"latency"` // request counts per latency bucket, plus an overflow bucket
 }
 
-// Add adds what another node did.
+// Add adds the counts of o to s.
 func (s *Sample) Add(o *Sample) {
 	s.Requests, s.Rejected, s.Failed = s.Requests+o.Requests, s.Rejected+o.Rejected, s.Failed+o.Failed
 	s.Received, s.Sent = s.Received+o.Received, s.Sent+o.Sent
@@ -39,7 +40,8 @@ func (s *Sample) Add(o *Sample) {
 	}
 }
 
-// Quantile estimates a duration in seconds that this part of the requests did not exceed. 0: there were none.
+// Quantile estimates the q-quantile of the request latency in seconds. It returns 0 if there were
+// no requests.
 func (s *Sample) Quantile(part float64) float64 {
 	var all int64
 	for _, n := range s.Latency {
@@ -59,10 +61,10 @@ func (s *Sample) Quantile(part float64) float64 {
 	return 0
 }
 
-// history is the last hour.
+// history holds the samples of the last hour.
 type history struct {
 	mu      sync.Mutex
-	former  Sample // totals since the start of the process
+	former  Sample // cumulative totals at the last sample
 	samples []Sample
 }
 
@@ -73,7 +75,7 @@ func (m *Metrics) History() []Sample {
 	return slices.Clone(m.history.samples)
 }
 
-// KeepHistory takes samples until ctx ends.
+// RecordHistory takes a sample every SampleInterval until ctx is done.
 func (m *Metrics) KeepHistory(ctx context.Context) {
 	m.sample(time.Time{})
 	for {
@@ -86,7 +88,7 @@ func (m *Metrics) KeepHistory(ctx context.Context) {
 	}
 }
 
-// sample notes what happened since the last call. The first one has nothing to compare with.
+// takeSample records the change since the previous call. If at is zero, it only sets the baseline.
 func (m *Metrics) sample(at time.Time) {
 	now := m.requests.totals()
 	m.history.mu.Lock()
@@ -108,10 +110,10 @@ func (m *Metrics) sample(at time.Time) {
 	}
 }
 
-// totals adds up all series.
+// totals returns the sum of all series.
 func (r *requests) totals() Sample {
 	s := Sample{Latency: make([]int64, len(latencyBuckets)+1)}
-	seen := map[string]bool{} // operations: all series of one share these counters
+	seen := map[string]bool{} // All series of an operation share the byte and latency counters.
 	for k, c := range *r.known.Load() {
 		n := int64(read(c.count).GetCounter().GetValue())
 		s.Requests += n
@@ -140,6 +142,6 @@ func (r *requests) totals() Sample {
 
 func read(m prometheus.Metric) *dto.Metric {
 	var d dto.Metric
-	_ = m.Write(&d) // fails for metrics with wrong labels alone, which were refused when they were made
+	_ = m.Write(&d) // fails only for invalid labels, which are rejected at creation
 	return &d
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A sample has what happened since the one before, whatever the operation and code.
+// A sample covers all operations and codes since the previous sample.
 func TestSamplesCoverOneInterval(t *testing.T) {
 	m, err := New(Config{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

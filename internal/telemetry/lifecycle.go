@@ -6,18 +6,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Lifecycle is what lifecycle rules have done in this process since its start.
+// Lifecycle holds the lifecycle stats of this process since it started.
 type Lifecycle struct {
-	Scanned  int64     // counter: versions and uploads looked at
-	Expired  int64     // counter: current versions
-	Removed  int64     // counter: noncurrent versions
-	Markers  int64     // counter: delete markers
-	Aborted  int64     // counter: uploads
-	Locked   int64     // counter: kept by object lock
-	Changed  int64     // counter: passed over because they changed meanwhile
-	Failed   int64     // counter: tried again by the next walk
-	Walks    int64     // counter: complete ones, of one group each
-	LastWalk time.Time // end of the last complete one; zero: none
+	Scanned  int64     // versions and uploads scanned
+	Expired  int64     // current versions expired
+	Removed  int64     // noncurrent versions removed
+	Markers  int64     // delete markers removed
+	Aborted  int64     // uploads aborted
+	Locked   int64     // versions retained by object lock
+	Changed  int64     // skipped because of a concurrent change
+	Failed   int64     // failed actions, which the next scan retries
+	Walks    int64     // completed scans, each of one group
+	LastWalk time.Time // end of the last completed scan, or zero
 }
 
 func lifecycleCollector(read func() Lifecycle) prometheus.Collector {

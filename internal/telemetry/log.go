@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/redact"
 )
 
-// NewLogger makes the process's logger. format is "text" or "json", level one of "debug",
-// "detail", "info", "warn" and "error". Lines logged with a context that carries a request ID
-// (see WithRequestID) name it. The secrets of presigned URLs are removed from all lines.
+// NewLogger creates the process's logger. format is "text" or "json". level is "debug", "detail",
+// "info", "warn" or "error". Each line includes the request ID from its context, if any (see
+// WithRequestID). The secrets of presigned URLs are redacted.
 func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	var l slog.Level
 	if strings.EqualFold(level, loglevel.DetailName) {
@@ -36,7 +36,7 @@ func NewLogger(w io.Writer, format, level string) (*slog.Logger, error) {
 	return slog.New(requestHandler{h}), nil
 }
 
-// nameDetail gives loglevel.Detail a name, which slog does not know.
+// replaceDetailLevel prints loglevel.Detail by its name, which slog does not know.
 func nameDetail(groups []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.LevelKey && len(groups) == 0 && a.Value.Any() == loglevel.Detail {
 		a.Value = slog.StringValue(loglevel.DetailName)
@@ -57,19 +57,18 @@ func redactAttr(a slog.Attr) slog.Attr {
 
 type requestKey struct{}
 
-// WithRequestID gives ctx the ID under which a client knows its request.
+// WithRequestID returns a copy of ctx that carries the request ID shown to the client.
 func WithRequestID(ctx context.Context, id string) context.Context {
 	return context.WithValue(ctx, requestKey{}, id)
 }
 
-// RequestID is the request's ID, or "".
+// RequestID returns the request ID in ctx, or "".
 func RequestID(ctx context.Context) string {
 	id, _ := ctx.Value(requestKey{}).(string)
 	return id
 }
 
-// requestHandler adds the context's request ID to each line, so that no caller has to think
-// of it.
+// requestHandler adds the context's request ID to each log record.
 type requestHandler struct{ slog.Handler }
 
 func (h requestHandler) Handle(ctx context.Context, r slog.Record) error {

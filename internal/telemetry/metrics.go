@@ -11,23 +11,24 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Config says where the figures come from. A nil function leaves its metrics out.
+// Config holds the callbacks that supply metrics at each scrape. The metrics of a nil callback are
+// omitted.
 type Config struct {
-	// Version of the program, a label of holdfast_build_info.
+	// Version is the value of the version label of holdfast_build_info.
 	Version string
-	// Drives is asked at each scrape; it must not block on a disk.
+	// Drives returns the state of the drives. It must not block on disk I/O.
 	Drives func() []Drive
-	// Groups is asked at each scrape for the metadata groups as this process sees them.
+	// Groups returns the metadata groups as this process sees them.
 	Groups func() []Group
-	// Repair is asked at each scrape.
+	// Repair returns the repair and scrub stats.
 	Repair func() Repair
-	// Lifecycle is asked at each scrape.
+	// Lifecycle returns the lifecycle stats.
 	Lifecycle func() Lifecycle
-	// Events is asked at each scrape; by target.
+	// Events returns the delivery stats by target.
 	Events func() map[string]Events
-	// Buckets is asked at each scrape; none where another node adds them up.
+	// Buckets returns bucket usage, or nothing if another node aggregates it.
 	Buckets func() []Bucket
-	// Logger is told of a scrape that failed.
+	// Logger receives scrape errors.
 	Logger *slog.Logger
 }
 
@@ -47,7 +48,7 @@ type Metrics struct {
 	history  history
 }
 
-// New makes the registry with all collectors.
+// New creates a registry and registers the configured collectors.
 func New(cfg Config) (*Metrics, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -91,27 +92,28 @@ func New(cfg Config) (*Metrics, error) {
 	return m, nil
 }
 
-// Observe counts one finished S3 request: its operation (a name from the router's table), HTTP
-// status, duration and the bytes of its bodies. Safe for concurrent use and free of allocation
-// once an operation and code have been seen.
+// Observe records a finished S3 request: its operation (a name from the router's table), HTTP
+// status, duration and body sizes. It is safe for concurrent use, and allocates only for a new pair
+// of operation and code.
 func (m *Metrics) Observe(op string, code int, seconds float64, in, out int64) {
 	m.requests.observe(op, code, seconds, in, out)
 }
 
-// Counter adds a metric that only grows; read is called at each scrape.
+// RegisterCounter adds a counter whose value is obtained from read at each scrape.
 func (m *Metrics) Counter(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, read))
 }
 
-// Gauge adds a metric that goes up and down; read is called at each scrape.
+// RegisterGauge adds a gauge whose value is obtained from read at each scrape.
 func (m *Metrics) Gauge(name, help string, read func() float64) error {
 	return m.registry.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 }
 
-// maxScrapes bounds the scrapes that are answered at once: each gathers everything.
+// maxScrapes limits concurrent scrapes, because each one gathers all metrics.
 const maxScrapes = 4
 
-// Handler serves the metrics in Prometheus' text format. Who may ask is the caller's matter.
+// Handler returns a handler that serves the metrics in the Prometheus text format. The caller is
+// responsible for authorization.
 func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(m.logger.Handler(), slog.LevelError),

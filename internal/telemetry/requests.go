@@ -9,22 +9,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// MaxSeries bounds the pairs of operation and status code that are counted apart; a bug that
-// makes up operation names then costs a wrong label and not the machine's memory.
+// MaxSeries limits the distinct pairs of operation and status code, so that a bug that generates
+// operation names cannot exhaust memory.
 const MaxSeries = 1024
 
-// latencyBuckets (seconds) run from an in-memory answer to the largest upload; each is about
-// 2.5 times the one before.
+// latencyBuckets, in seconds, range from an in-memory response to the largest upload. Each is about
+// 2.5 times the previous one.
 var latencyBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 
-// series names what one set of counters counts.
+// seriesKey identifies a set of request metrics.
 type series struct {
 	op   string
 	code int
 }
 
-// children are the counters of one series, resolved once: looking labels up costs more than
-// all the rest of an observation.
+// seriesMetrics caches the metrics of one series, because the label lookup costs more than the rest
+// of an observation.
 type children struct {
 	count    prometheus.Counter
 	latency  prometheus.Observer
@@ -32,10 +32,10 @@ type children struct {
 	sent     prometheus.Counter
 }
 
-// requests counts S3 requests. Readers take no lock: the map is replaced, never changed.
+// requestCollector counts S3 requests. Its map is copy-on-write, so readers need no lock.
 type requests struct {
 	known atomic.Pointer[map[series]*children]
-	grow  sync.Mutex // held by whoever replaces known
+	grow  sync.Mutex // held while replacing known
 
 	count    *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
@@ -76,7 +76,7 @@ func (r *requests) observe(op string, code int, seconds float64, in, out int64) 
 	}
 }
 
-// add resolves the counters of a series that was not seen before.
+// addSeries creates and caches the metrics of a new series.
 func (r *requests) add(s series) *children {
 	r.grow.Lock()
 	defer r.grow.Unlock()

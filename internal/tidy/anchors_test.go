@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestAnchorsInDocumentsResolve checks links to sections, of the same page and of others.
+// TestAnchorsInDocumentsResolve checks Markdown links to headings, within a page and across pages.
 func TestAnchorsInDocumentsResolve(t *testing.T) {
 	pages := map[string]string{}
 	for _, f := range tracked(t) {
@@ -40,7 +40,7 @@ func TestAnchorsInDocumentsResolve(t *testing.T) {
 	}
 }
 
-// anchors are those that Markdown renderers give to the headings of a page.
+// headingAnchors returns the anchors that Markdown renderers generate for the headings of a page.
 func anchors(page string) map[string]bool {
 	all := map[string]bool{}
 	other := regexp.MustCompile(`[^\p{L}\p{N} _-]`)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// clockless are the packages that are given the time and never ask for it.
+// clocklessPackages lists the packages that must receive the time as an argument.
 func clockless() []string {
 	return []string{"bucket", "meta/fsm", "cluster/placement", "seal", "erasure", "identity/sigv4", "identity/policy"}
 }
@@ -25,8 +25,8 @@ func TestPurePackagesReadNoClock(t *testing.T) {
 	}
 }
 
-// TestNothingIsMeasuredByTheWallClock: who keeps a moment as a number loses its monotonic reading, and waits for an hour when
-// the clock of the machine is set back by one. What is written down takes its time from a Config.
+// Converting a time to a number drops its monotonic reading, so a clock adjustment would distort
+// the measurement. Stored timestamps should use the clock from a Config.
 func TestNothingIsMeasuredByTheWallClock(t *testing.T) {
 	units := []string{"Unix", "UnixMilli", "UnixMicro", "UnixNano", "Round", "Truncate"}
 	for _, s := range sources(t) {
@@ -57,9 +57,9 @@ func readsClock(x ast.Expr) (found bool) {
 	return found
 }
 
-// TestNothingSleepsToWait: a test that sleeps is slow on a fast machine and wrong on a slow one.
-// What may sleep: a loop that asks again, a line whose comment says what the sleep plays (a slow
-// drive, the time between two faults), and packages that test in the fake time of synctest.
+// A test that sleeps is slow on a fast machine and flaky on a slow one. Sleeping is allowed in
+// polling loops, in packages that use synctest, and on lines with a comment that explains what the
+// sleep simulates.
 func TestNothingSleepsToWait(t *testing.T) {
 	all := sources(t)
 	var fake []string // directories
@@ -103,7 +103,7 @@ func TestNothingSleepsToWait(t *testing.T) {
 	}
 }
 
-// called reports whether n is pkg.name.
+// isQualifiedName reports whether n is the selector pkg.name.
 func called(n ast.Node, pkg, name string) bool {
 	sel, ok := n.(*ast.SelectorExpr)
 	if !ok || sel.Sel.Name != name {

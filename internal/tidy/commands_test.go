@@ -8,12 +8,14 @@ import (
 	"testing"
 )
 
-// command begins a command in a message, up to where its sentence or its quotes end, and verb is a place for a value.
+// commandPatterns returns a pattern for a suggested command, up to the end of its sentence or
+// quotation, and a pattern for a format verb.
 func command() (command, verb *regexp.Regexp) {
 	return regexp.MustCompile("(holdfast admin|holdfast server|\\bmc [a-z]+|\\bchown|\\binstall -d|\\baws [a-z0-9]+) ([^.\"`;\n]|\\.[^ ])*"), regexp.MustCompile(`%[a-z]`)
 }
 
-// TestCommandsHavePlainWords: messages suggest commands, and readers copy them. A name in one may come from a stranger, so it passes shell.Word.
+// Users copy the commands that messages suggest. Values in them may be untrusted, so they must pass
+// through shell.Word.
 func TestCommandsHavePlainWords(t *testing.T) {
 	checked := 0
 	for _, s := range sources(t) {
@@ -46,7 +48,7 @@ func isWord(e ast.Expr) bool {
 	return ok && called(call.Fun, "shell", "Word")
 }
 
-// inCommands are the numbers of the values that a format has within commands.
+// verbsInCommands returns the indexes of the format verbs that are inside a command.
 func inCommands(format string) (values []int) {
 	commands, verbs := command()
 	ranges := commands.FindAllStringIndex(format, -1)
@@ -60,7 +62,7 @@ func inCommands(format string) (values []int) {
 	return values
 }
 
-// literal is the text of a constant string, also of one in several parts.
+// stringLiteral returns the value of a string literal or a concatenation of literals.
 func literal(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:

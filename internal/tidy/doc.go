@@ -1,7 +1,6 @@
-// Package tidy holds tests of the repository's own rules: which package may import which, what
-// may be global, how long a file may grow, that generated code matches its source. A rule that
-// no test keeps is a wish.
+// Package repolint holds tests that enforce the repository's conventions: import layering,
+// package-level state, file length, and up-to-date generated code.
 //
-// The rules and their exceptions are tables at the top of each test file; an exception has a
-// reason.
+// The rules and their exceptions are tables at the top of each test file. Every exception must have
+// a reason.
 package tidy

@@ -21,7 +21,7 @@ func TestDocumentsAreThere(t *testing.T) {
 	}
 }
 
-// TestPathsInDocumentsExist checks the files and packages that Markdown names as `dir/name`.
+// TestPathsInDocumentsExist checks the paths that Markdown files mention as `dir/name`.
 func TestPathsInDocumentsExist(t *testing.T) {
 	files := tracked(t)
 	checked := 0
@@ -36,7 +36,7 @@ func TestPathsInDocumentsExist(t *testing.T) {
 		for _, m := range regexp.MustCompile("`([a-z]+)(/[a-zA-Z0-9_./-]+)`").FindAllStringSubmatch(string(text), -1) {
 			ours := func(file string) bool { return strings.HasPrefix(file, m[1]+"/") }
 			if !slices.ContainsFunc(files, ours) {
-				continue // of a drive, for example
+				continue // not a repository path
 			}
 			checked++
 			if _, err := os.Stat(filepath.Join(root(t), m[1]+m[2])); err != nil {

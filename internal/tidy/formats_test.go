@@ -16,8 +16,10 @@ import (
 
 var update = flag.Bool("update", false, "write FORMATS.md")
 
-// TestFormatsPageMatchesTheComments makes FORMATS.md from testdata/formats.tmpl and the comments beside the code.
-// After a change of such a comment, run: go test ./internal/tidy -run TestFormatsPage -update
+// TestFormatsPageMatchesComments checks that FORMATS.md matches the page generated from
+// testdata/formats.tmpl and the source comments. After changing such a comment, run:
+//
+//	go test ./internal/tidy -run TestFormatsPage -update
 func TestFormatsPageMatchesTheComments(t *testing.T) {
 	page := template.New("formats.tmpl").Funcs(template.FuncMap{
 		"section": func(pkg, heading string) string { return markdown(packageSection(t, pkg, heading)) },
@@ -50,7 +52,8 @@ func TestFormatsPageMatchesTheComments(t *testing.T) {
 	}
 }
 
-// packageSection is a section of a package's comment; that before the first heading for "".
+// packageSection returns a section of a package comment. An empty heading selects the text before
+// the first heading.
 func packageSection(t *testing.T, pkg, heading string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(root(t), pkg, "*.go"))
@@ -74,7 +77,7 @@ func packageSection(t *testing.T, pkg, heading string) string {
 	return ""
 }
 
-// commentOf is a comment of a file, by its first words.
+// findComment returns the comment in file that starts with prefix.
 func commentOf(t *testing.T, file, begins string) string {
 	t.Helper()
 	for _, c := range parsed(t, filepath.Join(root(t), file)).Comments {
@@ -88,7 +91,7 @@ func commentOf(t *testing.T, file, begins string) string {
 
 type numbered struct{ Number, Name, Meaning string }
 
-// numbersOf are the constants of a type with their comments.
+// constantsOfType returns the constants of the given type in file, with their comments.
 func numbersOf(t *testing.T, file, kind string) (all []numbered) {
 	t.Helper()
 	ast.Inspect(parsed(t, filepath.Join(root(t), file)), func(n ast.Node) bool {
@@ -117,14 +120,15 @@ func parsed(t *testing.T, file string) *ast.File {
 	return f
 }
 
-// markdown turns the text of a comment into Markdown: indented lines are blocks of code, and lists have no indentation.
+// commentToMarkdown converts a comment to Markdown. Indented lines become code blocks, and lists
+// are unindented.
 func markdown(text string) string {
 	var out []string
 	code := false
 	for _, line := range strings.Split(strings.Trim(text, "\n"), "\n") {
 		if indented := strings.HasPrefix(line, "\t"); indented != code && line != "" {
 			if code {
-				for last := len(out) - 1; out[last] == ""; last-- { // the fence ends before blank lines
+				for last := len(out) - 1; out[last] == ""; last-- { // Close the fence before any blank lines.
 					out = out[:last]
 				}
 				out = append(out, "```", "")

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestGeneratedCodeMatchesItsSource makes the .pb.go files again and compares. The comment with
-// the generators' versions may differ.
+// TestGeneratedCodeIsUpToDate regenerates the .pb.go files and compares them, ignoring the
+// generator versions.
 func TestGeneratedCodeMatchesItsSource(t *testing.T) {
 	for _, tool := range []string{"protoc", "protoc-gen-go"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// globals are package variables that are neither errors nor tables, each with its reason.
+// allowedGlobals lists the package variables that are neither errors nor tables, each with its
+// reason.
 func globals() map[string]string {
 	return map[string]string{
 		"cmd/holdfast.version":    "the linker sets it",
@@ -15,9 +16,9 @@ func globals() map[string]string {
 	}
 }
 
-// TestPackageVariablesAreErrorsOrTables: a package's state lives in values that somebody made
-// and can make twice. Allowed are Err… sentinels, interface assertions, and tables: literals (or
-// values computed from literals) which nothing in the package assigns to.
+// Mutable state belongs in values that can be instantiated more than once. Package variables may
+// only be Err… sentinels, interface assertions, or tables that are built from literals and never
+// assigned to.
 func TestPackageVariablesAreErrorsOrTables(t *testing.T) {
 	packages := map[string][]*source{}
 	for _, s := range sources(t) {
@@ -50,8 +51,8 @@ func TestPackageVariablesAreErrorsOrTables(t *testing.T) {
 type variable struct {
 	name  string
 	node  ast.Node
-	typ   ast.Expr // nil: inferred
-	value ast.Expr // nil: the zero value
+	typ   ast.Expr // nil if inferred
+	value ast.Expr // nil if there is no initializer
 }
 
 func variables(s *source) []variable {
@@ -75,8 +76,8 @@ func variables(s *source) []variable {
 	return all
 }
 
-// table reports whether an initialiser makes a value that can stay as it is: a literal, or one of
-// the calls that turn a literal into a table.
+// isConstantInitializer reports whether e yields an effectively constant value: a literal, or a
+// known call that builds a table from a literal.
 func table(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.BasicLit, *ast.BinaryExpr:
@@ -91,15 +92,15 @@ func table(e ast.Expr) bool {
 			strings.HasPrefix(name, "strings.NewReplacer"), strings.HasPrefix(name, "netip.MustParse"), name == "[]byte", name == "template.Must":
 			return true
 		default:
-			_, literal := e.Fun.(*ast.FuncLit) // computed on the spot
+			_, literal := e.Fun.(*ast.FuncLit) // an immediately invoked function literal
 			return literal
 		}
 	}
 	return false
 }
 
-// shared reports whether a type is made to be changed. A sync.Pool is not: it holds memory and no
-// state, and a second one of it would only be a worse one.
+// isSyncType reports whether typ is a mutable type from sync or atomic. sync.Pool is exempt,
+// because it holds only memory and works best when shared.
 func shared(typ ast.Expr) bool {
 	name := exprString(typ)
 	return name != "sync.Pool" && (strings.HasPrefix(name, "sync.") || strings.HasPrefix(name, "atomic."))
@@ -117,8 +118,8 @@ func exprString(e ast.Expr) string {
 	return ""
 }
 
-// writtenNames are the identifiers that some function of the package assigns to, in whole or in
-// part. It knows no scopes: a local variable of the same name counts too, and should be renamed.
+// writtenNames returns the identifiers that the package assigns to, wholly or in part. It ignores
+// scopes, so a local variable with the same name also counts and should be renamed.
 func writtenNames(files []*source) map[string]bool {
 	written := map[string]bool{}
 	note := func(e ast.Expr) {
@@ -151,7 +152,7 @@ func writtenNames(files []*source) map[string]bool {
 			case *ast.IncDecStmt:
 				note(n.X)
 			case *ast.UnaryExpr:
-				if n.Op == token.AND { // whoever has its address can assign to it
+				if n.Op == token.AND { // Taking the address allows assignment.
 					note(n.X)
 				}
 			case *ast.CallExpr:

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// layers lists the directories of the repository from the top down. A package imports only
-// packages of a lower layer, and of its own entry. The longest matching entry counts.
+// layers lists the repository's directories from the top layer down. A package may import only
+// packages from lower layers or from its own entry. The longest matching entry applies.
 func layers() [][]string {
 	return [][]string{
 		{"scripts"},
@@ -48,7 +48,7 @@ func layers() [][]string {
 	}
 }
 
-// place finds a directory's layer (0 is the top) and the entry that it belongs to.
+// layerOf returns a directory's layer (0 is the top) and its matching entry.
 func place(dir string) (layer int, entry string) {
 	layer = -1
 	for i, l := range layers() {
@@ -61,7 +61,7 @@ func place(dir string) (layer int, entry string) {
 	return layer, entry
 }
 
-// testOnly are packages which only tests may import.
+// testOnlyPackages lists the packages that only tests may import.
 func testOnly() []string {
 	return []string{"internal/browsertest", "internal/slowtest", "internal/sim", "internal/tidy", "internal/rpc/rpctest", "node/nodetest", "server/servertest", "identity/oidc/oidctest", "identity/sigv4/sigv4test"}
 }
@@ -81,7 +81,7 @@ func TestPackagesImportOnlyLayersBelow(t *testing.T) {
 			case !s.test && slices.ContainsFunc(testOnly(), func(d string) bool { return under(imported, d) }):
 				t.Errorf("%s imports %s, which is for tests", s.path, imported)
 			case s.test:
-				// A test may set up what its package is used by.
+				// Tests may import from any layer.
 			case entry == toEntry, to > layer:
 			default:
 				t.Errorf("%s imports %s: an arrow up or sideways", s.path, imported)
@@ -93,11 +93,11 @@ func TestPackagesImportOnlyLayersBelow(t *testing.T) {
 	}
 }
 
-// ban says which packages beyond this module a part of it must not import, and why.
+// importBan lists packages that part of this module must not import, and the reason.
 type ban struct {
 	in     []string // directories
-	except []string // directories below them to which it does not apply
-	pkgs   []string // import paths; a trailing slash bans all below
+	except []string // exempt subdirectories
+	pkgs   []string // import paths; a trailing slash matches all subpackages
 	why    string
 }
 

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	maxLines     = 450 // of a file; the usual one has 150
+	maxLines     = 450 // per file; a typical file has 150
 	maxTestLines = 800
 )
 
-// longFiles may be longer than the limit, for the reason given.
+// longFiles lists the files that may exceed the limit, each with its reason.
 func longFiles() map[string]string {
 	return map[string]string{}
 }
@@ -78,7 +78,7 @@ func TestNoInitFunctions(t *testing.T) {
 	}
 }
 
-// TestNoForeignPaths keeps paths of the machines on which this was written out of the repository.
+// TestNoLocalPaths keeps paths from development machines out of the repository.
 func TestNoForeignPaths(t *testing.T) {
 	words := [][]byte{
 		[]byte("/" + "work/"), []byte("/" + "opt/peers"), []byte("/tmp/" + "contract"), []byte(".." + "/shared/"), []byte("/root" + "/"),

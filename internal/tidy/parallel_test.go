@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestParallelTestsLeaveTheProcessAlone: a limit of open files is that of all tests that run at the same time, and so are the numbers of
-// goroutines and of allocations.
+// Resource limits, goroutine counts and allocation counts are process-wide, so parallel tests must
+// not use them.
 func TestParallelTestsLeaveTheProcessAlone(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, decl := range s.file.Decls {

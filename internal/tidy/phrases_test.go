@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// oddPhrases are clauses where the field has a word. Each is a pattern for comments, texts and Markdown, and how often it still stands
-// in the repository: a number may only fall.
+// oddPhrases are clauses where the field has a word. Each is a pattern for comments, texts and
+// Markdown, and how often it still stands in the repository: a number may only fall.
 func oddPhrases() map[string]int {
 	return map[string]int{
 		`\bwhoever\b`:                86,

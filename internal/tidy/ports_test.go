@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// TestNoPortIsClosedAndUsedLater finds functions that open port 0, close it, and return something: the address. Any connection
-// may take such a port before a server does; internal/ports reserves one.
+// TestNoReuseOfClosedPorts finds functions that listen on port 0, close the listener and return its
+// address. Another connection could take that port before the server does. Use internal/ports
+// instead.
 func TestNoPortIsClosedAndUsedLater(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, d := range s.file.Decls {
@@ -22,7 +23,8 @@ func TestNoPortIsClosedAndUsedLater(t *testing.T) {
 	}
 }
 
-// listenerOnAnyPort is the name of what a function makes by net.Listen with port 0.
+// ephemeralListenerName returns the name of the variable that body assigns a port 0 listener to, or
+// "".
 func listenerOnAnyPort(body *ast.BlockStmt) (name string) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		a, ok := n.(*ast.AssignStmt)

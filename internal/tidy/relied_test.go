@@ -13,16 +13,17 @@ import (
 const (
 	badgerModule = "github.com/dgraph-io/badger/v4"
 	checksums    = "github.com/zeebo/xxh3"
-	goRuntime    = "" // Go's own source
+	goRuntime    = "" // the Go distribution's source
 )
 
-// relied is a line in somebody else's source that Holdfast relies on, or works around, beyond what is documented there.
+// assumption is a source line of a dependency whose undocumented behavior Holdfast relies on or
+// works around.
 type relied struct {
 	module, file, line string
-	gone               string // what to look at when the line is gone
+	gone               string // what to check if the line disappears
 }
 
-// reliances belong to the table in docs/decisions/badger.md.
+// assumptions must match the table in docs/decisions/badger.md.
 func reliances() []relied {
 	return []relied{
 		{badgerModule, "levels.go", "defer inflightBuilders.Done(err)",
@@ -70,7 +71,7 @@ func TestLibrariesAreAsReliedOn(t *testing.T) {
 	}
 }
 
-// messages are those of Badger that package kv acts on.
+// badgerLogAssumptions returns the Badger log messages that package kv reacts to.
 func messages(t *testing.T) (list []relied) {
 	t.Helper()
 	const path = "node/drive/kv/compactions.go"
@@ -92,7 +93,7 @@ func messages(t *testing.T) (list []relied) {
 	return list
 }
 
-// foreign is a file of a module in the version that go.mod names.
+// readModuleFile returns a file of a module at the version required by go.mod.
 func foreign(t *testing.T, module, file string) string {
 	t.Helper()
 	args := []string{"list", "-m", "-f", "{{.Dir}}", module}

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// root is the repository's directory.
+// repoRoot returns the repository's root directory.
 func root(t *testing.T) string {
 	t.Helper()
 	dir, err := os.Getwd()
@@ -31,8 +31,8 @@ func root(t *testing.T) string {
 	}
 }
 
-// tracked lists the repository's files, slash-separated and relative to root: what git tracks,
-// or everything where there is no git.
+// trackedFiles returns the slash-separated relative paths of the files that git tracks, or of all
+// files if git is unavailable.
 func tracked(t *testing.T) []string {
 	t.Helper()
 	dir := root(t)
@@ -69,10 +69,10 @@ func tracked(t *testing.T) []string {
 	return files
 }
 
-// source is one parsed Go file.
+// sourceFile is a parsed Go file.
 type source struct {
-	path      string // relative to root
-	dir       string // its package's directory: "meta/fsm"
+	path      string // relative to the repository root
+	dir       string // package directory, such as "meta/fsm"
 	test      bool
 	generated bool
 	lines     int
@@ -80,16 +80,16 @@ type source struct {
 	file      *ast.File
 }
 
-// at is a position for messages.
+// position returns the file and line of n.
 func (s *source) at(n ast.Node) string {
 	p := s.fset.Position(n.Pos())
 	return s.path + ":" + strconv.Itoa(p.Line)
 }
 
-// repository has the sources, once the first test has asked for them.
+// cachedSources caches the result of sourceFiles.
 var repository []*source
 
-// sources are the repository's Go files.
+// sourceFiles returns the repository's parsed Go files.
 func sources(t *testing.T) []*source {
 	t.Helper()
 	if repository == nil {
@@ -125,7 +125,8 @@ func parse(t *testing.T) []*source {
 	return all
 }
 
-// testCode reports whether a file is for tests: by its name, or by its package's, as in nodetest.
+// isTestCode reports whether f is a test file or belongs to a test helper package, such as
+// nodetest.
 func testCode(f string) bool {
 	return strings.HasSuffix(f, "_test.go") || strings.HasSuffix(path.Dir(f), "test")
 }
@@ -141,5 +142,5 @@ func (s *source) imports() []string {
 	return all
 }
 
-// under reports whether directory dir is tree or lies below it.
+// isUnder reports whether dir is tree or one of its subdirectories.
 func under(dir, tree string) bool { return dir == tree || strings.HasPrefix(dir, tree+"/") }

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// uncalled is code that no program reaches and that stays, each with its reason. A name is a
-// package, or a package and what it declares: "seal", "seal.Context", "seal.Context.Header".
+// allowedUnreachable lists code that no program reaches but that is kept, each with its reason. A
+// key is a package or one of its declarations: "seal", "seal.Context" or "seal.Context.Header".
 func uncalled() map[string]string {
 	const rebuilt = "being removed"
 	return map[string]string{
@@ -27,14 +27,15 @@ func uncalled() map[string]string {
 	}
 }
 
-// calledByOthers are methods that the standard library or another module calls through an
-// interface of its own.
+// externallyCalledMethods lists methods that the standard library or another module calls through
+// an interface.
 func calledByOthers() []string {
 	return []string{"Debugf", "GoString", "Infof", "LogValue", "MarshalJSON", "MarshalText", "Warningf"}
 }
 
-// TestCodeHasCallersOutsideTests follows the calls from every main function, in scripts too. What
-// only tests call belongs into a test file or a test package; what nobody calls is deleted.
+// TestCodeHasCallersOutsideTests follows the calls from every main function, including those in
+// scripts. Code that only tests call belongs in a test file or test package. Unused code must be
+// deleted.
 func TestCodeHasCallersOutsideTests(t *testing.T) {
 	c := newCallers(t)
 	excused := uncalled()
@@ -58,7 +59,8 @@ func TestCodeHasCallersOutsideTests(t *testing.T) {
 	}
 }
 
-// parent is the name without its last part: a type for a method, a package for a type.
+// parentName removes the last element of name, giving the type of a method or the package of a
+// type.
 func parent(name string) string {
 	if i := strings.LastIndexByte(name, '.'); i > strings.LastIndexByte(name, '/') {
 		return name[:i]
@@ -66,27 +68,27 @@ func parent(name string) string {
 	return "."
 }
 
-// declared is one function, method, type, constant or variable of a package.
+// declaration is a function, method, type, constant or variable of a package.
 type declared struct {
 	name   string
 	object types.Object
 	node   ast.Node
 	source *source
-	recv   types.Object // of a method
+	recv   types.Object // receiver type, for methods
 }
 
-// callers knows which declarations use which. It type-checks this module alone, which
-// takes two seconds: what hangs on types of other modules is known by its name only, and a name
-// counts for everything that has it.
+// callGraph records which declarations use which. For speed, it type-checks only this module. Uses
+// that depend on types of other modules are known only by name, and match every declaration with
+// that name.
 type callers struct {
 	files   map[string][]*source // by directory
 	checked map[string]*types.Package
 	info    *types.Info
 	decls   []declared
 	uses    map[types.Object][]types.Object
-	unknown map[types.Object][]string // names that the checker could not follow
+	unknown map[types.Object][]string // names that the type checker could not resolve
 	live    map[types.Object]bool
-	named   map[string]bool // what live code calls through an interface, or by an unknown name
+	named   map[string]bool // names that live code calls through an interface or that are unresolved
 }
 
 func newCallers(t *testing.T) *callers {
@@ -125,7 +127,8 @@ func newCallers(t *testing.T) *callers {
 	for n := -1; n != len(c.live); {
 		n = len(c.live)
 		for _, d := range c.decls {
-			called := c.named[d.object.Name()] || d.recv != nil && !d.recv.Exported() // such types are there for their interfaces
+			// Unexported types usually exist to implement an interface.
+			called := c.named[d.object.Name()] || d.recv != nil && !d.recv.Exported()
 			if called && (d.recv == nil || c.live[d.recv]) {
 				c.mark(d.object)
 			}
@@ -134,7 +137,7 @@ func newCallers(t *testing.T) *callers {
 	return c
 }
 
-// Import makes callers an importer for the type checker.
+// Import implements types.Importer.
 func (c *callers) Import(name string) (*types.Package, error) {
 	if dir, ours := strings.CutPrefix(name, "holdfast/"); ours {
 		return c.check(dir), nil
@@ -148,13 +151,14 @@ func (c *callers) check(dir string) *types.Package {
 		for _, s := range c.files[dir] {
 			files = append(files, s.file)
 		}
-		config := types.Config{Importer: c, Error: func(error) {}} // other modules are unknown: that is no error here
+		config := types.Config{Importer: c, Error: func(error) {}} // Ignore the errors caused by unresolved modules.
 		c.checked[dir], _ = config.Check("holdfast/"+dir, c.files[dir][0].fset, files, c.info)
 	}
 	return c.checked[dir]
 }
 
-// declarations notes what a file declares and what that uses, and returns its main function.
+// addDeclarations records the declarations of a file and their uses, and returns its main function,
+// if any.
 func (c *callers) declarations(s *source) (mains []types.Object) {
 	add := func(id *ast.Ident, n ast.Node, recv types.Object) {
 		o := c.info.Defs[id]
@@ -182,7 +186,7 @@ func (c *callers) declarations(s *source) (mains []types.Object) {
 					add(spec.Name, spec, nil)
 				case *ast.ValueSpec:
 					if d.Tok == token.CONST && (len(spec.Values) == 0 || mentions(spec, "iota")) {
-						continue // a place in a row
+						continue // an enum value, whose position matters
 					}
 					for _, id := range spec.Names {
 						add(id, spec, nil)
@@ -203,7 +207,7 @@ func mentions(n ast.Node, name string) (found bool) {
 	return found
 }
 
-// receiver is the type that a method belongs to; nil for a function.
+// receiver returns the receiver type of a method, or nil for a function.
 func (c *callers) receiver(f *ast.FuncDecl) types.Object {
 	if f.Recv == nil {
 		return nil
@@ -218,7 +222,7 @@ func (c *callers) receiver(f *ast.FuncDecl) types.Object {
 	return of
 }
 
-// note records what a declaration mentions.
+// recordUses records the objects that a declaration references.
 func (c *callers) note(from types.Object, n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		id, ok := n.(*ast.Ident)
@@ -227,7 +231,7 @@ func (c *callers) note(from types.Object, n ast.Node) {
 		}
 		o := c.info.Uses[id]
 		if f, ok := o.(*types.Func); ok {
-			o = f.Origin() // of a generic type
+			o = f.Origin() // for methods of generic types
 		}
 		if o != nil {
 			c.uses[from] = append(c.uses[from], o)
@@ -238,7 +242,7 @@ func (c *callers) note(from types.Object, n ast.Node) {
 	})
 }
 
-// mark follows what an object uses.
+// markLive marks o and everything that it uses as reachable.
 func (c *callers) mark(o types.Object) {
 	if c.live[o] {
 		return

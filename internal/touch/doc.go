@@ -1,4 +1,5 @@
-// Package touch tells the race detector which memory assembly reads and writes. The detector sees Go code alone: without a
-// word of ours, AES-GCM, Reed-Solomon and checksums may read a buffer that already belongs to somebody else, and no race test
-// fails. In other builds the functions are empty and cost nothing.
+// Package racecheck reports memory accesses by assembly code to the race detector, which
+// instruments only Go code. Without it, race tests would miss AES-GCM, Reed-Solomon or checksum
+// code that uses a buffer it no longer owns. In builds without the race detector, the functions are
+// no-ops.
 package touch

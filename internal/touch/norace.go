@@ -2,8 +2,8 @@
 
 package touch
 
-// Reads says that assembly reads b.
+// Reads is a no-op without the race detector.
 func Reads([]byte) {}
 
-// Writes says that assembly writes b.
+// Writes is a no-op without the race detector.
 func Writes([]byte) {}

@@ -7,14 +7,14 @@ import (
 	"unsafe"
 )
 
-// Reads says that assembly reads b.
+// Reads reports a read of b to the race detector.
 func Reads(b []byte) {
 	if len(b) > 0 {
 		runtime.RaceReadRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))
 	}
 }
 
-// Writes says that assembly writes b.
+// Writes reports a write to b to the race detector.
 func Writes(b []byte) {
 	if len(b) > 0 {
 		runtime.RaceWriteRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))

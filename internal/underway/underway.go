@@ -1,4 +1,5 @@
-// Package underway counts work that may begin while somebody waits for its end. A sync.WaitGroup panics then.
+// Package inflight counts operations in progress. Unlike with sync.WaitGroup, an operation may
+// start while another goroutine is waiting.
 package underway
 
 import (
@@ -6,17 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// Count is the work that has begun and not ended. The zero value is ready. Safe for concurrent use.
+// Counter counts the operations in progress. The zero value is ready to use, and it is safe for
+// concurrent use.
 type Count struct {
 	n    atomic.Int64
 	mu   sync.Mutex
-	none chan struct{} // closed when n falls to 0; nil while nobody waits
+	none chan struct{} // closed when n drops to 0; nil if there are no waiters
 }
 
-// Add notes that n pieces of work begin.
+// Add records the start of n operations.
 func (c *Count) Add(n int) { c.n.Add(int64(n)) }
 
-// Done notes that one has ended.
+// Done records the end of one operation.
 func (c *Count) Done() {
 	if c.n.Add(-1) > 0 {
 		return
@@ -29,7 +31,7 @@ func (c *Count) Done() {
 	}
 }
 
-// Go does work on a goroutine of its own.
+// Go runs work in a new goroutine and counts it as an operation.
 func (c *Count) Go(work func()) {
 	c.Add(1)
 	go func() {
@@ -38,7 +40,7 @@ func (c *Count) Go(work func()) {
 	}()
 }
 
-// Wait returns at a moment at which no work is under way.
+// Wait blocks until no operation is in progress.
 func (c *Count) Wait() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

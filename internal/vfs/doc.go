@@ -1,12 +1,16 @@
-// Package vfs is the little of a file system that Holdfast's own formats need, so that a test can
-// stand between them and the disk. There are four implementations: OS; Mem, in memory, which knows
-// what a power cut would leave; Faulty, which wraps another and fails, shortens or fakes the calls
-// that a test picks; and Watched, which wraps another and knows when it hangs.
+// Package vfs is a minimal file system interface for Holdfast's own file formats, which lets tests
+// intercept disk access. It has four implementations:
 //
-// Invariants every implementation keeps:
+//   - OS is the real file system.
+//   - Mem is in memory, and can simulate a power failure.
+//   - Faulty wraps another FS, and fails, shortens or fakes selected calls.
+//   - Watched wraps another FS, and detects hung calls.
 //
-//   - File.Sync is fdatasync: the bytes and the length, not the times.
-//   - A created, renamed or removed name is durable only after SyncDir of its directory.
-//   - A failed Sync must be taken as the loss of everything unsynced: the kernel marks the pages
-//     clean, so asking again would lie. Callers take the drive out; nothing here syncs again.
+// All implementations have these semantics:
+//
+//   - File.Sync is fdatasync. It persists the data and the length, but not the timestamps.
+//   - Creating, renaming or removing a file is durable only after SyncDir on its directory.
+//   - After a failed Sync, all unsynced data must be considered lost. The kernel marks the pages
+//     clean, so a retry would falsely succeed. Callers take the drive offline, and this package
+//     never retries a sync.
 package vfs

@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// Op is a kind of call on a file system or file.
+// Op identifies a file system operation.
 type Op uint8
 
-// The calls that a Faulty can fail.
+// Operations into which a Faulty can inject faults.
 const (
 	OpOpen Op = iota
 	OpRead
@@ -27,7 +27,7 @@ const (
 	ops
 )
 
-// Call is what is about to happen: the N-th (from 1) call of its Op, on Path.
+// Call describes a pending call: the Nth call of its Op, counting from 1, on Path.
 type Call struct {
 	Op   Op
 	Path string
@@ -36,22 +36,22 @@ type Call struct {
 	Len  int   // OpRead, OpWrite
 }
 
-// Fault is what happens instead. The zero Fault lets the call through.
+// Fault describes the fault to inject into a call. The zero Fault injects nothing.
 type Fault struct {
-	// Err is returned by the call, which is not made.
+	// Err is returned instead of making the call.
 	Err error
-	// Short makes a write with Err write that many bytes first.
+	// Short is the number of bytes that a write writes before it fails with Err.
 	Short int
-	// Lie reports success without doing anything (a drive whose fsync lies).
+	// Lie makes the call succeed without doing anything, like a drive that ignores fsync.
 	Lie bool
-	// Space overrides what OpSpace answers.
+	// Space overrides the result of OpSpace.
 	Space *Space
-	// Hang has the call wait until it is closed; what follows is as without it.
+	// Hang blocks the call until the channel is closed. The other fields then apply as usual.
 	Hang <-chan struct{}
 }
 
-// Faulty wraps a file system and asks Decide before each call. Decide runs under a lock; nil lets
-// everything through.
+// Faulty wraps a file system and injects the faults chosen by a callback. The callback runs under a
+// lock before each call. A nil callback injects no faults.
 type Faulty struct {
 	FS
 	mu     sync.Mutex
@@ -61,19 +61,19 @@ type Faulty struct {
 
 var _ FS = (*Faulty)(nil)
 
-// NewFaulty wraps inner.
+// NewFaulty returns a Faulty that wraps inner and calls decide before each operation.
 func NewFaulty(inner FS, decide func(Call) Fault) *Faulty {
 	return &Faulty{FS: inner, decide: decide}
 }
 
-// Decide replaces the decision and starts the counts anew.
+// SetFaults replaces the callback and resets the call counts.
 func (f *Faulty) Decide(decide func(Call) Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.decide, f.counts = decide, [ops]int{}
 }
 
-// Count is how many calls of an Op were made since the last Decide.
+// Count returns the number of calls of op since the last SetFaults.
 func (f *Faulty) Count(op Op) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -98,7 +98,7 @@ func (f *Faulty) choose(op Op, path string, off int64, n int) Fault {
 	return f.decide(Call{Op: op, Path: path, N: f.counts[op], Off: off, Len: n})
 }
 
-// do makes a call that has nothing but an error to return.
+// callOrFail runs an operation that returns only an error, unless a fault is injected.
 func (f *Faulty) do(op Op, path string, call func() error) error {
 	switch fault := f.ask(op, path, 0, 0); {
 	case fault.Err != nil:

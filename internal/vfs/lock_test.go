@@ -9,7 +9,7 @@ import (
 	"holdfast/internal/vfs"
 )
 
-// TestALockEndsWhenItIsClosed, also while a program that is just starting has the file, too.
+// Close must release the lock even if a child process shares the descriptor.
 func TestALockEndsWhenItIsClosed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lock")
 	lock, err := vfs.OS{}.Lock(path)

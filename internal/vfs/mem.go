@@ -14,24 +14,26 @@ import (
 	"time"
 )
 
-// sector is what a power cut leaves whole: all of it is old, or all of it is new.
+// sectorSize is the unit of atomic writes. After a power failure, a sector is entirely old or
+// entirely new.
 const sector = 512
 
-// Mem is a file system in memory which knows what a power cut would leave of it.
+// Mem is an in-memory file system that can simulate a power failure.
 type Mem struct {
 	mu     sync.Mutex
 	dirs   map[string]*memDir
 	locked map[string]bool
-	// Room is what Space answers.
+	// Room is the value that Space returns.
 	Room Space
 }
 
-// memDir is a directory: its names now, and those that SyncDir made durable.
+// memDir is a directory, with its current entries and those made durable by SyncDir.
 type memDir struct {
 	names, synced map[string]*memInode
 }
 
-// memInode is a file: its bytes now, those that Sync made durable, and the sectors that differ.
+// memInode is a file, with its current data, the data made durable by Sync, and the sectors that
+// differ.
 type memInode struct {
 	mu     sync.RWMutex
 	data   []byte
@@ -41,7 +43,7 @@ type memInode struct {
 
 var _ FS = (*Mem)(nil)
 
-// NewMem makes an empty file system.
+// NewMem returns an empty file system.
 func NewMem() *Mem {
 	return &Mem{
 		dirs:   map[string]*memDir{"/": newMemDir(), ".": newMemDir()},
@@ -54,8 +56,9 @@ func newMemDir() *memDir {
 	return &memDir{names: map[string]*memInode{}, synced: map[string]*memInode{}}
 }
 
-// Crash returns what a power cut could leave: all that was synced, and of the rest whatever r
-// picks, sector by sector and name by name. Directories themselves survive.
+// Crash returns a possible state of the file system after a power failure. Synced data survives. r
+// decides for each unsynced sector and directory entry whether it survives. Directories always
+// survive.
 func (m *Mem) Crash(r *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,7 +121,7 @@ func (i *memInode) crash(r *rand.Rand) *memInode {
 	return &memInode{data: data, synced: slices.Clone(data), dirty: map[int64]struct{}{}}
 }
 
-// resize sets the length of b; what it grows by is zero.
+// resize sets the length of b to n, padding it with zeros if it grows.
 func resize(b []byte, n int) []byte {
 	if n <= len(b) {
 		return b[:n]
@@ -126,7 +129,7 @@ func resize(b []byte, n int) []byte {
 	return append(b, make([]byte, n-len(b))...)
 }
 
-// split finds the directory of a path.
+// lookupParent returns the parent directory and the base name of path.
 func (m *Mem) split(op, path string) (*memDir, string, error) {
 	path = filepath.Clean(path)
 	d := m.dirs[filepath.Dir(path)]
@@ -311,7 +314,7 @@ func (i *memInode) truncate(n int64) {
 	i.data = resize(i.data, int(n))
 }
 
-// touch marks the sectors of [from, to) as differing from what is durable.
+// markDirty marks the sectors that overlap [from, to) as unsynced.
 func (i *memInode) touch(from, to int64) {
 	for s := from / sector; s*sector < to; s++ {
 		i.dirty[s] = struct{}{}

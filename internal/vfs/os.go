@@ -53,7 +53,8 @@ func (OS) ReadDir(path string) ([]fs.DirEntry, error) { return os.ReadDir(path) 
 // Stat implements FS.
 func (OS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 
-// SyncDir implements FS. For callers a failure is the loss of names, which one for want of a descriptor is not.
+// SyncDir implements FS. Callers treat a failure as data loss, so it retries if it merely runs out
+// of file descriptors.
 func (OS) SyncDir(path string) error {
 	var d *os.File
 	err := Patiently(func() (err error) {
@@ -67,7 +68,7 @@ func (OS) SyncDir(path string) error {
 	return d.Sync()
 }
 
-// Lock implements FS by flock, which the kernel gives back when the process dies.
+// Lock implements FS with flock, so the kernel releases the lock when the process exits.
 func (OS) Lock(path string) (io.Closer, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -83,7 +84,8 @@ func (OS) Lock(path string) (io.Closer, error) {
 	return held{f}, nil
 }
 
-// held is a file with a lock. A program that another goroutine is just starting has the file, too, for a moment: so it is not enough to close it.
+// fileLock is a locked file. Closing the file does not suffice to unlock it, because a child
+// process that is starting may briefly share the descriptor.
 type held struct{ *os.File }
 
 // Close implements io.Closer.

@@ -11,12 +11,12 @@ import (
 
 const (
 	directFlag = unix.O_DIRECT
-	// vecMax is IOV_MAX: more buffers than this take another call.
+	// maxIovecs is IOV_MAX, the maximum number of buffers per system call.
 	vecMax = 1024
 )
 
-// blockSize is the unit in bytes in which statfs counts blocks. Bsize is only the preferred size of a transfer: virtiofs
-// and NFS have a larger one.
+// blockSize returns the unit of the statfs block counts in bytes. Bsize is only the preferred
+// transfer size, which is larger on virtiofs and NFS.
 func blockSize(s *unix.Statfs_t) int64 {
 	if s.Frsize > 0 {
 		return s.Frsize
@@ -77,7 +77,7 @@ func readVec(f *os.File, bufs [][]byte, off int64) (int64, error) {
 	return total, nil
 }
 
-// skip drops the first n bytes of bufs, and the empty buffers behind them.
+// advanceBuffers drops the first n bytes of bufs, and any empty buffers that follow.
 func skip(bufs [][]byte, n int) [][]byte {
 	for len(bufs) > 0 && n >= len(bufs[0]) {
 		n -= len(bufs[0])

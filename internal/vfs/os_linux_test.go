@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSpaceCountsBlocksOfTheFileSystem: virtiofs prefers transfers of 1 MiB, and counts blocks of 4 KiB.
+// virtiofs reports a preferred transfer size of 1 MiB, but counts blocks of 4 KiB.
 func TestSpaceCountsBlocksOfTheFileSystem(t *testing.T) {
 	for name, s := range map[string]unix.Statfs_t{
 		"large transfers": {Bsize: 1 << 20, Frsize: 4096, Blocks: 1000, Bfree: 600, Bavail: 500},

@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// directFlag 0: these systems have no O_DIRECT, or one with other rules.
+// directFlag is 0 because these systems lack O_DIRECT or give it different semantics.
 const directFlag = 0
 
-// blockSize is the unit in bytes in which statfs counts blocks.
+// blockSize returns the unit of the statfs block counts in bytes.
 func blockSize(s *unix.Statfs_t) int64 { return int64(s.Bsize) }
 
-// datasync is os.File.Sync, which on Darwin is F_FULLFSYNC.
+// datasync calls os.File.Sync, which uses F_FULLFSYNC on Darwin.
 func datasync(f *os.File) error { return f.Sync() }
 
 func writeVec(f *os.File, bufs [][]byte, off int64) (int64, error) {

@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// What Patiently waits between two tries, and how often it tries again: for five seconds.
+// The retry schedule of RetryOpen, which lasts five seconds in total.
 const (
 	patiencePause = 50 * time.Millisecond
 	patienceTries = 100
 )
 
-// Patiently calls open again while that fails for want of file descriptors or of memory: others give theirs back, and a drive
-// is not to go out for such a moment. So open must be of no effect when it fails, and sync nothing that others wrote.
+// RetryOpen calls open, and retries while it fails for lack of file descriptors or memory. Such
+// shortages are usually brief and should not take a drive offline. open must have no effect when it
+// fails, and must not sync data written by other callers.
 func Patiently(open func() error) error {
 	err := open()
 	for range patienceTries {

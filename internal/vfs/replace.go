@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// ReplaceFile writes a small file in a directory, which it makes if need be. The file is durable before it returns.
+// ReplaceFile atomically and durably writes a small file, creating dir if necessary.
 func ReplaceFile(fsys FS, dir, name string, content []byte) error {
 	if err := makeDir(fsys, dir); err != nil {
 		return err
@@ -33,7 +33,7 @@ func ReplaceFile(fsys FS, dir, name string, content []byte) error {
 	return err
 }
 
-// makeDir makes a directory and those above it, durably.
+// mkdirAllSync creates dir and any missing parents, and syncs their directory entries.
 func makeDir(fsys FS, dir string) error {
 	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err

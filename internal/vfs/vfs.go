@@ -7,30 +7,30 @@ import (
 	"syscall"
 )
 
-// Direct is a flag of OpenFile beside those of package os: bypass the page cache. Address, length
-// and offset of every transfer must then be multiples of 4096.
+// Direct is an additional OpenFile flag that bypasses the page cache. The address, length and
+// offset of every transfer must then be multiples of 4096.
 const Direct = 1 << 30
 
-// ErrNoDirect is returned by OpenFile with Direct where the file system refuses it.
+// ErrNoDirect is returned by OpenFile if the file system does not support Direct.
 var ErrNoDirect = errors.New("vfs: file system refuses direct I/O")
 
 // ErrLocked is returned by Lock when another process (or this one) holds the lock.
 var ErrLocked = errors.New("vfs: already locked")
 
-// FS is a file system. Safe for concurrent use.
+// FS is a file system. Implementations are safe for concurrent use.
 type FS interface {
-	// OpenFile takes the flags of package os and Direct.
+	// OpenFile accepts the flags of package os, and Direct.
 	OpenFile(path string, flag int, perm fs.FileMode) (File, error)
 	Rename(from, to string) error
 	Remove(path string) error
 	MkdirAll(path string, perm fs.FileMode) error
 	ReadDir(path string) ([]fs.DirEntry, error)
 	Stat(path string) (fs.FileInfo, error)
-	// SyncDir makes the names in a directory durable.
+	// SyncDir makes the entries of a directory durable.
 	SyncDir(path string) error
-	// Lock takes an exclusive lock that ends with the process; Close gives it back.
+	// Lock acquires an exclusive lock, which is released by Close or when the process exits.
 	Lock(path string) (io.Closer, error)
-	// Space is the room of the file system that holds path.
+	// Space returns the size and free space of the file system that contains path.
 	Space(path string) (Space, error)
 }
 
@@ -39,30 +39,31 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WriteVec writes the buffers one behind the other at off, by one system call where there is
-	// one for it.
+	// WriteVec writes the buffers consecutively at off, with a single system call where supported.
 	WriteVec(bufs [][]byte, off int64) (int64, error)
-	// ReadVec fills the buffers one after the other from off on; io.EOF if it could not fill all.
+	// ReadVec fills the buffers consecutively from off. It returns io.EOF if it cannot fill them
+	// all.
 	ReadVec(bufs [][]byte, off int64) (int64, error)
-	// Sync is fdatasync.
+	// Sync makes the file's data durable, like fdatasync.
 	Sync() error
 	Truncate(size int64) error
 	Size() (int64, error)
 }
 
-// Space is the room of a file system in bytes; Free is what an ordinary user may still take.
+// Space holds the size of a file system in bytes. Free is the space available to unprivileged
+// users.
 type Space struct {
 	Total, Free int64
-	// Device tells file systems of a machine apart; 0 if it is not known.
+	// Device identifies the file system on this machine, or is 0 if unknown.
 	Device uint64
 }
 
-// IsFull reports whether err says that the file system (or a quota) has no room left.
+// IsFull reports whether err indicates a full file system or an exceeded quota.
 func IsFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// ReadFile reads a whole small file, at most limit bytes.
+// ReadFile reads up to limit bytes from the start of a file.
 func ReadFile(fsys FS, path string, limit int64) ([]byte, error) {
 	f, err := fsys.OpenFile(path, 0, 0)
 	if err != nil {

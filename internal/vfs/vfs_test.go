@@ -14,7 +14,7 @@ import (
 	"unsafe"
 )
 
-// each runs a test on every implementation.
+// forEachFS runs a test on every implementation.
 func each(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
 	t.Run("OS", func(t *testing.T) { test(t, OS{}, t.TempDir()) })
 	t.Run("Mem", func(t *testing.T) {
@@ -194,7 +194,7 @@ func TestDirectWritesAreSeenByOrdinaryReads(t *testing.T) {
 	}
 }
 
-// aligned is a buffer that direct I/O takes.
+// alignedBuffer returns a buffer that is suitable for direct I/O.
 func aligned(n int) []byte {
 	const page = 4096
 	b := make([]byte, n+page)
@@ -206,7 +206,7 @@ func aligned(n int) []byte {
 	return nil
 }
 
-// TestNamesAreSyncedAfterAMomentWithoutFileDescriptors: a failure would cost the drive.
+// A failed SyncDir would take the drive offline.
 func TestNamesAreSyncedAfterAMomentWithoutFileDescriptors(t *testing.T) {
 	var before syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))

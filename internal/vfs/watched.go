@@ -6,23 +6,24 @@ import (
 	"time"
 )
 
-// watchedCalls is how many calls at a time are watched: of more than that, some are not.
+// maxWatchedCalls is the number of concurrent calls that are tracked. Further calls are not.
 const watchedCalls = 64
 
-// Watched wraps a file system and knows for how long its oldest call has been under way: on a disk that hangs, none returns.
+// Watched wraps a file system and tracks the age of its oldest call in progress, in order to detect
+// a hung disk.
 type Watched struct {
 	FS
 	start time.Time
 	next  atomic.Uint32
-	began [watchedCalls]atomic.Int64 // nanoseconds after start; 0: free
+	began [watchedCalls]atomic.Int64 // nanoseconds since start, or 0 for a free slot
 }
 
 var _ FS = (*Watched)(nil)
 
-// Watch wraps inner.
+// Watch returns a Watched that wraps inner.
 func Watch(inner FS) *Watched { return &Watched{FS: inner, start: time.Now()} }
 
-// Oldest is for how long the oldest call has been under way; 0 if there is none.
+// OldestCallAge returns how long the oldest call has been in progress, or 0 if there is none.
 func (w *Watched) Oldest() time.Duration {
 	now, oldest := w.now(), int64(0)
 	for i := range w.began {
@@ -35,7 +36,8 @@ func (w *Watched) Oldest() time.Duration {
 
 func (w *Watched) now() int64 { return int64(time.Since(w.start)) + 1 }
 
-// enter notes the begin of a call, and gives what notes its end.
+// trackCall records the start of a call in a free slot and returns the slot. The caller stores 0 in
+// it when the call ends.
 func (w *Watched) enter() *atomic.Int64 {
 	now := w.now()
 	for range watchedCalls {

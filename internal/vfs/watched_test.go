@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// stuck is a file system whose directories do not sync until it is told so.
+// blockingFS is a file system whose SyncDir blocks until it receives from unblock.
 type stuck struct {
 	FS
 	goOn chan struct{}
@@ -17,7 +17,7 @@ func (s stuck) SyncDir(string) error {
 	return nil
 }
 
-// TestTheOldestCallIsKnown: also while others come and go, and when there are more than are watched.
+// The age must be correct while other calls start and finish, and with more calls than slots.
 func TestTheOldestCallIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := stuck{NewMem(), make(chan struct{})}

@@ -5,20 +5,20 @@ import (
 	"unsafe"
 )
 
-// maxDepth bounds the elements within each other: more than any request of S3 needs.
+// maxDepth is the maximum nesting depth. It is more than any S3 request needs.
 const maxDepth = 16
 
-// Bounds of the elements in one document, by its root. A short tag takes four bytes of a request and fifteen times that in
-// memory, so bytes alone are no bound.
+// Maximum number of elements per document, by root element. A size limit alone is not enough,
+// because a 4-byte tag takes 15 times as much memory.
 const (
-	mostDelete      = 10_000 // 1,000 keys with version, ETag, size and time are 6,002
-	maxElements     = 80_001 // 10,000 parts with all their checksums: no document has more
+	mostDelete      = 10_000 // 1,000 keys with version, ETag, size and time need 6,002
+	maxElements     = 80_001 // 10,000 parts with all checksums; the largest document
 	mostLifecycle   = 50_000 // 1,000 rules, each with ten tags
-	mostReplication = 60_000 // the same, with a destination
-	mostOther       = 5_000  // the settings with few rules: CORS in its 64 KiB has 2,000
+	mostReplication = 60_000 // like lifecycle rules, plus a destination
+	mostOther       = 5_000  // settings with few rules; 64 KiB of CORS rules need 2,000
 )
 
-// mostElements is how many elements a document with this root may have.
+// elementLimit returns the maximum number of elements in a document with the given root.
 func mostElements(root string) int {
 	switch root {
 	case "Delete":
@@ -33,15 +33,16 @@ func mostElements(root string) int {
 	return mostOther
 }
 
-// elements is how many elements a text has, or more: comments and CDATA may look like some.
+// estimateElements returns an upper bound on the number of elements in s. Comments and CDATA may
+// inflate it.
 func elements(s string) int { return strings.Count(s, "<") - strings.Count(s, "</") }
 
-// Footprint is how many bytes Parse holds at most for a text, besides the text.
+// Footprint returns the maximum memory in bytes that Parse allocates for s, excluding s itself.
 func Footprint(s string) int64 {
 	return int64(min(elements(s), maxElements)) * int64(unsafe.Sizeof(Node{}))
 }
 
-// MaxFootprint is Footprint of the worst text with this many bytes.
+// MaxFootprint returns the worst-case Footprint of a document of the given length.
 func MaxFootprint(length int64) int64 {
 	return min(length/int64(len("<a/>"))+1, maxElements) * int64(unsafe.Sizeof(Node{}))
 }

@@ -7,8 +7,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// TestElementsAreBounded: a document is read up to the bound of its kind and refused with the reason beyond it, and no room
-// is made for more.
+// A document at the limit is accepted without excess allocation. A larger one is rejected with the
+// reason.
 func TestElementsAreBounded(t *testing.T) {
 	for root, most := range map[string]int{
 		"Delete": mostDelete, "CompleteMultipartUpload": maxElements, "LifecycleConfiguration": mostLifecycle,
@@ -25,7 +25,7 @@ func TestElementsAreBounded(t *testing.T) {
 	}
 }
 
-// TestFootprintCoversNodes: the room that is asked for beforehand is enough for the worst text.
+// Footprint must cover the memory that Parse allocates, even in the worst case.
 func TestFootprintCoversNodes(t *testing.T) {
 	for _, s := range []string{"", "<a/>", "<a>text</a>", strings.Repeat("<a/>", 1000), strings.Repeat("<a/>", 200_000), "<a><![CDATA[<<<]]></a>"} {
 		doc, _ := Parse(s, "a")

@@ -1,5 +1,7 @@
-// Package xmlio reads and writes the XML of S3. What is read is hostile: Parse bounds depth and
-// the number of elements, knows no DTD, and takes time and memory in proportion to the bytes it is
-// given (the caller bounds those). Element reads a small document by a schema in a line, for the
-// settings of a bucket: what is unknown, missing, twice there or not of its form is MalformedXML.
+// Package xmlio reads and writes S3's XML.
+//
+// Input is untrusted. Parse limits the nesting depth and the number of elements, rejects DTDs, and
+// uses time and memory proportional to the input size, which the caller must limit. Element
+// validates small documents, such as bucket settings, against a one-line schema. Unknown, missing,
+// duplicate and malformed elements result in MalformedXML.
 package xmlio

@@ -11,15 +11,16 @@ import (
 
 const msgMalformed = "The XML you provided was not well-formed or did not validate against our published schema"
 
-// Malformed is the error of a document that is no XML, or not of its schema.
+// Malformed returns the error for a document that is not well-formed or does not match its schema.
 func Malformed() error { return kind.New(kind.MalformedXML, "%s", msgMalformed) }
 
-// Invalid is Malformed with the reason behind S3's sentence: what stands there, and what should.
+// Invalid is like Malformed, but appends a formatted reason to S3's standard message.
 func Invalid(format string, args ...any) error {
 	return kind.New(kind.MalformedXML, "%s: %s", msgMalformed, fmt.Sprintf(format, args...))
 }
 
-// Decode reads a document of at most limit bytes whose root has this name.
+// Decode parses a document of at most limit bytes, and returns its root element, which must be
+// named root.
 func Decode(s, root string, limit int) (Element, error) {
 	if len(s) > limit {
 		return Element{}, Invalid("it has %d bytes, and %s may have %d", len(s), root, limit)
@@ -34,15 +35,15 @@ type Element struct {
 	at  int
 }
 
-// Text is the characters of the element, as they are.
+// Text returns the element's character data unchanged.
 func (e Element) Text() string { return e.doc[e.at].Text }
 
-// Word is the characters of the element without white space around them, for what is a number or
-// one of a few words.
+// TrimmedText returns the element's character data without surrounding white space. Use it for
+// numbers and enum values.
 func (e Element) Word() string { return strings.TrimSpace(e.Text()) }
 
-// Attr is the value of the attribute with this local name, of whatever namespace; "" without. Its
-// references are not resolved: what S3 has as attributes needs none.
+// Attr returns the value of the attribute with the given local name in any namespace, or "" if
+// there is none. Entity references are not resolved, because S3's attributes need none.
 func (e Element) Attr(local string) string {
 	p := parser{s: e.doc[e.at].attrs}
 	for p.space(); p.at < len(p.s); p.space() {
@@ -51,7 +52,7 @@ func (e Element) Attr(local string) string {
 		p.take('=')
 		p.space()
 		from := p.at + 1
-		n := strings.IndexByte(p.s[from:], p.s[p.at]) // Parse has seen both quotes
+		n := strings.IndexByte(p.s[from:], p.s[p.at]) // Parse has verified both quotes.
 		p.at = from + n + 1
 		if prefix, rest, ok := strings.Cut(name, ":"); (ok && prefix != "xmlns" && rest == local) || name == local {
 			return p.s[from : from+n]
@@ -60,12 +61,12 @@ func (e Element) Attr(local string) string {
 	return ""
 }
 
-// Fields are the elements directly within one, by name.
+// Fields holds the children of an element, by name.
 type Fields map[string][]Element
 
-// Fields reads what is within an element by a list of all that may be there, in any order. A name
-// stands for one element of characters; with "?" it may be missing, with "+" there may be more,
-// with "*" both. A slash before those says that elements are within: "Rule/+".
+// Fields validates the children of e against a list of permitted names, in any order, and returns
+// them. A plain name requires exactly one text-only element. The suffix "?" makes it optional, "+"
+// repeatable, and "*" both. A slash before the suffix allows child elements, as in "Rule/+".
 func (e Element) Fields(list ...string) (Fields, error) {
 	self := e.doc[e.at].Name
 	if text := strings.TrimSpace(e.Text()); text != "" {
@@ -101,7 +102,8 @@ func (e Element) Fields(list ...string) (Fields, error) {
 	return f, nil
 }
 
-// lacks is the error of a missing element. One that is misspelled says more.
+// missingError returns the error for a missing element. If the name occurs with different case, it
+// reports that misspelling instead.
 func (f Fields) lacks(self, name string, list []string) error {
 	for there := range f {
 		if strings.EqualFold(there, name) {
@@ -111,7 +113,7 @@ func (f Fields) lacks(self, name string, list []string) error {
 	return Invalid("%s has no %s", self, name)
 }
 
-// unknown is the error of an element that is not in the list.
+// unknownError returns the error for an element that is not in list.
 func (f Fields) unknown(self string, list []string) error {
 	var strange []string
 	for name := range f {
@@ -122,7 +124,7 @@ func (f Fields) unknown(self string, list []string) error {
 	return Invalid("%s has the element %.64s, want %s", self, slices.Min(strange), names(list))
 }
 
-// names are the elements of a schema, for people.
+// formatSchemaNames lists the element names of a schema for an error message.
 func names(list []string) string {
 	var all []string
 	for _, item := range list {
@@ -131,7 +133,7 @@ func names(list []string) string {
 	return either(all)
 }
 
-// either joins alternatives.
+// joinAlternatives formats words as "a, b or c".
 func either(words []string) string {
 	if n := len(words) - 1; n > 0 {
 		return strings.Join(words[:n], ", ") + " or " + words[n]
@@ -139,10 +141,10 @@ func either(words []string) string {
 	return strings.Join(words, "")
 }
 
-// Has says whether there is such an element.
+// Has reports whether there is an element with the given name.
 func (f Fields) Has(name string) bool { return len(f[name]) > 0 }
 
-// Text is the characters of the first such element; "" without.
+// Text returns the character data of the first element with the given name, or "" if there is none.
 func (f Fields) Text(name string) string {
 	if !f.Has(name) {
 		return ""
@@ -150,10 +152,11 @@ func (f Fields) Text(name string) string {
 	return f[name][0].Text()
 }
 
-// Word is Text without white space around it.
+// TrimmedText is like Text, but removes surrounding white space.
 func (f Fields) Word(name string) string { return strings.TrimSpace(f.Text(name)) }
 
-// OneOf is Word, which has to be one of these; "" without such an element.
+// OneOf returns the trimmed text of the named element, which must be one of words. It returns "" if
+// the element is absent.
 func (f Fields) OneOf(name string, words ...string) (string, error) {
 	word := f.Word(name)
 	if f.Has(name) && !slices.Contains(words, word) {
@@ -163,7 +166,7 @@ func (f Fields) OneOf(name string, words ...string) (string, error) {
 	return word, nil
 }
 
-// Texts are the characters of all such elements, in their order.
+// Texts returns the character data of all elements with the given name, in document order.
 func (f Fields) Texts(name string) []string {
 	var all []string
 	for _, e := range f[name] {
@@ -172,7 +175,7 @@ func (f Fields) Texts(name string) []string {
 	return all
 }
 
-// Int is a decimal number; 0 without such an element.
+// Int parses the named element as a decimal integer. It returns 0 if the element is absent.
 func (f Fields) Int(name string) (int64, error) {
 	if !f.Has(name) {
 		return 0, nil
@@ -184,7 +187,8 @@ func (f Fields) Int(name string) (int64, error) {
 	return n, nil
 }
 
-// Bool is true or false; false without such an element. Letter case does not count: Python writes True.
+// Bool parses the named element as a boolean, ignoring case because Python writes True. It returns
+// false if the element is absent.
 func (f Fields) Bool(name string) (bool, error) {
 	switch strings.ToLower(f.Word(name)) {
 	case "true":
@@ -198,10 +202,10 @@ func (f Fields) Bool(name string) (bool, error) {
 	return false, nil
 }
 
-// Writable is a document that can print itself.
+// Writable is a value that can write itself as an XML document.
 type Writable interface{ WriteXML(x *Writer) }
 
-// Document is a document in its one spelling, as it is stored and sent.
+// Marshal returns the canonical XML of w, as it is stored and sent.
 func Document(w Writable) string {
 	x := New(0)
 	defer x.Free()

@@ -8,11 +8,12 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxDeclaration bounds the search for the encoding in an XML declaration.
+// maxDeclaration is the number of bytes searched for the encoding in an XML declaration.
 const maxDeclaration = 256
 
-// decoded is a document in UTF-8, whatever encoding it was saved in. PowerShell saves UTF-16, older editors the code page of
-// western Windows. What is in another encoding is refused by its name: a guess would store other names than were sent.
+// toUTF8 converts a document to UTF-8. It supports UTF-16, which PowerShell writes, and
+// windows-1252, which older editors write. Other encodings are rejected, because a wrong guess
+// would corrupt the names that are stored.
 func decoded(s string) (string, error) {
 	if marked := markUTF16(s); marked != "" {
 		b, err := plaintext.UTF8([]byte(marked))
@@ -30,13 +31,14 @@ func decoded(s string) (string, error) {
 	}
 	valid, encoding := utf8.ValidString(s), declaredEncoding(s)
 	switch strings.ToLower(encoding) {
-	case "", "utf-8", "utf8", "us-ascii", "ascii", "utf-16": // UTF-16 that a tool has converted, but for its declaration
+	// A tool may have converted UTF-16 without updating the declaration.
+	case "", "utf-8", "utf8", "us-ascii", "ascii", "utf-16":
 		if !valid {
 			return "", Invalid("it is not UTF-8, and does not declare another encoding; save it as UTF-8")
 		}
 		return s, nil
 	case "iso-8859-1", "iso8859-1", "latin1", "latin-1", "windows-1252", "cp1252":
-		if valid { // copied declarations stand in front of UTF-8 all over; the reverse makes no words
+		if valid { // Copied declarations often precede UTF-8, and real Latin-1 text is rarely valid UTF-8.
 			return s, nil
 		}
 		return western(s), nil
@@ -44,8 +46,8 @@ func decoded(s string) (string, error) {
 	return "", Invalid("it is in the encoding %.40q; save it as UTF-8", encoding)
 }
 
-// markUTF16 is a document in UTF-16 or UTF-32 with a byte-order mark. Without one the first '<' tells the order. It is ""
-// for all others.
+// withBOM returns s with a byte order mark if s is UTF-16 or UTF-32, and "" otherwise. A missing
+// mark is inferred from the first '<'.
 func markUTF16(s string) string {
 	switch {
 	case strings.HasPrefix(s, "\xff\xfe"), strings.HasPrefix(s, "\xfe\xff"), strings.HasPrefix(s, "\x00\x00\xfe\xff"):
@@ -67,7 +69,8 @@ func ascii(s string) bool {
 	return true
 }
 
-// declaredEncoding is what <?xml encoding="…"?> says; "" without. Letter case does not count.
+// declaredEncoding returns the encoding in the XML declaration, or "" if there is none. The
+// keywords are matched case-insensitively.
 func declaredEncoding(s string) string {
 	s = strings.TrimLeft(s, " \t\r\n")
 	s = s[:min(len(s), maxDeclaration)]
@@ -94,8 +97,8 @@ func declaredEncoding(s string) string {
 	return ""
 }
 
-// western decodes windows-1252. ISO-8859-1 is the same but for controls, which no document has: browsers, too, take the one
-// for the other.
+// decodeWindows1252 converts windows-1252 to UTF-8. As in browsers, it is also used for ISO-8859-1,
+// which differs only in control characters.
 func western(s string) string {
 	b := make([]byte, 0, len(s)+len(s)/8)
 	for i := 0; i < len(s); i++ {
@@ -108,7 +111,8 @@ func western(s string) string {
 	return string(b)
 }
 
-// windows1252 is what the bytes from 0x80 to 0x9f mean there. Five have no meaning, and stay controls.
+// windows1252 maps the bytes 0x80 to 0x9f to runes. The five undefined bytes remain control
+// characters.
 var windows1252 = [32]rune{
 	'€', 0x81, '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', 0x8d, 'Ž', 0x8f,
 	0x90, '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', 0x9d, 'ž', 'Ÿ',

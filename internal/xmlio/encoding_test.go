@@ -56,7 +56,7 @@ func TestEncodingsAreDecoded(t *testing.T) {
 	}
 }
 
-// The encoding that a document is saved in never changes what it says.
+// A document must parse to the same text in every supported encoding.
 func TestAnyTextSurvivesItsEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Map(func(r rune) rune {

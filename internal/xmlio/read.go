@@ -8,20 +8,19 @@ import (
 	"unicode/utf8"
 )
 
-// Node is an element: its local name, its characters if it has no element in it, and where the
-// next one that does not lie in it begins.
+// Node is an element. It holds the local name, the character data if there are no child elements,
+// and the index that follows its last descendant.
 type Node struct {
 	Name, Text string
-	attrs      string // all attributes as they were spelled, with their quotes
+	attrs      string // the raw attribute text, including quotes
 	end        int
 }
 
-// Doc is a request's XML: elements in document order, the root first. S3's requests are small
-// trees of a few kinds of elements, so this does without reflection and reads 10,000 parts in a
-// few milliseconds.
+// Doc is a parsed document: its elements in document order, starting with the root. It avoids
+// reflection, so a request with 10,000 parts is parsed in a few milliseconds.
 type Doc []Node
 
-// Children are the elements in element i: their places, for their own children, and themselves.
+// Children iterates over the children of element i, yielding the index and node of each.
 func (d Doc) Children(i int) iter.Seq2[int, *Node] {
 	return func(yield func(int, *Node) bool) {
 		for j := i + 1; j < d[i].end; j = d[j].end {
@@ -32,9 +31,9 @@ func (d Doc) Children(i int) iter.Seq2[int, *Node] {
 	}
 }
 
-// Parse reads a document whose root has this name. It knows elements, attributes (see Attr),
-// comments, processing instructions, CDATA, the predefined entities and character references. A
-// DTD is refused, so nothing can expand.
+// Parse parses a document whose root element must be named root. It supports elements, attributes
+// (see Element.Attr), comments, processing instructions, CDATA, predefined entities and character
+// references. It rejects DTDs, which prevents entity expansion attacks.
 func Parse(s, root string) (Doc, error) {
 	s, err := decoded(s)
 	if err != nil {
@@ -51,14 +50,14 @@ func Parse(s, root string) (Doc, error) {
 	return p.doc, nil
 }
 
-// malformed says what is wrong, and in which line.
+// syntaxError returns the parse error with its line number.
 func (p *parser) malformed() error {
 	line := 1 + strings.Count(p.s[:min(p.at, len(p.s))], "\n")
 	p.why = cmp.Or(p.why, "a tag that is not well-formed")
 	return Invalid("line %d: %s", line, p.why)
 }
 
-// fail notes the reason of a refusal; the first one counts.
+// fail records the reason for a parse error, unless there already is one, and returns false.
 func (p *parser) fail(format string, args ...any) bool {
 	if p.why == "" {
 		p.why = fmt.Sprintf(format, args...)
@@ -67,23 +66,23 @@ func (p *parser) fail(format string, args ...any) bool {
 }
 
 type parser struct {
-	why   string // what is wrong with the document
+	why   string // the first parse error
 	s     string
 	at    int
-	root  string // what the document has to be
-	most  int    // elements that it may have
+	root  string // expected root element
+	most  int    // element limit for root
 	doc   Doc
-	open  []openTag // the open elements, the innermost last
-	chars []byte    // characters of the innermost element, once they are not one piece of s
-	piece string    // or that one piece
+	open  []openTag // stack of open elements
+	chars []byte    // text of the innermost element, if it is not a substring of s
+	piece string    // text of the innermost element, if it is a substring of s
 }
 
 type openTag struct {
 	node int
-	name string // as it was spelled, with its prefix
+	name string // as written, including the prefix
 }
 
-// document reads one root element with its content and nothing but comments around it.
+// parseDocument parses a single root element, optionally surrounded by comments.
 func (p *parser) document() bool {
 	for p.at < len(p.s) {
 		inside := len(p.open) > 0
@@ -123,7 +122,7 @@ func (p *parser) document() bool {
 	return true
 }
 
-// past skips a construct from its opening to its closing mark.
+// skipDelimited skips from an opening delimiter past the closing one.
 func (p *parser) past(opening, closing string) bool {
 	from := p.at + len(opening)
 	n := strings.Index(p.s[from:], closing)
@@ -143,7 +142,8 @@ func (p *parser) cdata() bool {
 	return true
 }
 
-// characters reads up to the next tag. Outside of the root only white space may stand.
+// parseText parses character data up to the next tag. Only white space is allowed outside the root
+// element.
 func (p *parser) characters(inside bool) bool {
 	n := strings.IndexByte(p.s[p.at:], '<')
 	if n < 0 {
@@ -164,7 +164,7 @@ func (p *parser) characters(inside bool) bool {
 		ref, after, found := strings.Cut(after, ";")
 		text, ok := dereference(ref)
 		if !found || !ok {
-			p.at -= len(raw) // the line of the last tag before it is near enough
+			p.at -= len(raw) // The line of the preceding tag is close enough.
 			return p.fail("an & that begins no character reference; write &amp; for the character")
 		}
 		p.chars = append(p.characterBuffer(), text...)
@@ -173,8 +173,9 @@ func (p *parser) characters(inside bool) bool {
 	}
 }
 
-// add appends characters as they are. XML 1.0 excludes most controls; they are taken all the same,
-// because keys may have them and boto3 sends them so when it deletes such a key.
+// appendText appends s to the current element's text. It accepts the control characters that XML
+// 1.0 forbids, because keys may contain them and boto3 sends them unescaped when deleting such a
+// key.
 func (p *parser) add(s string) {
 	if len(p.chars) == 0 && p.piece == "" {
 		p.piece = s
@@ -191,7 +192,7 @@ func (p *parser) characterBuffer() []byte {
 	return p.chars
 }
 
-// newlines makes \n of \r\n and of \r, as XML has every reader do.
+// normalizeNewlines converts \r\n and \r to \n, as XML requires.
 func newlines(s string) string {
 	if strings.IndexByte(s, '\r') < 0 {
 		return s
@@ -199,8 +200,8 @@ func newlines(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
 }
 
-// dereference resolves what stands between '&' and ';'. Characters that XML 1.0 excludes are taken
-// by number, because keys may have them and S3 lists them so.
+// resolveReference resolves the text between '&' and ';'. It accepts numeric references to
+// characters that XML 1.0 forbids, because keys may contain them and S3 lists them that way.
 func dereference(ref string) (string, bool) {
 	switch ref {
 	case "lt":
@@ -250,7 +251,8 @@ func digit(c rune) (rune, bool) {
 	return 0, false
 }
 
-// endTag closes the innermost element. Its characters count if there was no element in it.
+// parseEndTag parses an end tag and closes the innermost element, whose text is kept only if it has
+// no children.
 func (p *parser) endTag() bool {
 	p.at += len("</")
 	name := p.name()
@@ -309,7 +311,7 @@ func (p *parser) startTag() bool {
 	}
 }
 
-// attribute skips name="value".
+// skipAttribute skips name="value".
 func (p *parser) attribute() bool {
 	if p.name() == "" {
 		return false
@@ -322,7 +324,7 @@ func (p *parser) attribute() bool {
 	return p.quoted()
 }
 
-// quoted skips a text between quotes.
+// skipQuoted skips a quoted string.
 func (p *parser) quoted() bool {
 	for _, quote := range []byte{'"', '\''} {
 		if p.take(quote) {
@@ -353,7 +355,7 @@ func (p *parser) space() bool {
 	return p.at > from
 }
 
-// name reads a name; "" where none begins.
+// parseName consumes a name. It returns "" if none starts at the current position.
 func (p *parser) name() string {
 	from := p.at
 	for ; p.at < len(p.s); p.at++ {

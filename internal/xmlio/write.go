@@ -8,25 +8,25 @@ import (
 	"unicode/utf8"
 )
 
-// Head is the first line of every document.
+// Header is the first line of every document.
 const Head = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
 
-// namespace is in the root element of every answer but errors.
+// namespace is the root attribute of all responses except errors.
 const namespace = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 
-// maxKept is how many bytes of a buffer are kept for the next document: a page of a listing.
+// maxPooledSize is the largest buffer that is reused. It fits one page of a listing.
 const maxKept = 1 << 20
 
 // TimeLayout is ISO 8601 with milliseconds, as in all of S3's XML.
 const TimeLayout = "2006-01-02T15:04:05.000Z"
 
-// Writer appends an answer to a pooled buffer. By hand, because a page of a listing through
-// encoding/xml costs more than all the rest of the request.
+// Writer builds an XML response in a pooled buffer. It is hand-written because encoding a listing
+// with encoding/xml costs more than the rest of the request.
 type Writer struct{ B []byte }
 
 var pool = sync.Pool{New: func() any { return new(Writer) }}
 
-// New begins a document in a buffer of about size bytes.
+// New starts a document in a buffer of at least size bytes.
 func New(size int) *Writer {
 	x := pool.Get().(*Writer)
 	if cap(x.B) < size {
@@ -36,14 +36,14 @@ func New(size int) *Writer {
 	return x
 }
 
-// Free gives the buffer back, unless it grew beyond what is worth keeping.
+// Free returns the buffer to the pool, unless it has grown too large.
 func (x *Writer) Free() {
 	if cap(x.B) <= maxKept {
 		pool.Put(x)
 	}
 }
 
-// Root opens the root element with the namespace of S3.
+// Root writes the start tag of the root element, with the S3 namespace.
 func (x *Writer) Root(name string) {
 	x.B = append(x.B, '<')
 	x.B = append(x.B, name...)
@@ -65,14 +65,14 @@ func (x *Writer) Close(name string) {
 	x.B = append(x.B, '>')
 }
 
-// Elem writes an element with characters.
+// Elem writes an element that contains text.
 func (x *Writer) Elem(name, text string) {
 	x.Open(name)
 	x.Text(text)
 	x.Close(name)
 }
 
-// Some writes an element unless it is empty.
+// ElemIfNotEmpty writes an element unless text is empty.
 func (x *Writer) Some(name, text string) {
 	if text != "" {
 		x.Elem(name, text)
@@ -93,14 +93,15 @@ func (x *Writer) Boolean(name string, v bool) {
 	x.Close(name)
 }
 
-// Time writes an element with a time, in UTC, by TimeLayout.
+// Time writes an element with t in UTC, formatted with TimeLayout.
 func (x *Writer) Time(name string, t time.Time) {
 	x.Open(name)
 	x.B = appendTime(x.B, t.UTC())
 	x.Close(name)
 }
 
-// appendTime is AppendFormat(b, TimeLayout) at a third of its cost: a page has a thousand of them.
+// appendTime is equivalent to t.AppendFormat(b, TimeLayout), but three times as fast. A listing
+// page has a thousand timestamps.
 func appendTime(b []byte, t time.Time) []byte {
 	year, month, day := t.Date()
 	if year < 0 || year > 9999 {
@@ -123,16 +124,15 @@ func appendDigits(b []byte, n, width int) []byte {
 	return b
 }
 
-// ETag writes an ETag element with its quotes.
+// ETag writes an ETag element, adding the quotes.
 func (x *Writer) ETag(tag string) {
 	x.B = append(x.B, "<ETag>&quot;"...)
 	x.Text(tag)
 	x.B = append(x.B, "&quot;</ETag>"...)
 }
 
-// Text appends escaped character data. Characters which XML 1.0 cannot hold at all (a key may
-// have them) are written as numeric references, as AWS does; clients that list such keys ask for
-// encoding-type=url.
+// Text appends escaped character data. Keys may contain characters that XML 1.0 forbids. Like AWS,
+// Text writes them as numeric references. Clients that list such keys use encoding-type=url.
 func (x *Writer) Text(s string) {
 	from := 0
 	for i := 0; i < len(s); {
@@ -168,7 +168,7 @@ func (x *Writer) Text(s string) {
 	x.B = append(x.B, s[from:]...)
 }
 
-// Key writes a key or a prefix, percent-encoded when the client asked for that.
+// Key writes an element with a key or prefix, which is percent-encoded if encode is set.
 func (x *Writer) Key(name, text string, encode bool) {
 	x.Open(name)
 	if encode {
@@ -179,8 +179,8 @@ func (x *Writer) Key(name, text string, encode bool) {
 	x.Close(name)
 }
 
-// AppendURL percent-encodes all but the unreserved characters and '/'. A space is %20 and never
-// '+', because some clients decode the one and some both.
+// AppendURL appends s, percent-encoding everything except unreserved characters, '/' and '*'. A
+// space becomes %20, because not all clients decode '+'.
 func AppendURL(b []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
 	for i := 0; i < len(s); i++ {

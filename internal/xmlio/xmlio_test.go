@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// flat writes a document in one line: elements with their characters where they have no elements.
+// flatten formats the subtree at i on one line, including the text of leaf elements.
 func (d Doc) flat(i int) string {
 	var b strings.Builder
 	b.WriteString(d[i].Name + "(" + d[i].Text)
@@ -61,7 +61,7 @@ func TestXML(t *testing.T) {
 	}
 }
 
-// Documents made to be slow or large take no more than their size's worth of time.
+// Parsing malicious documents must take time proportional to their size.
 func TestAttack_A18_XMLCannotBeMadeToCostMuch(t *testing.T) {
 	begun := time.Now()
 	for name, s := range map[string]string{
@@ -78,12 +78,14 @@ func TestAttack_A18_XMLCannotBeMadeToCostMuch(t *testing.T) {
 			t.Errorf("%s: %d elements", name, len(doc))
 		}
 	}
-	if took := time.Since(begun); slowtest.EnforceLimits() && took > time.Minute { // quadratic would be many minutes
+	// quadratic behavior would take many minutes
+	if took := time.Since(begun); slowtest.EnforceLimits() && took > time.Minute {
 		t.Errorf("took %v", took)
 	}
 }
 
-// reference reads a document with encoding/xml into the form of flat; false for what it refuses.
+// parseWithStdlib parses s with encoding/xml into the format of flatten. It returns false if s is
+// rejected.
 func reference(s string) (string, bool) {
 	dec := xml.NewDecoder(strings.NewReader(s))
 	dec.CharsetReader = func(string, io.Reader) (io.Reader, error) { return nil, errors.New("no charsets") }
@@ -130,7 +132,7 @@ func reference(s string) (string, bool) {
 	}
 }
 
-// What both this parser and encoding/xml read, they read alike.
+// FuzzXML checks that Parse and encoding/xml agree on the documents that both accept.
 func FuzzXML(f *testing.F) {
 	for _, s := range []string{
 		"<Delete><Object><Key>a&amp;b</Key></Object><Quiet>true</Quiet></Delete>",

@@ -1,5 +1,7 @@
-// Package yamlfile reads files that people write, in YAML or JSON: one document, each name once, values with or without quotes, and a
-// list of one without brackets. What has two meanings is refused, with the line. No error repeats a value: it may be a secret.
+// Package yamlfile reads hand-written YAML or JSON files. A file must have one document and no
+// duplicate keys. Quotes around values are optional, and a single value can stand for a list of
+// one. Ambiguous input is rejected with its line number. Errors never include values, which may be
+// secret.
 package yamlfile
 
 import (
@@ -16,20 +18,20 @@ import (
 	"holdfast/internal/plaintext"
 )
 
-// maxValues bounds the values of a file, with those that aliases repeat.
+// maxValues limits the number of values in a file after alias expansion.
 const maxValues = 1 << 20
 
 // Value is a value in a file. The zero value is null.
 type Value struct{ n *yaml.Node }
 
-// Entry is a name with its value.
+// Entry is a key-value pair of a mapping.
 type Entry struct {
 	Name string
 	Line int
 	Value
 }
 
-// Parse reads the one document of a file; null if it is empty.
+// Parse parses a file with a single document. An empty file yields null.
 func Parse(text []byte) (Value, error) {
 	if err := plaintext.Check(text); err != nil {
 		return Value{}, err
@@ -63,10 +65,11 @@ func Parse(text []byte) (Value, error) {
 	return Value{&first}, nil
 }
 
-// plain is an error of the parser without its package.
+// trimErrorPrefix removes the "yaml: " prefix from a parser error.
 func plain(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
 
-// check refuses aliases that contain themselves, and names that stand twice in a mapping.
+// validateNode rejects recursive aliases, duplicate keys, and documents that exceed the budget of
+// values.
 func check(n *yaml.Node, above []*yaml.Node, left *int) error {
 	if *left--; *left < 0 {
 		return fmt.Errorf("the file has more than %d values, with those that its aliases repeat", maxValues)
@@ -93,7 +96,7 @@ func check(n *yaml.Node, above []*yaml.Node, left *int) error {
 	return nil
 }
 
-// node is what stands there, behind documents and aliases.
+// node returns the underlying node, unwrapping documents and resolving aliases.
 func (v Value) node() *yaml.Node {
 	n := v.n
 	for n != nil && (n.Kind == yaml.AliasNode || n.Kind == yaml.DocumentNode) {
@@ -108,7 +111,7 @@ func (v Value) node() *yaml.Node {
 	return n
 }
 
-// Line is that on which the value begins.
+// Line returns the line on which the value starts.
 func (v Value) Line() int {
 	if v.n == nil {
 		return 1
@@ -116,7 +119,7 @@ func (v Value) Line() int {
 	return v.n.Line
 }
 
-// Null reports whether nothing is given: null, ~, or nothing behind the colon.
+// IsNull reports whether the value is null, ~ or empty.
 func (v Value) Null() bool {
 	n := v.node()
 	return n == nil || n.Kind == 0 || n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
@@ -124,7 +127,8 @@ func (v Value) Null() bool {
 
 func (v Value) wrong(want string) error { return fmt.Errorf("line %d: want %s", v.Line(), want) }
 
-// Entries are the names and values of a mapping, in their order, with what it merges in by "<<". Null has none.
+// Entries returns the entries of a mapping in order, followed by those merged with "<<". It returns
+// nil for null.
 func (v Value) Entries() ([]Entry, error) {
 	if v.Null() {
 		return nil, nil
@@ -156,7 +160,8 @@ func (v Value) Entries() ([]Entry, error) {
 	return all, nil
 }
 
-// List has the values of a list. One value that is no list is a list of one; null is an empty one.
+// List returns the elements of a list. Any other value is treated as a list of one, and null as an
+// empty list.
 func (v Value) List() []Value {
 	n := v.node()
 	switch {
@@ -172,7 +177,7 @@ func (v Value) List() []Value {
 	return all
 }
 
-// Text is a value as it is written.
+// Text returns a scalar value as written.
 func (v Value) Text() (string, error) {
 	n := v.node()
 	if v.Null() || n.Kind != yaml.ScalarNode {
@@ -181,7 +186,7 @@ func (v Value) Text() (string, error) {
 	return n.Value, nil
 }
 
-// Texts are the values of a list. Nulls in it are passed over.
+// Texts returns the scalar elements of a list, skipping nulls.
 func (v Value) Texts() (all []string, err error) {
 	for _, e := range v.List() {
 		if e.Null() {
@@ -196,7 +201,7 @@ func (v Value) Texts() (all []string, err error) {
 	return all, nil
 }
 
-// Bool is true or false, yes or no, on or off.
+// Bool parses true, false, yes, no, on or off.
 func (v Value) Bool() (bool, error) {
 	text, err := v.Text()
 	if err != nil {
@@ -211,7 +216,7 @@ func (v Value) Bool() (bool, error) {
 	return false, v.wrong("true or false")
 }
 
-// Count is a whole number that is not negative.
+// Count parses a non-negative integer.
 func (v Value) Count() (int64, error) {
 	text, err := v.Text()
 	if err != nil {
@@ -224,8 +229,9 @@ func (v Value) Count() (int64, error) {
 	return n, nil
 }
 
-// Any is the value for a JSON document. Numbers stay as they are written, and what JSON has no number for is text: the date 2012-10-17,
-// or an account that begins with 0.
+// Any converts the value for encoding as JSON. Only canonical decimal integers become numbers.
+// Other scalars, such as the date 2012-10-17 or an account ID with a leading 0, remain strings,
+// except for booleans.
 func (v Value) Any() any {
 	n := v.node()
 	switch {

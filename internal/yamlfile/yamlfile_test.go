@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// TestValuesAsPeopleWriteThem: the meaning of each form.
 func TestValuesAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string]string{
 		"a: 1":                        `{"a":1}`,
@@ -34,7 +33,7 @@ func TestValuesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// TestAmbiguousFilesAreRefused, with the line.
+// Errors must include the line number.
 func TestAmbiguousFilesAreRefused(t *testing.T) {
 	bomb := "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n"
 	for n := 1; n < 9; n++ {
@@ -90,7 +89,8 @@ func TestSingleValues(t *testing.T) {
 	}
 }
 
-// FuzzParse: no file makes the reader panic or run for long, and a value that is JSON keeps its meaning.
+// FuzzParse checks that no input causes a panic or a hang, and that every parsed value can be
+// encoded as JSON.
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{"a: &a [*a]", "{<<: {a: 1}, b: 2}", "? [a]\n: b", "- - -", "a: !!binary x", "<<: 1"} {
 		f.Add([]byte(seed))

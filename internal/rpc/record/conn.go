@@ -11,55 +11,61 @@ import (
 	"holdfast/internal/buffer"
 )
 
-// TLS copies each byte twice more. Records begin and end with the parts in which gRPC writes, so that the payload of an
-// HTTP/2 frame is encrypted from the block it is part of, and decrypted into the buffer that gRPC reads it to.
+// Records are aligned with gRPC's writes, so that the payload of an HTTP/2 frame is encrypted
+// directly from its source block and decrypted directly into gRPC's read buffer. TLS would copy
+// each byte twice more.
 const (
 	leadLen = 4
-	// maxRecord is the longest record in bytes, without lead and tag: a frame of gRPC, which are 16 KiB long.
+	// maxRecord is the maximum plaintext size of a record. It equals gRPC's frame size.
 	maxRecord = 16 << 10
-	// ownRecord is the length from which a part gets a record of its own. Shorter ones are joined.
+	// minSeparateRecord is the size from which a write gets its own record. Smaller writes are
+	// coalesced.
 	ownRecord = 4 << 10
-	// writeLen is how much is gathered for one system call, in bytes: half of what a processor's second cache holds.
+	// writeLen is the number of bytes batched into one system call. It is half of a typical L2
+	// cache.
 	writeLen = 128 << 10
-	// writeRoom holds what is gathered, and the record that reached the limit.
+	// writeBufferLen fits a full batch plus the record that crosses the limit.
 	writeRoom = writeLen + leadLen + maxRecord + tagLen
-	// readLen is read at a time while much comes in, and idleLen is what a silent connection keeps.
+	// readLen is the read buffer size under load. idleLen is the size that an idle connection
+	// keeps.
 	readLen, idleLen = 128 << 10, 4 << 10
-	// flushAfter is for frames behind which nothing follows although it should: flow control has stopped the sender.
+	// flushDelay is how long to wait for an expected next frame, which flow control may be holding
+	// back.
 	flushAfter = time.Millisecond
 
-	frameHeaderLen = 9  // HTTP/2's (RFC 9113, section 4.1)
-	prefaceLen     = 24 // what a client sends before its first frame (section 3.4)
+	frameHeaderLen = 9  // HTTP/2 frame header (RFC 9113, section 4.1)
+	prefaceLen     = 24 // HTTP/2 client preface (section 3.4)
 )
 
-// ErrRecord: what came cannot be of the peer as it was sent.
+// ErrRecord is returned for a record that is malformed or fails authentication.
 var ErrRecord = errors.New("rpc: the peer sent a malformed record, or somebody changed it on the way")
 
 // Conn encrypts a connection between two nodes.
 type Conn struct {
 	net.Conn
-	gone chan struct{} // closed when Write reads nothing any more
+	gone chan struct{} // closed once Write no longer reads caller memory
 
-	// Of one reader.
+	// Read state. Only one goroutine may read.
 	theirs *Keys
-	pooled *[]byte // what in is part of; nil: idle
+	pooled *[]byte // pooled buffer that backs in, or nil if idle does
 	idle   [idleLen]byte
 	in     []byte
-	r, w   int    // in[r:w] was read and not decrypted
-	rest   []byte // decrypted, and not taken by Read
+	r, w   int    // in[r:w] has been read but not decrypted
+	rest   []byte // decrypted but not yet returned by Read
 
 	mu     sync.Mutex
 	ours   *Keys
-	joined []byte  // short parts that wait for their record
-	out    *[]byte // records that wait for a system call; nil: none
-	due    int     // bytes of an HTTP/2 frame that are still to come
-	more   bool    // another frame follows at once
+	joined []byte  // small writes awaiting encryption
+	out    *[]byte // encrypted records awaiting a system call, or nil
+	due    int     // unwritten bytes of the current HTTP/2 frame
+	more   bool    // another frame is expected immediately
 	late   *time.Timer
-	held   bool // late is running
+	held   bool // flushTimer is running
 	fault  error
 }
 
-// New takes a connection over after its handshake. A client of gRPC sends a preface first.
+// New wraps a connection whose TLS handshake is complete. isClient must be set on the client side,
+// where gRPC sends a preface before its first frame.
 func New(raw net.Conn, ours, theirs *Keys, isClient bool) *Conn {
 	c := &Conn{Conn: raw, gone: make(chan struct{}), ours: ours, theirs: theirs}
 	c.in = c.idle[:]
@@ -69,7 +75,7 @@ func New(raw net.Conn, ours, theirs *Keys, isClient bool) *Conn {
 	return c
 }
 
-// Read implements net.Conn. A record for which p has room is decrypted to it.
+// Read implements net.Conn. If the next record fits in p, it is decrypted directly into p.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(c.rest) == 0 && len(p) > 0 {
 		n, err := c.open(p)
@@ -82,7 +88,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// open decrypts the next record, to p or else to where it is.
+// decryptRecord decrypts the next record into p if it fits, and otherwise in place.
 func (c *Conn) open(p []byte) (int, error) {
 	if err := c.have(leadLen); err != nil {
 		return 0, err
@@ -112,11 +118,12 @@ func (c *Conn) open(p []byte) (int, error) {
 	return n, nil
 }
 
-// have reads until so many bytes are there. An end within a record is none.
+// fill reads until at least n bytes are buffered. EOF within a record is reported as
+// io.ErrUnexpectedEOF.
 func (c *Conn) have(n int) error {
 	if c.r == c.w {
 		c.r, c.w = 0, 0
-		if c.pooled != nil { // nothing waits: the memory may serve others until something comes
+		if c.pooled != nil { // The buffer is empty, so return it to the pool until more data arrives.
 			buffer.Put(c.pooled)
 			c.pooled, c.in = nil, c.idle[:]
 		}
@@ -141,8 +148,8 @@ func (c *Conn) have(n int) error {
 	return nil
 }
 
-// Write implements net.Conn. gRPC writes frame by frame, without a buffer of its own: what comes in the middle of a frame, or in
-// front of another, waits for the rest.
+// Write implements net.Conn. gRPC writes frames in pieces without buffering, so Write buffers data
+// until the frame is complete and no further frame is expected.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,7 +160,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	c.due -= len(p)
 	c.add(p)
 	switch {
-	case c.due > 0: // gRPC has the rest at hand
+	case c.due > 0: // gRPC is about to write the rest of the frame.
 	case !c.more:
 		c.flush()
 	case !c.held:
@@ -165,7 +172,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// WriteAll writes parts that belong together.
+// WriteAll writes all parts and flushes them together.
 func (c *Conn) WriteAll(parts ...[]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,7 +183,7 @@ func (c *Conn) WriteAll(parts ...[]byte) error {
 	return c.fault
 }
 
-// add puts bytes into records. c.mu is held.
+// appendData splits or coalesces p into records. The caller must hold c.mu.
 func (c *Conn) add(p []byte) {
 	for len(p) > 0 && c.fault == nil {
 		part := p[:min(len(p), maxRecord)]
@@ -193,7 +200,7 @@ func (c *Conn) add(p []byte) {
 	}
 }
 
-// seal appends a record to those that wait, and writes them if they are many.
+// sealRecord encrypts part into the output buffer, and writes the buffer once it is full.
 func (c *Conn) seal(part []byte) {
 	if len(part) == 0 || c.fault != nil {
 		return
@@ -220,7 +227,7 @@ func (c *Conn) write() {
 	c.out = nil
 }
 
-// flush writes all that waits. c.mu is held.
+// flush writes all buffered data. The caller must hold c.mu.
 func (c *Conn) flush() {
 	if c.held {
 		c.held = !c.late.Stop()
@@ -230,7 +237,7 @@ func (c *Conn) flush() {
 	c.write()
 }
 
-// hold waits for the next frame, but not for long.
+// scheduleFlush flushes after flushDelay unless the next frame arrives first.
 func (c *Conn) hold() {
 	c.held = true
 	if c.late != nil {
@@ -245,12 +252,13 @@ func (c *Conn) hold() {
 	})
 }
 
-// Gone is closed after the last read of memory passed to Write.
+// Done returns a channel that is closed once the connection is closed and no longer reads memory
+// passed to Write.
 func (c *Conn) Gone() <-chan struct{} { return c.gone }
 
-// Close implements net.Conn. Nobody reads what was given to Write any more once it returns.
+// Close implements net.Conn. After it returns, memory passed to Write is no longer read.
 func (c *Conn) Close() error {
-	err := c.Conn.Close() // ends a Write that is stuck
+	err := c.Conn.Close() // unblocks a pending Write
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.fault == nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// cable is a connection whose bytes are at hand.
+// bufferConn is a net.Conn backed by a bytes.Buffer.
 type cable struct {
 	net.Conn
 	bytes.Buffer
@@ -21,7 +21,8 @@ func (c *cable) Write(p []byte) (int, error) { c.writes++; return c.Buffer.Write
 func (c *cable) Read(p []byte) (int, error)  { return c.Buffer.Read(p) }
 func (c *cable) Close() error                { return nil }
 
-// sealedPair is a connection that has sent nothing, and one that receives what was sent.
+// newTestConn returns a Conn with fixed keys, and its underlying bufferConn, which initially holds
+// sent.
 func sealedPair(t *testing.T, sent []byte) (*Conn, *cable) {
 	t.Helper()
 	ours, theirs := &Keys{}, &Keys{}
@@ -34,13 +35,14 @@ func sealedPair(t *testing.T, sent []byte) (*Conn, *cable) {
 	return New(w, ours, theirs, false), w
 }
 
-// frame is one of HTTP/2.
+// http2Frame builds an HTTP/2 frame.
 func frame(kind, flags byte, payload []byte) []byte {
 	n := len(payload)
 	return append([]byte{byte(n >> 16), byte(n >> 8), byte(n), kind, flags, 0, 0, 0, 1}, payload...)
 }
 
-// TestRecordsRefuseChanges: no bit may be flipped, and no record left out, repeated or moved; nothing can be read.
+// Flipping a bit, or dropping, replaying or reordering a record, must be detected. No plaintext may
+// be visible.
 func TestRecordsRefuseChanges(t *testing.T) {
 	sender, out := sealedPair(t, nil)
 	body := bytes.Repeat([]byte("canary of the payload "), 3000)
@@ -86,7 +88,7 @@ func TestRecordsRefuseChanges(t *testing.T) {
 	}
 }
 
-// TestRecordCutIsNoEnd: io.EOF is for an end between two records alone.
+// io.EOF may be returned only at a record boundary.
 func TestRecordCutIsNoEnd(t *testing.T) {
 	sender, out := sealedPair(t, nil)
 	if err := sender.WriteAll(make([]byte, 1000)); err != nil {
@@ -100,7 +102,7 @@ func TestRecordCutIsNoEnd(t *testing.T) {
 	}
 }
 
-// TestKeysChangeAtTheSameRecord on both sides, and nothing is lost.
+// Both sides must rotate keys at the same record without losing data.
 func TestKeysChangeAtTheSameRecord(t *testing.T) {
 	sender, out := sealedPair(t, nil)
 	reader, _ := sealedPair(t, nil)
@@ -121,13 +123,13 @@ func TestKeysChangeAtTheSameRecord(t *testing.T) {
 	}
 }
 
-// TestWritesAreJoined: the frames of a block leave in few system calls, each byte arrives, and a full frame behind which nothing
-// follows does so, too.
+// The frames of a block must be written in few system calls. A full frame must be flushed even if
+// no other follows.
 func TestWritesAreJoined(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	sender, out := sealedPair(t, nil)
-	sender.late = time.NewTimer(time.Hour) // does nothing, so that a slow machine makes no difference
+	sender.late = time.NewTimer(time.Hour) // Disable timed flushes, so that a slow machine does not affect the count.
 	block := make([]byte, 512<<10)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(block)
 	var want []byte

@@ -10,33 +10,35 @@ import (
 	"time"
 )
 
-// Network is a host at 127.0.0.1 on a network in memory. *sim.Host is one.
+// Network is a host with the address 127.0.0.1 on an in-memory network. *sim.Host implements it.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// bubble is a test that carries its network to New, NewProxy and Silent.
+// bubble is a testing.TB that passes its network to New, NewProxy and ListenSilent.
 type bubble struct {
 	testing.TB
 	network Network
-	ports   atomic.Int32 // handed out so far
+	ports   atomic.Int32 // number of ports allocated
 }
 
-// Bubble runs a test in synctest, with its nodes and proxies on the network. The clock moves only when all goroutines wait, so
-// a timeout never passes because the machine is busy. Use it where a test needs a step to finish within a short timeout.
+// Bubble runs a test under synctest, with its nodes and proxies on the given network. The clock
+// advances only when all goroutines are blocked, so a busy machine cannot cause a timeout. Use it
+// when a step must finish within a short timeout.
 func Bubble(t *testing.T, network Network, test func(testing.TB)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() {
-			time.Sleep(time.Minute) // the clock stops with the test, and closed connections still have timers
+			// The clock stops when the test ends, so let the timers of closed connections expire.
+			time.Sleep(time.Minute)
 		})
 		test(&bubble{TB: t, network: network})
 	})
 }
 
-// Timeout is the value for a timeout of a Config that the test does not want to reach. In a Bubble it is zero, which means the default.
-// On the real clock it is longer than any pause of a busy machine.
+// Timeout returns a Config timeout that the test should never reach. In a Bubble it is zero, which
+// selects the default. With the real clock, it is longer than any stall on a busy machine.
 func Timeout(t testing.TB) time.Duration {
 	if _, ok := t.(*bubble); ok {
 		return 0
@@ -44,7 +46,7 @@ func Timeout(t testing.TB) time.Duration {
 	return time.Minute
 }
 
-// Listen listens on a free port of the test's network: loopback, or that of Bubble.
+// Listen listens on a free port of the test's network, which is loopback outside a Bubble.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
 	var (
@@ -70,7 +72,8 @@ func Dial(t testing.TB, address string) (net.Conn, error) {
 	return net.Dial("tcp", address)
 }
 
-// dialer is nil outside Bubble, which rpc.NewPool takes for TCP.
+// dialer returns the Bubble's dial function. Outside a Bubble it returns nil, which makes
+// rpc.NewPool use TCP.
 func dialer(t testing.TB) func(context.Context, string) (net.Conn, error) {
 	if b, ok := t.(*bubble); ok {
 		return b.network.Dial

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Proxy stands between two peers: it counts what passes, and does to it what networks do.
+// Proxy is a TCP proxy that counts traffic and injects network faults.
 type Proxy struct {
 	Address string
 
@@ -16,14 +16,14 @@ type Proxy struct {
 	flow  sync.Cond
 	seen  *bytes.Buffer // nil until Record
 	moved int64
-	taken int // connections so far
-	open  int // directions that pass
+	taken int // total connections accepted
+	open  int // active forwarding goroutines, two per connection
 	conns []net.Conn
 	held  bool
 	over  bool
 }
 
-// NewProxy listens on loopback and passes everything on to the address.
+// NewProxy returns a proxy that listens on loopback and forwards all connections to the address to.
 func NewProxy(t testing.TB, to string) *Proxy {
 	t.Helper()
 	l := Listen(t)
@@ -60,7 +60,7 @@ func NewProxy(t testing.TB, to string) *Proxy {
 	return p
 }
 
-// Turn passes later connections on to another address.
+// SetTarget forwards future connections to a different address.
 func (p *Proxy) Turn(to string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,7 +116,8 @@ func (p *Proxy) pass(from, to net.Conn) {
 	}
 }
 
-// Hold stops all traffic, and keeps the connections: a peer that was stopped, a network that drops packets.
+// SetPaused stops or resumes all traffic without closing connections. This simulates a suspended
+// peer or packet loss.
 func (p *Proxy) Hold(held bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,7 +125,7 @@ func (p *Proxy) Hold(held bool) {
 	p.flow.Broadcast()
 }
 
-// Break closes all connections. New ones are taken.
+// DropConnections closes all current connections. New ones are still accepted.
 func (p *Proxy) Break() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +135,8 @@ func (p *Proxy) Break() {
 	p.conns = nil
 }
 
-// Record keeps all that passes from now on, for Seen. Use it for little traffic: the race detector multiplies the memory.
+// Record starts capturing traffic for Recorded. Use it only for small amounts, because the race
+// detector multiplies memory use.
 func (p *Proxy) Record() *Proxy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,35 +144,36 @@ func (p *Proxy) Record() *Proxy {
 	return p
 }
 
-// Seen is all that passed since Record, both ways.
+// Recorded returns the traffic in both directions since Record was called.
 func (p *Proxy) Seen() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return bytes.Clone(p.seen.Bytes())
 }
 
-// Accepted is how many connections there have been.
+// Accepted returns the total number of connections accepted.
 func (p *Proxy) Accepted() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.taken
 }
 
-// Open is how many connections there are.
+// OpenConns returns the number of open connections.
 func (p *Proxy) Open() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return (p.open + 1) / 2
 }
 
-// Moved is how many bytes passed.
+// BytesForwarded returns the total number of bytes forwarded.
 func (p *Proxy) Moved() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.moved
 }
 
-// Silent listens on loopback, accepts, and never says a word. It returns its address.
+// ListenSilent starts a loopback listener that accepts connections but never responds, and returns
+// its address.
 func Silent(t testing.TB) string {
 	t.Helper()
 	l := Listen(t)

@@ -1,4 +1,4 @@
-// Package rpctest makes nodes that talk over loopback or in memory, for tests of services.
+// Package rpctest creates nodes that communicate over loopback or in memory, for testing services.
 package rpctest
 
 import (
@@ -15,17 +15,17 @@ import (
 	"holdfast/internal/secret"
 )
 
-// Node is a process among peers.
+// Node is a test node with an identity, a connection pool and a server.
 type Node struct {
 	Identity *rpc.Identity
 	Pool     *rpc.Pool
 	Server   *rpc.Server
-	Address  string // once it serves
+	Address  string // set by Serve
 	Log      *Log
 	serving  sync.WaitGroup
 }
 
-// Secret is a cluster secret, another one for each n.
+// Secret returns a deterministic cluster secret that differs for each n.
 func Secret(t testing.TB, n byte) secret.Cluster {
 	t.Helper()
 	raw := make([]byte, secret.Size)
@@ -39,7 +39,8 @@ func Secret(t testing.TB, n byte) secret.Cluster {
 	return s
 }
 
-// New makes a storage node of cluster {1} and secret 1, with what edit changes, which may be nil. It ends with the test.
+// New returns a storage node with cluster ID {1} and secret 1. edit, if not nil, can modify its
+// configuration. The node is closed when the test ends.
 func New(t testing.TB, edit func(*rpc.Config)) *Node {
 	t.Helper()
 	node, err := id.Random[id.Node](rand.Reader)
@@ -64,7 +65,8 @@ func New(t testing.TB, edit func(*rpc.Config)) *Node {
 	return n
 }
 
-// Renew gives the node a fresh server with the given limits, in place of one that does not serve.
+// ResetServer replaces the node's server, which must not be serving, with a new one that has the
+// given limits.
 func (n *Node) Renew(t testing.TB, cfg rpc.ServerConfig) {
 	t.Helper()
 	var err error
@@ -73,7 +75,7 @@ func (n *Node) Renew(t testing.TB, cfg rpc.ServerConfig) {
 	}
 }
 
-// Serve listens on loopback. Services are registered before.
+// Serve starts serving on loopback. Services must be registered first.
 func (n *Node) Serve(t testing.TB) *Node {
 	t.Helper()
 	l := Listen(t)
@@ -87,7 +89,7 @@ func (n *Node) Serve(t testing.TB) *Node {
 	return n
 }
 
-// Stop breaks off all calls.
+// Stop aborts all calls and stops the server.
 func (n *Node) Stop() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -95,7 +97,7 @@ func (n *Node) Stop() {
 	n.serving.Wait()
 }
 
-// Log keeps what was logged.
+// Log captures log output. It is safe for concurrent use.
 type Log struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -108,7 +110,7 @@ func (l *Log) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// String is all of it.
+// String returns everything that has been logged.
 func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package vfstest gives tests directories for drives.
+// Package vfstest provides drive directories for tests.
 package vfstest
 
 import (
@@ -11,13 +11,14 @@ import (
 
 const (
 	memory = "/dev/shm"
-	// enough is the free space in bytes that a file system in memory needs: containers often have 64 MB, and drives that are full
-	// fail other tests than those of full drives.
+	// minFreeBytes is the free space that tmpfs must have. Containers often provide only 64 MB,
+	// which would make unrelated tests fail with full drives.
 	enough = 4 << 30
 )
 
-// MemoryDir makes a directory for real files whose syncs cost nothing, because they are in memory. Where there is too little of it, it is
-// one like t.TempDir's. What a power cut leaves is tested with vfs.Mem, and by scripts/faults on disks.
+// MemoryDir returns a temporary directory on tmpfs, where syncs are free. If tmpfs is too small, it
+// falls back to t.TempDir. Power failures are tested with vfs.Mem, and on real disks by
+// scripts/faults.
 func MemoryDir(t testing.TB) string {
 	t.Helper()
 	if space, err := (vfs.OS{}).Space(memory); err != nil || space.Free < enough {
@@ -32,7 +33,7 @@ func MemoryDir(t testing.TB) string {
 			t.Error(err)
 		}
 	})
-	dir := filepath.Join(parent, "001") // a test may look for files beside it
+	dir := filepath.Join(parent, "001") // Tests may inspect the parent directory.
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
