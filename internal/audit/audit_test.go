@@ -150,11 +150,11 @@ func TestVerifyNamesWhatWasAltered(t *testing.T) {
 	}{
 		"as it was":      {rows, ""},
 		"a changed name": {slices.Concat(rows[:5], [][]byte{bytes.ReplaceAll(rows[5], []byte("ann"), []byte("bob"))}, rows[6:]), "number 6 was altered"},
-		"a missing line": {slices.Concat(rows[:5], rows[6:]), "1 lines are missing before it, the numbers 6 to 6"},
+		"a missing line": {slices.Concat(rows[:5], rows[6:]), "1 lines are missing before this line (numbers 6 to 6)"},
 		"a line again":   {slices.Concat(rows[:7], rows[4:]), ""}, // targets may receive duplicates
 		"an old line":    {slices.Concat(rows[:7], [][]byte{bytes.ReplaceAll(rows[4], []byte("ann"), []byte("bob"))}, rows[7:]), "number 5 comes after number 7"},
 		"nothing":        {nil, "empty"},
-		"other text":     {slices.Concat(rows[:5], [][]byte{[]byte("hello\n")}, rows[5:]), "no whole line"},
+		"other text":     {slices.Concat(rows[:5], [][]byte{[]byte("hello\n")}, rows[5:]), "not a complete audit log line"},
 	} {
 		other := filepath.Join(t.TempDir(), "copy")
 		if err := os.WriteFile(other, bytes.Join(c.rows, nil), 0o600); err != nil {
@@ -356,7 +356,7 @@ func TestARequiredLogRefusesWhatItCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := l.Changed(put("after")); err == nil {
-		t.Error("a change was taken that is not in the log")
+		t.Error("an unlogged change was accepted")
 	}
 }
 

@@ -42,7 +42,7 @@ func (c *Config) saveState(name string, v any) error {
 func (w *writer) loadCheckpoint() tail {
 	var saved tail
 	if err := w.cfg.loadState(checkpointFile, &saved); err != nil {
-		w.cfg.Logger.Warn("ignoring the unreadable checkpoint of the audit log", "directory", w.cfg.Dir, "error", err)
+		w.cfg.Logger.Warn("ignoring unreadable audit log checkpoint", "directory", w.cfg.Dir, "error", err)
 		return tail{}
 	}
 	return saved
@@ -56,6 +56,6 @@ func (w *writer) saveCheckpoint(event string) {
 		err = w.cfg.saveState(checkpointFile, tail{Event: event, LogID: w.id, Seq: w.seq, ChainSum: w.chain})
 	}
 	if err != nil {
-		w.cfg.Logger.Warn("cannot save the checkpoint of the audit log", "directory", w.cfg.Dir, "error", err)
+		w.cfg.Logger.Warn("cannot save audit log checkpoint", "directory", w.cfg.Dir, "error", err)
 	}
 }

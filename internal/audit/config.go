@@ -57,7 +57,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Dir == "" || c.Node == "" {
-		return errors.New("audit: Config needs Dir and Node")
+		return errors.New("audit: Config.Dir and Config.Node are required")
 	}
 	if c.Now == nil {
 		c.Now = time.Now

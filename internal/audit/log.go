@@ -13,7 +13,7 @@ import (
 // ErrNotWritten is returned if Config.Required is set and the line for a change is not durable.
 var ErrNotWritten = errors.New("audit: the audit log cannot be written")
 
-var errSlow = errors.New("the disk does not answer")
+var errSlow = errors.New("disk write timed out")
 
 // Log writes the audit log of a node. It is safe for concurrent use. A nil Log discards all
 // entries.
@@ -228,7 +228,7 @@ func (l *Log) run() {
 		case <-dirty.C:
 			armed = false
 			if err := l.writer.sync(); err != nil {
-				l.cfg.Logger.Error("the end of the audit log may not be durable", "error", err)
+				l.cfg.Logger.Error("cannot sync audit log; recent lines may not be durable", "error", err)
 			}
 			continue
 		case <-l.quit:
@@ -266,7 +266,7 @@ func (l *Log) gap(b *batch, lost losses) {
 // reportFailure marks the log as failing, and logs the first error of each outage.
 func (l *Log) trouble(err error) {
 	if !l.stuck.Swap(true) {
-		l.cfg.Logger.Error("the audit log cannot be written: make room or repair the disk; lines are kept in memory meanwhile, and counted when there is no more room",
+		l.cfg.Logger.Error("cannot write audit log; free up space or repair the disk (lines are queued in memory, and counted as lost once the queue is full)",
 			"directory", l.cfg.Dir, "changes_are_refused", l.cfg.Required, "error", err)
 	}
 }
@@ -280,7 +280,7 @@ func (l *Log) noteWaiting(lines uint64) {
 		l.mu.Unlock()
 	}
 	if err := l.writer.waiting.say(lines); err != nil {
-		l.cfg.Logger.Error("cannot note how many lines of the audit log wait: if the process is killed now, they are lost without a trace", "error", err)
+		l.cfg.Logger.Error("cannot record the number of queued audit lines; if the process is killed now, their loss will go undetected", "error", err)
 	}
 }
 
@@ -295,7 +295,7 @@ func (l *Log) write(b *batch, last bool) {
 		}
 		if err == nil {
 			if l.stuck.Swap(false) {
-				l.cfg.Logger.Info("the audit log is written again")
+				l.cfg.Logger.Info("audit log is writable again")
 				l.noteWaiting(0)
 			}
 			l.counts.written.Add(b.count)

@@ -19,7 +19,7 @@ func (l *Log) startTrim() {
 	go func() {
 		defer close(done)
 		if err := l.trim(logID); err != nil {
-			l.cfg.Logger.Error("cannot delete old files of the audit log", "error", err)
+			l.cfg.Logger.Error("cannot delete old audit log files", "error", err)
 		}
 	}()
 }
@@ -49,7 +49,7 @@ func (l *Log) trim(logID string) error {
 		}
 		archived, archivedBytes, err := usage(filepath.Join(l.cfg.Dir, ArchiveDir))
 		if err != nil {
-			l.cfg.Logger.Error("cannot read the archive of the audit log", "error", err)
+			l.cfg.Logger.Error("cannot read audit log archive", "error", err)
 		}
 		sessions, sessionBytes, _ := usage(filepath.Join(l.cfg.Dir, SessionDir)) // archiveSessions logs the error
 		switch total := recentBytes + archivedBytes + sessionBytes; {
@@ -78,7 +78,7 @@ func (l *Log) trimFile(logID, path, next string, force bool) error {
 		if !force {
 			return err
 		}
-		l.cfg.Logger.Error("deleting a file of the audit log although its changes cannot be archived: repair the archive directory",
+		l.cfg.Logger.Error("deleting an audit log file whose changes cannot be archived; repair the archive directory",
 			"file", path, "directory", filepath.Join(l.cfg.Dir, ArchiveDir), "error", err)
 		first, end := firstLine(path).Seq, firstLine(next).Seq
 		n := end - min(first, end)

@@ -31,14 +31,14 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 	note := "sent-" + name + ".json"
 	var at sent
 	if err := l.cfg.loadState(note, &at); err != nil {
-		l.cfg.Logger.Error("it is not known how far a receiver has the audit log: all lines are sent again", "target", name, "file", note, "error", err)
+		l.cfg.Logger.Error("cannot read audit target position; resending all lines", "target", name, "file", note, "error", err)
 	}
 	pause, failing, known := shipPoll, false, l.shipsAgain(name)
 	for {
 		if found := l.writer.found.Load(); found > 0 && !known {
 			known = true
 			if at.Seq >= found { // Files were deleted or truncated, so sequence numbers have been reused.
-				l.cfg.Logger.Warn("the audit log ends before what a receiver has; it gets all lines since then", "target", name, "has", at.Seq, "log", found-1)
+				l.cfg.Logger.Warn("audit target is ahead of the log; resending from the end of the log", "target", name, "has", at.Seq, "log", found-1)
 				at.Seq = found - 1
 			}
 		} else if !known {
@@ -51,7 +51,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		if missing > 0 {
 			at.Seq += missing
 			l.counts.unsent.Add(missing)
-			l.cfg.Logger.Error("lines of the audit log were deleted before a receiver had them: raise --audit-log-size, or repair the receiver", "target", name, "lines", missing)
+			l.cfg.Logger.Error("audit lines were deleted before they were sent; increase --audit-log-size or repair the target", "target", name, "lines", missing)
 		}
 		done := 0
 		if err == nil && len(lines) > 0 {
@@ -60,7 +60,7 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 		if done > 0 {
 			at.Seq += uint64(done) //nolint:gosec // at most shipLines
 			if err := l.cfg.saveState(note, at); err != nil {
-				l.cfg.Logger.Error("cannot note how far a receiver has the audit log: lines come twice after a restart", "target", name, "error", err)
+				l.cfg.Logger.Error("cannot save audit target position; lines will be resent after a restart", "target", name, "error", err)
 			}
 		}
 		switch {
@@ -68,12 +68,12 @@ func (l *Log) Ship(ctx context.Context, name string, send func(ctx context.Conte
 			return
 		case err != nil:
 			if !failing {
-				l.cfg.Logger.Warn("a receiver does not take the audit log; it gets the lines later", "target", name, "error", err)
+				l.cfg.Logger.Warn("cannot send audit log to target; will retry", "target", name, "error", err)
 			}
 			failing, pause = true, min(2*pause, shipPatience)
 		default:
 			if failing {
-				l.cfg.Logger.Info("a receiver takes the audit log again", "target", name)
+				l.cfg.Logger.Info("audit target is accepting lines again", "target", name)
 			}
 			if failing, pause = false, shipPoll; len(lines) > 0 {
 				continue

@@ -217,7 +217,7 @@ func (v *verifier) fault(format string, args ...any) {
 func (v *verifier) next(line []byte, w *written, err error) {
 	cut := bytes.LastIndex(line, []byte(chainKey))
 	if err != nil || cut < 0 || w.Seq == 0 {
-		v.fault("this is no whole line of an audit log")
+		v.fault("not a complete audit log line")
 		return
 	}
 	text := maphash.Bytes(v.seed, line)
@@ -234,7 +234,7 @@ func (v *verifier) next(line []byte, w *written, err error) {
 		v.fault("line number %d comes after number %d", w.Seq, v.Last)
 		return
 	case w.Seq > v.Last+1:
-		v.fault("%d lines are missing before it, the numbers %d to %d", w.Seq-v.Last-1, v.Last+1, w.Seq-1)
+		v.fault("%d lines are missing before this line (numbers %d to %d)", w.Seq-v.Last-1, v.Last+1, w.Seq-1)
 		before = w.Chain
 	}
 	known := before != "" || w.Seq == 1
@@ -243,7 +243,7 @@ func (v *verifier) next(line []byte, w *written, err error) {
 		known = false
 	}
 	if known && link(before, line[:cut]) != w.ChainSum {
-		v.fault("number %d was altered, or is not what was written after number %d", w.Seq, w.Seq-1)
+		v.fault("number %d was altered, or does not follow number %d", w.Seq, w.Seq-1)
 	}
 	v.Last, v.To, v.chain = w.Seq, w.Time, w.ChainSum
 	v.Node, v.LogID, v.names[w.Node] = w.Node, cmp.Or(w.LogID, v.LogID), true
@@ -255,7 +255,7 @@ func (v *verifier) next(line []byte, w *written, err error) {
 	case w.Event == EventTrim && w.Trimmed != nil:
 		v.TrimmedThrough = w.Trimmed.Last
 		if w.Error != "" {
-			v.fault("the node deleted the lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
+			v.fault("the node deleted lines %d to %d, but could not archive their changes", w.Trimmed.First, w.Trimmed.Last)
 		}
 	case w.Event == EventGap:
 		v.Lost += w.Lost

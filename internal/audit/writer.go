@@ -141,7 +141,7 @@ func (w *writer) own(e *Entry) error {
 func (w *writer) find(saved tail) (clean bool, err error) {
 	all, err := files(w.cfg.Dir)
 	if err != nil {
-		return false, fmt.Errorf("audit: read the directory: %w", err)
+		return false, fmt.Errorf("audit: read directory: %w", err)
 	}
 	if len(all) == 0 {
 		w.resume(saved)
@@ -177,7 +177,7 @@ func (w *writer) find(saved tail) (clean bool, err error) {
 			"file", newest, "ends_at", last.Seq, "expected", saved.Seq)
 		w.resume(saved)
 	default: // The end of the chain is unknown. Skip all numbers that the file can have used.
-		w.cfg.Logger.Error("the last file of the audit log is damaged; a new one begins", "file", newest)
+		w.cfg.Logger.Error("newest audit log file is corrupt; starting a new file", "file", newest)
 		w.resume(tail{LogID: saved.LogID, Seq: max(saved.Seq, first+uint64(info.Size()))}) //nolint:gosec // a size
 	}
 	if err := f.Close(); err != nil {
@@ -214,7 +214,7 @@ func lastLine(f *os.File) (t tail, end int64, err error) {
 	}
 	b = b[:bytes.LastIndexByte(b, '\n')+1]
 	if len(b) == 0 {
-		return t, 0, errors.New("no line")
+		return t, 0, errors.New("no complete line found")
 	}
 	line := b[bytes.LastIndexByte(b[:len(b)-1], '\n')+1:]
 	return t, from + int64(len(b)), json.Unmarshal(line, &t)
@@ -236,7 +236,7 @@ func (w *writer) begin() error {
 		return nil
 	}
 	if err := errors.Join(old.Sync(), old.Close()); err != nil {
-		w.cfg.Logger.Error("a file of the audit log may lack its end after a power cut", "error", err)
+		w.cfg.Logger.Error("cannot sync rotated audit log file; its last lines may not survive a power failure", "error", err)
 	}
 	return nil
 }
@@ -335,14 +335,14 @@ func (w *writer) lock() error {
 		return nil
 	}
 	if err := os.MkdirAll(w.cfg.Dir, 0o750); err != nil {
-		return fmt.Errorf("audit: make the directory: %w", err)
+		return fmt.Errorf("audit: create directory: %w", err)
 	}
 	dir, err := os.Open(w.cfg.Dir)
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
 	if errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
-		return errors.Join(fmt.Errorf("audit: another process has its audit log in %s: give each node a directory of its own", w.cfg.Dir), dir.Close())
+		return errors.Join(fmt.Errorf("audit: another process is using the audit log directory %s; each node needs its own directory", w.cfg.Dir), dir.Close())
 	}
 	w.locked = dir
 	return nil

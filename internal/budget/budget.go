@@ -105,7 +105,7 @@ func (b *Budget) wait(ctx context.Context, w *waiter) error {
 			again()
 			b.cfg.Crowded()
 		case <-expired:
-			return kind.New(kind.Unavailable, "no memory came free within %v", b.cfg.Patience)
+			return kind.New(kind.Unavailable, "timed out waiting for memory after %v", b.cfg.Patience)
 		case <-ctx.Done():
 			return kind.Wrap(kind.Canceled, ctx.Err(), "waiting for memory")
 		}

@@ -167,7 +167,7 @@ func TestTheBudgetIsFairAndExact(t *testing.T) {
 		}
 		b.Release(100)
 		if b.InUse() != 0 || !b.Try(10) {
-			t.Fatal("something is lost")
+			t.Fatal("the budget leaked bytes")
 		}
 	})
 }

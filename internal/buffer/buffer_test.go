@@ -112,7 +112,7 @@ func faults() map[string]struct {
 			firstOwner(b)
 			(*b)[69_999] = 1
 			Get(70_000)
-		}, []string{"written to after its return, at 69999: 01db", "firstOwner"}},
+		}, []string{"written to after Put, at offset 69999: 01db", "firstOwner"}},
 		"written to after its return, and not taken": {func() {
 			b := Get(2 << 20)
 			firstOwner(b)
@@ -125,18 +125,18 @@ func faults() map[string]struct {
 			for _, o := range others {
 				Put(o)
 			}
-		}, []string{"written to after its return, at 5: 01db", "firstOwner"}},
+		}, []string{"written to after Put, at offset 5: 01db", "firstOwner"}},
 		"not of the pool": {func() {
 			b := make([]byte, 100)
 			secondOwner(&b)
-		}, []string{"which Get did not return", "secondOwner"}},
+		}, []string{"that Get did not return", "secondOwner"}},
 	}
 }
 
 // requirePoisoning skips the test if poisoning is disabled.
 func needHostile(t *testing.T) {
 	if !hostile {
-		t.Skip("benchmarks run, and have the pool of a release")
+		t.Skip("poisoning is disabled when benchmarks run")
 	}
 }
 
@@ -158,7 +158,7 @@ func TestFaultsEndTheProcess(t *testing.T) {
 			cmd.Env = append(os.Environ(), variable+"="+name)
 			out, err := cmd.CombinedOutput()
 			if err == nil {
-				t.Fatalf("nobody noticed:\n%s", out)
+				t.Fatalf("the misuse was not detected:\n%s", out)
 			}
 			for _, w := range f.words {
 				if !strings.Contains(string(out), w) {

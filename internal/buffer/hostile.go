@@ -71,11 +71,11 @@ func hostilePut(class int, b *[]byte) {
 		return
 	}
 	if classes[class]*Align != len(r.full) || uintptr(unsafe.Pointer(unsafe.SliceData(r.full)))%Align != 0 {
-		Fail("a buffer of %d bytes, which Get did not return, is returned by\n%s", len(r.full), r.by())
+		Fail("Put of a %d-byte buffer that Get did not return, called from\n%s", len(r.full), r.by())
 	}
 	first, old := shelves[class].push(r)
 	if first.slice != nil {
-		Fail("a buffer of %d bytes is returned twice, first by\n%s\nand then by\n%s", len(r.full), first.by(), r.by())
+		Fail("buffer of %d bytes was returned twice, first by\n%s\nand then by\n%s", len(r.full), first.by(), r.by())
 	}
 	if old.rests {
 		acquire(old.full)
@@ -130,7 +130,7 @@ func (r *returned) check() {
 	}
 	found := fmt.Sprintf("%x", r.full[at:min(at+32, len(r.full))])
 	mark(r.full) // lets the race detector identify the writer
-	Fail("a buffer of %d bytes was written to after its return, at %d: %s. It was returned by\n%s", len(r.full), at, found, r.by())
+	Fail("buffer of %d bytes was written to after Put, at offset %d: %s. It was returned by\n%s", len(r.full), at, found, r.by())
 }
 
 // firstModifiedByte returns the index of the first byte that differs from the poison pattern, or

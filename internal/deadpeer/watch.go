@@ -11,7 +11,7 @@ import (
 // connection if a probe or data stays unacknowledged or unsent for limit.
 func Watch(c *net.TCPConn, idle, limit time.Duration) error {
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: idle, Interval: limit, Count: 1}); err != nil {
-		return fmt.Errorf("watch a connection: %w", err)
+		return fmt.Errorf("enable TCP keepalive: %w", err)
 	}
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -37,7 +37,7 @@ type (
 )
 
 // ErrInvalid is returned for input that is not a valid identifier.
-var ErrInvalid = errors.New("id: not an identifier of 16 bytes")
+var ErrInvalid = errors.New("id: invalid 16-byte identifier")
 
 // Random generates an identifier from rand, which should be crypto/rand.Reader except in tests.
 func Random[T ~[Size]byte](rand io.Reader) (T, error) {

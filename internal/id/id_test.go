@@ -51,10 +51,10 @@ func TestDataSaysItsGroup(t *testing.T) {
 		t.Fatal(a, err)
 	}
 	if b, _ := NewData(0xA1B2C3D4, rand.Reader); a == b {
-		t.Error("two are the same")
+		t.Error("two generated IDs are equal")
 	}
 	if _, err := NewData(1, bytes.NewReader(make([]byte, Size-1))); err == nil {
-		t.Error("too little randomness is enough")
+		t.Error("NewData accepted a short read from rand")
 	}
 }
 

@@ -92,7 +92,7 @@ func TestReadTakesASecretThroughItsGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Chown(path, 12345, -1); err != nil {
-		t.Skip("only root gives files away: ", err)
+		t.Skip("chown requires root: ", err)
 	}
 	for mode, taken := range map[fs.FileMode]bool{0o440: true, 0o640: true, 0o660: false, 0o444: false, 0o644: false, 0o450: false} {
 		if err := os.Chmod(path, mode); err != nil {

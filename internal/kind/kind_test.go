@@ -18,7 +18,7 @@ func TestTheOutermostKindCounts(t *testing.T) {
 		}
 	}
 	if Is(nil, Unknown) || Of(nil) != Unknown {
-		t.Error("no error has a kind")
+		t.Error("a nil error has a kind")
 	}
 	if !errors.Is(Wrap(Timeout, io.ErrUnexpectedEOF, "read"), io.ErrUnexpectedEOF) {
 		t.Error("the cause is lost")

@@ -38,7 +38,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.PeekTimeout < 0 || c.MaxPending < 0 || c.MaxConns < 0 || c.HoldTime < 0 {
-		return errors.New("listen: a bound is negative")
+		return errors.New("listen: limits must not be negative")
 	}
 	c.PeekTimeout = cmp.Or(c.PeekTimeout, DefaultPeekTimeout)
 	c.MaxPending = cmp.Or(c.MaxPending, DefaultMaxPending)

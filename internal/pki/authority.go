@@ -26,7 +26,7 @@ const (
 )
 
 // ErrForeignCA is returned if the certificate files belong to another cluster.
-var ErrForeignCA = errors.New("pki: the certificates belong to another cluster; remove ca.pem, public.crt and private.key to make new ones")
+var ErrForeignCA = errors.New("pki: the certificates belong to another cluster; remove ca.pem, public.crt and private.key to generate new ones")
 
 // authority is the cluster's certificate authority.
 type authority struct {
@@ -76,7 +76,7 @@ func (a *authority) read(path string, b []byte, now time.Time) (err error) {
 		return fmt.Errorf("%w (%s)", ErrForeignCA, path)
 	}
 	if now.After(a.cert.NotAfter) {
-		return fmt.Errorf("pki: %s has expired on %s; remove it to make a new one", path, a.cert.NotAfter.Format(time.DateOnly))
+		return fmt.Errorf("pki: %s expired on %s; remove it to generate a new one", path, a.cert.NotAfter.Format(time.DateOnly))
 	}
 	return nil
 }
@@ -109,10 +109,10 @@ func (a *authority) make(name string, now time.Time, rand io.Reader) error {
 	}
 	der, err := x509.CreateCertificate(rand, template, template, &a.key.PublicKey, a.key)
 	if err != nil {
-		return fmt.Errorf("pki: make authority: %w", err)
+		return fmt.Errorf("pki: create authority: %w", err)
 	}
 	if a.cert, err = x509.ParseCertificate(der); err != nil {
-		return fmt.Errorf("pki: make authority: %w", err)
+		return fmt.Errorf("pki: create authority: %w", err)
 	}
 	return nil
 }

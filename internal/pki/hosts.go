@@ -41,7 +41,7 @@ func newHosts(extra []string) (hosts, error) {
 		}
 	}
 	if len(h.names)+len(h.ips) > MaxHosts {
-		return h, fmt.Errorf("pki: %d host names and addresses are too many for a certificate (%d)", len(h.names)+len(h.ips), MaxHosts)
+		return h, fmt.Errorf("pki: too many host names and addresses for a certificate: got %d, maximum is %d", len(h.names)+len(h.ips), MaxHosts)
 	}
 	return h, nil
 }

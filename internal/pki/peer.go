@@ -31,11 +31,11 @@ const (
 // Errors returned when a peer's certificate is rejected.
 var (
 	// ErrSecretMismatch means that the certificate was not issued with this cluster's secret.
-	ErrOtherSecret = errors.New("pki: another cluster secret")
+	ErrOtherSecret = errors.New("pki: cluster secret mismatch")
 	// ErrPeerTime means that the certificate is not valid according to this node's clock.
-	ErrPeerTime = errors.New("pki: the certificate is not valid at this time; do the clocks differ by an hour?")
+	ErrPeerTime = errors.New("pki: the certificate is not valid at this time; check whether the clocks differ by an hour or more")
 	// ErrNotPeer means that the certificate does not identify a node.
-	ErrNotPeer = errors.New("pki: not a node's certificate")
+	ErrNotPeer = errors.New("pki: not a node certificate")
 	// ErrSecretReplaced means that the cluster secret was rotated and this node still has the
 	// previous one.
 	ErrReplaced = errors.New("pki: the cluster secret was changed, and this node was started with the former one")
@@ -88,9 +88,9 @@ type PeerName struct {
 func NewPeer(cfg PeerConfig) (*Peer, error) {
 	switch {
 	case cfg.Node == id.Node{}:
-		return nil, errors.New("pki: a peer without a node ID")
+		return nil, errors.New("pki: PeerConfig.Node is required")
 	case cfg.Now == nil || cfg.Rand == nil || cfg.Program == nil:
-		return nil, errors.New("pki: PeerConfig needs Program, a clock and a random source")
+		return nil, errors.New("pki: PeerConfig.Program, Now and Rand are required")
 	}
 	p := &Peer{cfg: cfg, role: cfg.Role}
 	p.cfg.Secret = nil
@@ -148,7 +148,7 @@ func (p *Peer) certificate(accepted func(*issuer) bool) (*tls.Certificate, error
 func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), p.cfg.Rand)
 	if err != nil {
-		return nil, fmt.Errorf("pki: make key: %w", err)
+		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
 	serial, err := newSerial(p.cfg.Rand)
 	if err != nil {

@@ -144,7 +144,7 @@ func TestSecondStartFindsTheSameCertificates(t *testing.T) {
 	c.add(300 * day)
 	again := leaf(t, open(t, config(dir, 1, c)))
 	if !first.Equal(again) || files(t, dir) != before {
-		t.Error("certificates were made anew")
+		t.Error("certificates were regenerated")
 	}
 }
 
@@ -175,7 +175,7 @@ func TestCertificateIsRenewedThirtyDaysBeforeItsEnd(t *testing.T) {
 		t.Error("not renewed at a start with fewer than thirty days left")
 	}
 	if err := handshake(started, roots, "localhost", c.Now); err != nil {
-		t.Errorf("a client of the old days: %v", err)
+		t.Errorf("client with the original CA: %v", err)
 	}
 }
 

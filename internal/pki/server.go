@@ -44,11 +44,11 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Dir == "":
-		return errors.New("pki: no directory")
+		return errors.New("pki: Config.Dir is required")
 	case len(c.Secret) != 32:
-		return fmt.Errorf("pki: a secret of %d bytes, want 32", len(c.Secret))
+		return fmt.Errorf("pki: secret must be 32 bytes, got %d", len(c.Secret))
 	case c.Now == nil || c.Rand == nil:
-		return errors.New("pki: no clock or no random source")
+		return errors.New("pki: Config.Now and Config.Rand are required")
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
@@ -155,7 +155,7 @@ func (s *Server) keep(h *held) {
 	if !h.own {
 		c := h.tls.Leaf
 		if fault := OutOfTime(c, now); fault != "" {
-			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "clients refuse the certificate: "+fault+"; replace the file, which is loaded within an hour", slog.String("path", s.certPath()))
+			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "clients will reject the certificate: "+fault+"; replace the file, and it will be reloaded within an hour", slog.String("path", s.certPath()))
 		} else if c.NotAfter.Sub(now) < RenewBefore {
 			s.cfg.Logger.LogAttrs(context.Background(), slog.LevelWarn, "the certificate expires soon; renew it",
 				slog.String("path", s.certPath()), slog.Time("expires", c.NotAfter))
@@ -174,7 +174,7 @@ func (s *Server) find() (*held, error) {
 	chain, err := readPEM(s.certPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Lstat(s.keyPath()); err == nil {
-			return nil, fmt.Errorf("pki: %s has no %s beside it", s.keyPath(), filepath.Base(s.certPath()))
+			return nil, fmt.Errorf("pki: found %s, but no %s in the same directory", s.keyPath(), filepath.Base(s.certPath()))
 		}
 		return nil, nil
 	}
@@ -216,7 +216,7 @@ func (s *Server) find() (*held, error) {
 func (s *Server) issue() (*held, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), s.cfg.Rand)
 	if err != nil {
-		return nil, fmt.Errorf("pki: make key: %w", err)
+		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
 	serial, err := newSerial(s.cfg.Rand)
 	if err != nil {

@@ -23,7 +23,7 @@ func Temporary(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate,
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand)
 	if err != nil {
-		return nil, fmt.Errorf("pki: make key: %w", err)
+		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
 	serial, err := newSerial(rand)
 	if err != nil {
@@ -37,7 +37,7 @@ func Temporary(hosts []string, now time.Time, rand io.Reader) (*tls.Certificate,
 	}
 	der, err := x509.CreateCertificate(rand, template, template, &key.PublicKey, key)
 	if err != nil {
-		return nil, fmt.Errorf("pki: make temporary certificate: %w", err)
+		return nil, fmt.Errorf("pki: create temporary certificate: %w", err)
 	}
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }

@@ -98,7 +98,7 @@ func keyPair(chain, key []byte) (tls.Certificate, error) {
 	block := keyBlock(key)
 	switch {
 	case block == nil:
-		return tls.Certificate{}, errors.New("there is no private key in PEM form in the key's file")
+		return tls.Certificate{}, errors.New("the key file contains no private key in PEM form")
 	case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
 		return tls.Certificate{}, errors.New("the private key is encrypted with a passphrase; decrypt it with: openssl pkey -in KEY -out NEW")
 	}
@@ -154,7 +154,7 @@ func parseCerts(text []byte) ([]*x509.Certificate, error) {
 // certificate.
 func noCertificate(text []byte) error {
 	if block, _ := pem.Decode(text); block != nil {
-		return fmt.Errorf("no certificate in PEM form, but a %s", strings.ToLower(block.Type))
+		return fmt.Errorf("expected a certificate in PEM form, found a %s", strings.ToLower(block.Type))
 	}
 	if bytes.HasPrefix(text, []byte{0x30, 0x82}) { // an ASN.1 sequence
 		return errors.New("no certificate in PEM form; this is a binary file (DER or PKCS #12): convert it with openssl x509 -inform der, or openssl pkcs12")

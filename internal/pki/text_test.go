@@ -94,7 +94,7 @@ func TestKeyPairErrorsNameTheMistake(t *testing.T) {
 		"does not match":              {cert, otherKey},
 		"encrypted with a passphrase": {cert, locked},
 		"no private key":              {cert, cert},
-		"but a private key":           {key, key},
+		"found a private key":         {key, key},
 		"openssl x509 -inform der":    {decoded(cert), key},
 		"no certificate in PEM form":  {nil, key},
 		"is UTF-32":                   {append([]byte{0xFF, 0xFE, 0, 0}, cert...), key},

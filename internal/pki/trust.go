@@ -52,7 +52,7 @@ type PeerAuthority struct {
 // cluster secret for this purpose only.
 func NewPeerAuthority(secret []byte, now time.Time, rand io.Reader) (*PeerAuthority, error) {
 	if len(secret) != 32 {
-		return nil, fmt.Errorf("pki: a secret of %d bytes, want 32", len(secret))
+		return nil, fmt.Errorf("pki: secret must be 32 bytes, got %d", len(secret))
 	}
 	key, err := authorityKey(secret)
 	if err != nil {
@@ -138,7 +138,7 @@ type OwnAuthority struct {
 // SetTrust replaces the authorities that the node uses and accepts.
 func (p *Peer) SetTrust(t PeerTrust) error {
 	if len(t.Own) == 0 {
-		return errors.New("pki: no authority of this node's own")
+		return errors.New("pki: PeerTrust.Own must not be empty")
 	}
 	var issuers []*issuer
 	var accepted []trusted
@@ -152,7 +152,7 @@ func (p *Peer) SetTrust(t PeerTrust) error {
 	for _, der := range t.Accepted {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return fmt.Errorf("pki: certificate of an authority: %w", err)
+			return fmt.Errorf("pki: parse authority certificate: %w", err)
 		}
 		accepted = append(accepted, trusted{c, mark(c)})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrUTF16 is returned for text that has a UTF-16 byte order mark but is truncated or malformed.
-var ErrUTF16 = errors.New("the text is marked as UTF-16 and is not valid UTF-16; save it as UTF-8")
+var ErrUTF16 = errors.New("the text has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8")
 
 // ErrUTF32 is returned for text that has a UTF-32 byte order mark.
 var ErrUTF32 = errors.New("the text is UTF-32; save it as UTF-8")

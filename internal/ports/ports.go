@@ -33,7 +33,7 @@ func Reserve(host string) (address string, release func(), err error) {
 			return address, release, nil
 		}
 	}
-	return "", nil, fmt.Errorf("ports: none of %d is free on %s: %w", pairs, host, err)
+	return "", nil, fmt.Errorf("ports: none of %d ports is free on %s: %w", pairs, host, err)
 }
 
 func reserve(host string, lock int) (string, func(), error) {
@@ -53,7 +53,7 @@ func reserve(host string, lock int) (string, func(), error) {
 // until it calls exec.
 func unused(address string) error {
 	if c, err := net.DialTimeout("tcp", address, time.Second); err == nil {
-		return errors.Join(errors.New("ports: a program listens on "+address), c.Close())
+		return errors.Join(errors.New("ports: another program is listening on "+address), c.Close())
 	}
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -16,7 +16,7 @@ const unlevelled = "0.1.0"
 // and how to fix it.
 func Check(own, peer Peer) error {
 	if peer.Levels.IsZero() {
-		return fmt.Errorf("the peer runs %s and this node runs %s: they do not understand each other; stop all nodes, then start all of them with %s",
+		return fmt.Errorf("the peer runs %s and this node runs %s, which are incompatible; stop all nodes, then start all of them with %s",
 			unlevelled, own.Version, own.Version)
 	}
 	if !own.Levels.Meets(peer.Levels) {
@@ -24,7 +24,7 @@ func Check(own, peer Peer) error {
 		if own.Levels.Min > peer.Levels.Max {
 			older, newer = peer, own
 		}
-		return fmt.Errorf("the peer runs %s (protocol levels %s) and this node runs %s (levels %s): they are too far apart; upgrade the nodes with %s to a release that speaks level %d first",
+		return fmt.Errorf("the peer runs %s (protocol levels %s) and this node runs %s (levels %s), which have no level in common; first upgrade the nodes with %s to a release that supports level %d",
 			peer.Version, peer.Levels, own.Version, own.Levels, older.Version, newer.Levels.Min)
 	}
 	if peer.Active != 0 && !own.Levels.Has(peer.Active) {
@@ -37,6 +37,6 @@ func Check(own, peer Peer) error {
 }
 
 func notActive(own, peer Peer, active Level, who string) error {
-	return fmt.Errorf("the cluster works at protocol level %d, which %s does not speak: the peer runs %s (levels %s), this node runs %s (levels %s); start %s with the newer version",
+	return fmt.Errorf("the cluster uses protocol level %d, which %s does not support: the peer runs %s (levels %s), this node runs %s (levels %s); start %s with the newer version",
 		active, who, peer.Version, peer.Levels, own.Version, own.Levels, who)
 }

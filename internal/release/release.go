@@ -119,5 +119,5 @@ func ParseRange(text string) (Range, error) {
 			return Range{Min: Level(low), Max: Level(high)}, nil
 		}
 	}
-	return Range{}, fmt.Errorf("release: %q is no range of protocol levels", text)
+	return Range{}, fmt.Errorf("release: invalid protocol level range %q", text)
 }

@@ -47,10 +47,10 @@ func TestCheck(t *testing.T) {
 		{"next release", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 1), nil},
 		{"forming", peer("0.2.0", 1, 1, 0), peer("0.3.0", 1, 2, 0), nil},
 		{"no levels", peer("0.2.0", 1, 1, 1), Peer{}, []string{"0.1.0", "0.2.0", "stop all nodes"}},
-		{"too far apart", peer("0.2.0", 1, 1, 1), peer("0.4.0", 2, 3, 2), []string{"upgrade the nodes with 0.2.0", "speaks level 2", "0.4.0"}},
-		{"too far apart, from the other side", peer("0.4.0", 2, 3, 2), peer("0.2.0", 1, 1, 1), []string{"upgrade the nodes with 0.2.0", "speaks level 2"}},
-		{"gone back too late", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 2), []string{"level 2, which this node does not speak"}},
-		{"a peer gone back too late", peer("0.3.0", 1, 2, 2), peer("0.2.0", 1, 1, 1), []string{"level 2, which the peer does not speak"}},
+		{"too far apart", peer("0.2.0", 1, 1, 1), peer("0.4.0", 2, 3, 2), []string{"upgrade the nodes with 0.2.0", "supports level 2", "0.4.0"}},
+		{"too far apart, from the other side", peer("0.4.0", 2, 3, 2), peer("0.2.0", 1, 1, 1), []string{"upgrade the nodes with 0.2.0", "supports level 2"}},
+		{"gone back too late", peer("0.2.0", 1, 1, 1), peer("0.3.0", 1, 2, 2), []string{"level 2, which this node does not support"}},
+		{"a peer gone back too late", peer("0.3.0", 1, 2, 2), peer("0.2.0", 1, 1, 1), []string{"level 2, which the peer does not support"}},
 	} {
 		err := Check(c.own, c.peer)
 		if (err == nil) != (c.want == nil) {
@@ -59,7 +59,7 @@ func TestCheck(t *testing.T) {
 		}
 		for _, w := range c.want {
 			if !strings.Contains(err.Error(), w) {
-				t.Errorf("%s: %q does not say %q", c.name, err, w)
+				t.Errorf("%s: %q does not contain %q", c.name, err, w)
 			}
 		}
 	}

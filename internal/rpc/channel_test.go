@@ -91,7 +91,7 @@ func TestFramesGoBothWaysAtTheSameTime(t *testing.T) {
 	}
 	sending.Wait()
 	if bytes.Contains(proxy.Seen(), body[:20]) || bytes.Contains(proxy.Seen(), []byte(answer)) {
-		t.Error("what passes can be read")
+		t.Error("plaintext is visible on the wire")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestChannelSaysWhyItEnded(t *testing.T) {
 	}
 	front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
 	if _, err := open(t, front, n.Address, "test.Front").Recv(1); err != io.EOF {
-		t.Errorf("the end that was meant: %v", err)
+		t.Errorf("normal close: %v", err)
 	}
 	other := rpctest.New(t, func(cfg *rpc.Config) { cfg.Cluster = func() id.Cluster { return id.Cluster{9} } })
 	if _, err := open(t, other, n.Address, answer).Recv(1); !errors.Is(err, rpc.ErrCluster) {
@@ -188,7 +188,7 @@ func TestChannelGivesUpAPeerThatTakesNothing(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("Send has no end")
+		t.Error("Send did not return")
 	}
 }
 

@@ -91,13 +91,13 @@ type Config struct {
 func (c *Config) validate() error {
 	switch {
 	case c.Secret.IsZero():
-		return errors.New("rpc: no cluster secret")
+		return errors.New("rpc: Config.Secret is required")
 	case c.Node == id.Node{}:
-		return errors.New("rpc: no node ID")
+		return errors.New("rpc: Config.Node is required")
 	case !c.Role.single():
-		return errors.New("rpc: Config needs one Role")
+		return errors.New("rpc: Config.Role must be exactly one role")
 	case c.Cluster == nil || c.Rand == nil:
-		return errors.New("rpc: Config needs Cluster and Rand")
+		return errors.New("rpc: Config.Cluster and Config.Rand are required")
 	}
 	if c.Version == "" {
 		c.Version = release.Text()
@@ -153,7 +153,7 @@ func (c *ServerConfig) validate() error {
 	c.MaxStreams = cmp.Or(c.MaxStreams, 1024)
 	c.MaxConns = cmp.Or(c.MaxConns, 4096)
 	if c.MaxStreams < 1 || c.MaxStreams > math.MaxInt32 || c.MaxConns < 1 {
-		return errors.New("rpc: ServerConfig has a limit below 1")
+		return errors.New("rpc: ServerConfig limits must be at least 1")
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (c *conn) checkCluster(header metadata.MD) error {
 	}
 	own := c.pool.identity.cfg.Cluster()
 	if theirs != own && !theirs.IsZero() && !own.IsZero() {
-		why := fmt.Sprintf("it belongs to %s, this is %s", clusterName(theirs), clusterName(own))
+		why := fmt.Sprintf("it belongs to %s, but this node belongs to %s", clusterName(theirs), clusterName(own))
 		c.pool.identity.refusals.note(c.address, why)
 		return kind.Wrap(kind.Unavailable, ErrCluster, "rpc: peer %s: %s", c.address, why)
 	}
@@ -94,5 +94,5 @@ func (c *conn) fault(l *link, err error, method string, sent bool) error {
 // NewStream implements grpc.ClientConnInterface. Streams are opened by Pool.Stream and
 // Pool.Exchange.
 func (c *conn) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, kind.New(kind.Unbuilt, "rpc: %s at %s: no streams here", method, c.address)
+	return nil, kind.New(kind.Unbuilt, "rpc: %s at %s: use Pool.Stream to open streams", method, c.address)
 }

@@ -116,7 +116,7 @@ func (c *creds) note(raw net.Conn, err error) {
 		if errors.Is(err, known) {
 			why := known.Error()
 			if errors.Is(known, ErrSecret) {
-				why += ". If it belongs to this cluster, copy " + SecretFiles + " from a node of the cluster to the one that differs, and restart the server there"
+				why += ". If it belongs to this cluster, copy " + SecretFiles + " from a cluster node to the node whose secret differs, and restart that node"
 			}
 			c.identity.refusals.note(raw.RemoteAddr().String(), why)
 		}
@@ -170,10 +170,10 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, side func(net.Conn,
 
 // errCertificateRejected means that the peer rejected this node's certificate. The TLS alert (RFC
 // 8446, section 6.2) does not include the reason.
-var errCertificate = fmt.Errorf("%w: the peer does not accept this node's certificate: it has another cluster secret, or the clocks differ by an hour", ErrRefused)
+var errCertificate = fmt.Errorf("%w: the peer does not accept this node's certificate: it has a different cluster secret, or the clocks differ by an hour or more", ErrRefused)
 
 // ErrFormerSecret is the ErrSecret for a peer that has not been restarted with the new secret.
-var ErrFormerSecret = fmt.Errorf("%w, the one that was in use before: start that node with the new secret, by --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
+var ErrFormerSecret = fmt.Errorf("%w (the previous one): start that node with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrSecret)
 
 // translateHandshakeError maps certificate errors and TLS alerts to this package's errors.
 func refusal(err error) error {
@@ -183,7 +183,7 @@ func refusal(err error) error {
 	case errors.Is(err, pki.ErrFormerSecret):
 		return ErrFormerSecret
 	case errors.Is(err, pki.ErrOtherSecret):
-		return fmt.Errorf("%w: its certificate was not made with the secret of this node", ErrSecret)
+		return fmt.Errorf("%w: its certificate was not issued with this node's secret", ErrSecret)
 	}
 	var remote *net.OpError
 	if !errors.As(err, &remote) || remote.Op != "remote error" || remote.Err == nil {
@@ -193,7 +193,7 @@ func refusal(err error) error {
 	case slices.Contains(refusedAlerts(), alert):
 		return errCertificate
 	case alert == tls.AlertError(120).Error(): // no_application_protocol
-		return fmt.Errorf("%w: the peer runs a later release, which does not speak this one's protocol; its log names both versions", ErrVersion)
+		return fmt.Errorf("%w: the peer runs a later release that does not support this node's protocol; see the peer's log for both versions", ErrVersion)
 	}
 	return err
 }

@@ -18,10 +18,10 @@ var (
 	// intervenes. ErrSecret, ErrSecretReplaced, ErrCluster, ErrRole and ErrVersion all wrap it.
 	ErrRefused = errors.New("rpc: refused")
 	// ErrSecret means that the peer has a different cluster secret.
-	ErrSecret = fmt.Errorf("%w: the peer has another cluster secret", ErrRefused)
+	ErrSecret = fmt.Errorf("%w: the peer has a different cluster secret", ErrRefused)
 	// ErrSecretReplaced means that the cluster secret was rotated without this node, for example
 	// while it was offline.
-	ErrReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, by --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
+	ErrReplaced = fmt.Errorf("%w: the cluster secret was changed, and this node has the former one: start it with the new secret, using --cluster-secret-file or HOLDFAST_CLUSTER_SECRET", ErrRefused)
 	// ErrCluster means that the peer belongs to a different cluster, or that only the peer belongs
 	// to a cluster.
 	ErrCluster = fmt.Errorf("%w: the peer belongs to another cluster", ErrRefused)
@@ -29,13 +29,13 @@ var (
 	ErrRole = fmt.Errorf("%w: not allowed for this node's role", ErrRefused)
 	// ErrVersion means that the two nodes run incompatible versions. The full message includes both
 	// versions and the remedy.
-	ErrVersion = fmt.Errorf("%w: versions that cannot work together", ErrRefused)
+	ErrVersion = fmt.Errorf("%w: incompatible versions", ErrRefused)
 	// ErrNotSent means that the call did not reach the peer, so it had no effect.
 	ErrNotSent = errors.New("rpc: not sent")
 )
 
 // SecretFiles describes the files that must be identical on all nodes, for use in messages.
-const SecretFiles = "cluster.secret and credentials (with the package, in /etc/holdfast)"
+const SecretFiles = "cluster.secret and credentials (in /etc/holdfast if installed from a package)"
 
 // gRPC codes with which a server rejects a call. Handler errors never use them.
 const (

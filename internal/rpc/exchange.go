@@ -45,7 +45,7 @@ func (p *Pool) Exchange(address, method string) *Exchange {
 // done, or after CallTimeout if ctx has no deadline. After an error, only Close may be called.
 func (x *Exchange) Do(ctx context.Context, q, a any) error {
 	if x.failed {
-		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has failed before", x.key.method, x.key.address)
+		return kind.New(kind.Unavailable, "rpc: %s at %s: the exchange has already failed", x.key.method, x.key.address)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -100,7 +100,7 @@ func (x *Exchange) on(ctx context.Context, q, a any) error {
 	err := x.stream.Send(q)
 	if err == nil && a != nil {
 		if err = x.stream.Recv(a); err == io.EOF {
-			err = kind.Wrap(kind.Unavailable, io.ErrUnexpectedEOF, "rpc: %s at %s: no answer", x.key.method, x.key.address)
+			err = kind.Wrap(kind.Unavailable, io.ErrUnexpectedEOF, "rpc: %s at %s: no response", x.key.method, x.key.address)
 		}
 	}
 	if !stop() {

@@ -69,7 +69,7 @@ func TestAServerRefusesWhoDoesNotCheckIt(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	waitFor(t, "the log", func() bool { return strings.Contains(a.Log.String(), "another cluster secret") })
+	waitFor(t, "the log", func() bool { return strings.Contains(a.Log.String(), "different cluster secret") })
 }
 
 func TestClocksThatDifferAreNamed(t *testing.T) {
@@ -158,7 +158,7 @@ func TestAHungHandlerHoldsNoCallWithoutDeadline(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("the call has no end")
+		t.Error("the call did not return")
 	}
 }
 

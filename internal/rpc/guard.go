@@ -44,7 +44,7 @@ func (s *Server) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, ha
 func (s *Server) admit(ctx context.Context, method string) error {
 	p, ok := PeerOf(ctx)
 	if !ok {
-		return refused(codeRole, "no peer")
+		return refused(codeRole, "the call has no authenticated peer")
 	}
 	if err := grpc.SetHeader(ctx, metadata.Pairs(clusterKey, clusterText(s.identity.cfg.Cluster()))); err != nil {
 		return err
@@ -64,12 +64,12 @@ func (s *Server) check(p Peer, theirs id.Cluster, method string) error {
 		return refused(codeRole, "%s", ErrFormerSecret)
 	}
 	if theirs != own && (roles&Forming == 0 || !theirs.IsZero() && !own.IsZero()) {
-		why := fmt.Sprintf("peer %s belongs to %s, this is %s", p.Node, clusterName(theirs), clusterName(own))
+		why := fmt.Sprintf("peer %s belongs to %s, but this node belongs to %s", p.Node, clusterName(theirs), clusterName(own))
 		s.identity.refusals.note(p.Address, why)
 		return refused(codeCluster, "%s", why)
 	}
 	if roles&p.Role == 0 {
-		why := fmt.Sprintf("%s is not for a node in role %q", method, p.Role)
+		why := fmt.Sprintf("%s is not allowed for a node in role %q", method, p.Role)
 		s.identity.refusals.note(p.Address, why)
 		return refused(codeRole, "%s", why)
 	}
@@ -98,7 +98,7 @@ func clusterOf(md metadata.MD) (id.Cluster, error) {
 	}
 	c, err := id.Parse[id.Cluster](all[0])
 	if err != nil || len(all) > 1 {
-		return id.Cluster{}, fmt.Errorf("rpc: the peer's cluster ID is none")
+		return id.Cluster{}, fmt.Errorf("rpc: the peer sent an invalid cluster ID")
 	}
 	return c, nil
 }
@@ -107,7 +107,7 @@ func clusterOf(md metadata.MD) (id.Cluster, error) {
 // node.
 func (s *Server) recovered(ctx context.Context, method string, err *error) {
 	if r := recover(); r != nil {
-		s.identity.cfg.Logger.LogAttrs(ctx, slog.LevelError, "panic in a call; report this line",
+		s.identity.cfg.Logger.LogAttrs(ctx, slog.LevelError, "panic in RPC handler; please report this as a bug",
 			slog.String("method", method), slog.Any("panic", r), slog.String("stack", string(debug.Stack())))
 		*err = status.Errorf(codes.Unknown, "%s: internal error; see the peer's log", method)
 	}

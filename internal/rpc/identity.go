@@ -56,7 +56,7 @@ func (i *Identity) Role() Role { return Role(i.role.Load()) }
 // role. Calls in progress keep the old one.
 func (i *Identity) SetRole(r Role) error {
 	if !r.single() {
-		return errors.New("rpc: SetRole needs one role")
+		return errors.New("rpc: SetRole requires exactly one role")
 	}
 	if i.Role() == r {
 		return nil
@@ -102,7 +102,7 @@ func (i *Identity) tlsConfig(verified func(pki.PeerName), protocols []string) *t
 		GetClientCertificate: i.peer.ClientCertificate,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !slices.Contains(protocols, s.NegotiatedProtocol) {
-				return errors.New("rpc: the peer does not speak the protocol of nodes")
+				return errors.New("rpc: the peer does not support the inter-node protocol")
 			}
 			name, err := i.peer.Verify(s.PeerCertificates)
 			if errors.Is(err, pki.ErrReplaced) && i.cfg.Replaced != nil {

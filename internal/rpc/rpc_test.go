@@ -137,11 +137,11 @@ func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
 	a, _ := serve(t, nil)
 	b := rpctest.New(t, func(c *rpc.Config) { c.Secret = rpctest.Secret(t, 9) })
 	_, err := say(t, b, a, hello, "ada")
-	if !errors.Is(err, rpc.ErrSecret) || !errors.Is(err, rpc.ErrNotSent) || !kind.Is(err, kind.Unavailable) || !strings.Contains(err.Error(), "another cluster secret") {
+	if !errors.Is(err, rpc.ErrSecret) || !errors.Is(err, rpc.ErrNotSent) || !kind.Is(err, kind.Unavailable) || !strings.Contains(err.Error(), "different cluster secret") {
 		t.Errorf("got %v", err)
 	}
 	for name, n := range map[string]*rpctest.Node{"server": a, "client": b} {
-		waitFor(t, name+"'s log", func() bool { return strings.Contains(n.Log.String(), "another cluster secret") })
+		waitFor(t, name+"'s log", func() bool { return strings.Contains(n.Log.String(), "different cluster secret") })
 	}
 }
 
@@ -164,7 +164,7 @@ func TestAnotherClusterIsRefusedOnBothSides(t *testing.T) {
 func TestAMethodIsForItsRolesAlone(t *testing.T) {
 	a, _ := serve(t, nil)
 	front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
-	if _, err := rpc.Call[wrapperspb.BytesValue](short(t), front.Pool.Conn(a.Address), echo, wrapperspb.Bytes(nil)); !errors.Is(err, rpc.ErrRole) || !strings.Contains(a.Log.String(), "not for a node in role") {
+	if _, err := rpc.Call[wrapperspb.BytesValue](short(t), front.Pool.Conn(a.Address), echo, wrapperspb.Bytes(nil)); !errors.Is(err, rpc.ErrRole) || !strings.Contains(a.Log.String(), "not allowed for a node in role") {
 		t.Errorf("got %v", err)
 	}
 	forming := rpctest.New(t, func(c *rpc.Config) { c.Role, c.Cluster = rpc.Forming, func() id.Cluster { return id.Cluster{} } })
@@ -208,7 +208,7 @@ func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); !ok(); {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		time.Sleep(time.Millisecond)
 	}

@@ -76,11 +76,11 @@ func (s *Server) Handle(desc *grpc.ServiceDesc, impl any, roles map[string]Roles
 	}
 	for _, name := range names {
 		if roles[name]&Anyone == 0 {
-			return fmt.Errorf("rpc: nobody may call %s of %s", name, desc.ServiceName)
+			return fmt.Errorf("rpc: no role may call %s of %s", name, desc.ServiceName)
 		}
 	}
 	if len(roles) != len(names) {
-		return fmt.Errorf("rpc: %s has %d methods, roles are given for %d", desc.ServiceName, len(names), len(roles))
+		return fmt.Errorf("rpc: %s has %d methods, but roles are given for %d", desc.ServiceName, len(names), len(roles))
 	}
 	for _, name := range names {
 		full := "/" + desc.ServiceName + "/" + name

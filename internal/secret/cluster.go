@@ -23,7 +23,7 @@ const Size = 32
 const minDistinct = 8
 
 // ErrInvalid is returned for text that is not a cluster secret.
-var ErrInvalid = errors.New("secret: not a cluster secret, which is 32 random bytes in base64 (44 characters); create one with: holdfast secret new")
+var ErrInvalid = errors.New("secret: not a cluster secret, which must be 32 random bytes in base64 (44 characters); create one with: holdfast secret new")
 
 // Cluster is the secret that all nodes of a cluster share.
 type Cluster struct{ hidden }
@@ -84,7 +84,7 @@ func LoadOrCreate(path string, rand io.Reader) (c Cluster, created bool, err err
 	}
 	text := base64.StdEncoding.EncodeToString(raw)
 	if _, err := Parse(text); err != nil {
-		return Cluster{}, false, fmt.Errorf("secret: the random source: %w", err)
+		return Cluster{}, false, fmt.Errorf("secret: bad random source: %w", err)
 	}
 	err = keyfile.Create(path, []byte(text+"\n"), keyfile.Private)
 	if err != nil && !errors.Is(err, fs.ErrExist) {

@@ -41,13 +41,13 @@ func LoadKeys(path string) (access, secretKey string, err error) {
 				continue
 			}
 			if found[i] != "" && found[i] != value {
-				return "", "", fmt.Errorf("secret: %s line %d: a second %s: keep one pair of keys in the file", path, n, name)
+				return "", "", fmt.Errorf("secret: %s line %d: a second %s; the file must contain only one key pair", path, n, name)
 			}
 			found[i] = value
 		}
 	}
 	if found[0] == "" || found[1] == "" {
-		return "", "", fmt.Errorf("secret: %s needs the lines %s=… and %s=… (or %s and %s)", path, names[0][0], names[1][0], names[0][2], names[1][2])
+		return "", "", fmt.Errorf("secret: %s must contain the lines %s=… and %s=… (or %s and %s)", path, names[0][0], names[1][0], names[0][2], names[1][2])
 	}
 	return found[0], found[1], nil
 }

@@ -57,7 +57,7 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 	var one [1]byte
 	for tries := 0; len(password) < passwordLength; tries++ {
 		if tries > 100*passwordLength {
-			return Root{}, errors.New("secret: the random source is stuck")
+			return Root{}, errors.New("secret: the random source returns no usable bytes")
 		}
 		if _, err := io.ReadFull(rand, one[:]); err != nil {
 			return Root{}, fmt.Errorf("secret: read random bytes: %w", err)

@@ -48,7 +48,7 @@ func (c Cluster) Fingerprint() string {
 // key depends on context, so Open must be given the same context.
 func (c Cluster) Seal(inner Cluster, context string, rand io.Reader) ([]byte, error) {
 	if len(inner.bytes()) != Size {
-		return nil, errors.New("secret: nothing to seal")
+		return nil, errors.New("secret: cannot seal an empty secret")
 	}
 	aead, err := c.aead(context)
 	if err != nil {

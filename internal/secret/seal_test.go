@@ -43,7 +43,7 @@ func TestSealedSecretOpensUnderItsSecretAndContext(t *testing.T) {
 		}
 	}
 	if _, err := outer.Seal(Cluster{}, "root/1", rand.Reader); err == nil {
-		t.Error("no secret was sealed")
+		t.Error("an empty secret was sealed")
 	}
 }
 

@@ -31,7 +31,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 		case !slices.Contains(names, name):
 			return nil, fmt.Errorf("secret: %s line %d: the name is not one of %s", path, n, strings.Join(names, ", "))
 		case twice:
-			return nil, fmt.Errorf("secret: %s line %d: a second %s", path, n, name)
+			return nil, fmt.Errorf("secret: %s line %d: %s is set twice", path, n, name)
 		default:
 			found[name] = value
 		}

@@ -12,7 +12,7 @@ type Bucket struct {
 func bucketCollector(read func() []Bucket) prometheus.Collector {
 	s := newSnapshot([]string{"bucket"}, []column{
 		{"bucket_objects", "Objects in the bucket.", prometheus.GaugeValue},
-		{"bucket_versions", "Versions in the bucket, without delete markers.", prometheus.GaugeValue},
+		{"bucket_versions", "Versions in the bucket, excluding delete markers.", prometheus.GaugeValue},
 		{"bucket_bytes", "Size of all versions in the bucket, as uploaded.", prometheus.GaugeValue},
 		{"bucket_upload_bytes", "Size of the parts of incomplete multipart uploads in the bucket.", prometheus.GaugeValue},
 	})

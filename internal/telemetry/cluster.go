@@ -82,8 +82,8 @@ func (s *snapshot) Collect(ch chan<- prometheus.Metric) {
 
 func driveCollector(read func() []Drive) prometheus.Collector {
 	s := newSnapshot([]string{"drive", "path"}, []column{
-		{"drive_up", "1 while the drive answers, 0 after an I/O error took it out.", prometheus.GaugeValue},
-		{"drive_read_only", "1 when the drive has reached its reserve.", prometheus.GaugeValue},
+		{"drive_up", "1 if the drive is online, 0 if it was taken offline after an I/O error.", prometheus.GaugeValue},
+		{"drive_read_only", "1 if the drive is read-only because its free space has dropped to the reserve.", prometheus.GaugeValue},
 		{"drive_total_bytes", "Size of the drive's file system.", prometheus.GaugeValue},
 		{"drive_free_bytes", "Free bytes on the drive's file system.", prometheus.GaugeValue},
 		{"drive_shards", "Shards on the drive.", prometheus.GaugeValue},
@@ -102,7 +102,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 
 func groupCollector(read func() []Group) prometheus.Collector {
 	s := newSnapshot([]string{"group"}, []column{
-		{"group_leader", "1 when the metadata group has a leader.", prometheus.GaugeValue},
+		{"group_leader", "1 if the metadata group has a leader.", prometheus.GaugeValue},
 		{"group_term", "Raft term of the group.", prometheus.CounterValue},
 		{"group_applied", "Index of the last entry that the group applied.", prometheus.CounterValue},
 	})
@@ -119,21 +119,21 @@ func groupCollector(read func() []Group) prometheus.Collector {
 
 func repairCollector(read func() Repair) prometheus.Collector {
 	s := newSnapshot(nil, []column{
-		{"full_redundancy", "1 when every shard is where it should be and no drive is down, as far as is known.", prometheus.GaugeValue},
-		{"repair_queue", "Data IDs that wait for repair.", prometheus.GaugeValue},
-		{"repair_rebuilt_shards_total", "Shards rebuilt from the others.", prometheus.CounterValue},
-		{"repair_failed_total", "Rebuilds that failed and are tried again.", prometheus.CounterValue},
+		{"full_redundancy", "1 if no shard is known to be missing and no drive is offline.", prometheus.GaugeValue},
+		{"repair_queue", "Data IDs waiting for repair.", prometheus.GaugeValue},
+		{"repair_rebuilt_shards_total", "Shards rebuilt by repair.", prometheus.CounterValue},
+		{"repair_failed_total", "Shard rebuilds that failed and will be retried.", prometheus.CounterValue},
 		{"scrub_shards_total", "Shards read and verified by scrub.", prometheus.CounterValue},
-		{"scrub_damaged_shards_total", "Shards found damaged or missing by scrub.", prometheus.CounterValue},
-		{"scrubs_total", "Complete scrubs.", prometheus.CounterValue},
-		{"last_scrub_timestamp_seconds", "Unix time of the end of the last complete scrub; 0 for none since the start.", prometheus.GaugeValue},
-		{"garbage_data", "Deleted data IDs whose shards wait to be reclaimed.", prometheus.GaugeValue},
+		{"scrub_damaged_shards_total", "Corrupt or missing shards found by scrub.", prometheus.CounterValue},
+		{"scrubs_total", "Completed scrubs.", prometheus.CounterValue},
+		{"last_scrub_timestamp_seconds", "Unix time at which the last scrub completed, or 0 if none has since startup.", prometheus.GaugeValue},
+		{"garbage_data", "Deleted data IDs whose shards have not been reclaimed yet.", prometheus.GaugeValue},
 		{"reclaimed_data_total", "Deleted data IDs whose shards were reclaimed.", prometheus.CounterValue},
-		{"orphan_shards_total", "Shards removed because no manifest named them.", prometheus.CounterValue},
-		{"scrub_wrong_shards_total", "Shards that were stored with wrong bytes, found by scrub: they contradict the others of their object.", prometheus.CounterValue},
-		{"scrub_undecided_data", "Objects and parts whose shards contradict each other after the last scrub, with too few right ones to tell which are wrong.", prometheus.GaugeValue},
-		{"scrub_damaged_objects", "Objects whose bytes are not those of their checksum, found by the last deep scrub.", prometheus.GaugeValue},
-		{"lost_data", "Objects and parts of which too few shards are left to read them.", prometheus.GaugeValue},
+		{"orphan_shards_total", "Shards removed because no manifest references them.", prometheus.CounterValue},
+		{"scrub_wrong_shards_total", "Silently corrupted shards that scrub found to be inconsistent with the other shards of their object.", prometheus.CounterValue},
+		{"scrub_undecided_data", "Objects and parts with inconsistent shards for which the last scrub could not identify the corrupt ones.", prometheus.GaugeValue},
+		{"scrub_damaged_objects", "Objects that failed checksum verification in the last deep scrub.", prometheus.GaugeValue},
+		{"lost_data", "Objects and parts that are unreadable because too few shards remain.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		r := read()

@@ -16,12 +16,12 @@ type Events struct {
 
 func eventsCollector(read func() map[string]Events) prometheus.Collector {
 	s := newSnapshot([]string{"target"}, []column{
-		{"events_delivered_total", "Events that the target has taken.", prometheus.CounterValue},
-		{"events_failed_total", "Deliveries that failed and were tried again.", prometheus.CounterValue},
+		{"events_delivered_total", "Events delivered to the target.", prometheus.CounterValue},
+		{"events_failed_total", "Delivery attempts that failed and were retried.", prometheus.CounterValue},
 		{"events_dropped_total", "Events that were never delivered because the backlog was full or the target was removed.", prometheus.CounterValue},
-		{"events_backlog", "Events that wait for the target in the groups that this node leads.", prometheus.GaugeValue},
-		{"events_backlog_seconds", "Age of the oldest event that waits for the target.", prometheus.GaugeValue},
-		{"replication_failed_total", "Versions that the target can never take, for example those encrypted with a client's key.", prometheus.CounterValue},
+		{"events_backlog", "Undelivered events for the target in the groups that this node leads.", prometheus.GaugeValue},
+		{"events_backlog_seconds", "Age of the oldest undelivered event for the target.", prometheus.GaugeValue},
+		{"replication_failed_total", "Versions that can never be replicated to the target, such as those encrypted with SSE-C.", prometheus.CounterValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for target, e := range read() {

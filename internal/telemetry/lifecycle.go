@@ -22,16 +22,16 @@ type Lifecycle struct {
 
 func lifecycleCollector(read func() Lifecycle) prometheus.Collector {
 	s := newSnapshot(nil, []column{
-		{"lifecycle_scanned_total", "Versions and uploads that lifecycle walks looked at.", prometheus.CounterValue},
-		{"lifecycle_expired_total", "Current versions that a lifecycle rule deleted or hid under a delete marker.", prometheus.CounterValue},
+		{"lifecycle_scanned_total", "Versions and uploads examined by lifecycle scans.", prometheus.CounterValue},
+		{"lifecycle_expired_total", "Current versions that a lifecycle rule deleted or replaced with a delete marker.", prometheus.CounterValue},
 		{"lifecycle_noncurrent_removed_total", "Noncurrent versions that a lifecycle rule removed.", prometheus.CounterValue},
-		{"lifecycle_markers_removed_total", "Delete markers that hid nothing, removed by a lifecycle rule.", prometheus.CounterValue},
-		{"lifecycle_uploads_aborted_total", "Unfinished uploads that a lifecycle rule ended.", prometheus.CounterValue},
-		{"lifecycle_locked_total", "Versions that object lock kept from a lifecycle rule, counted at each walk.", prometheus.CounterValue},
-		{"lifecycle_changed_total", "What changed while a lifecycle rule was about to act, and was passed over.", prometheus.CounterValue},
-		{"lifecycle_failed_total", "What a lifecycle rule could not do; the next walk tries again.", prometheus.CounterValue},
-		{"lifecycle_walks_total", "Complete lifecycle walks, of one metadata group each.", prometheus.CounterValue},
-		{"lifecycle_last_walk_timestamp_seconds", "Unix time of the end of the last complete lifecycle walk here; 0 for none since the start.", prometheus.GaugeValue},
+		{"lifecycle_markers_removed_total", "Expired delete markers removed by a lifecycle rule.", prometheus.CounterValue},
+		{"lifecycle_uploads_aborted_total", "Incomplete multipart uploads aborted by a lifecycle rule.", prometheus.CounterValue},
+		{"lifecycle_locked_total", "Versions that object lock protected from a lifecycle rule, counted in every scan.", prometheus.CounterValue},
+		{"lifecycle_changed_total", "Lifecycle actions skipped because of a concurrent change.", prometheus.CounterValue},
+		{"lifecycle_failed_total", "Lifecycle actions that failed and will be retried in the next scan.", prometheus.CounterValue},
+		{"lifecycle_walks_total", "Completed lifecycle scans, each covering one metadata group.", prometheus.CounterValue},
+		{"lifecycle_last_walk_timestamp_seconds", "Unix time at which the last lifecycle scan on this node completed, or 0 if none has since startup.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		l := read()

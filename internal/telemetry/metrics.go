@@ -34,7 +34,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Logger == nil {
-		return errors.New("telemetry: Config.Logger is missing")
+		return errors.New("telemetry: Config.Logger is required")
 	}
 	c.Version = cmp.Or(c.Version, "unknown")
 	return nil
@@ -56,7 +56,7 @@ func New(cfg Config) (*Metrics, error) {
 	m := &Metrics{registry: prometheus.NewRegistry(), logger: cfg.Logger, requests: newRequests()}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "holdfast_build_info",
-		Help:        "1, with the program's version as label.",
+		Help:        "Always 1. The version label holds the program version.",
 		ConstLabels: prometheus.Labels{"version": cfg.Version},
 	})
 	build.Set(1)

@@ -53,7 +53,7 @@ func newRequests() *requests {
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "s3", Name: "request_seconds",
-			Help:    "Seconds from the first byte of a request to the last of its answer.",
+			Help:    "Seconds from the first byte of a request to the last byte of its response.",
 			Buckets: latencyBuckets,
 		}, []string{"operation"}),
 	}

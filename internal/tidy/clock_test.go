@@ -35,7 +35,7 @@ func TestNothingIsMeasuredByTheWallClock(t *testing.T) {
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if sel, ok := n.(*ast.SelectorExpr); ok && slices.Contains(units, sel.Sel.Name) && readsClock(sel.X) {
-				t.Errorf("%s keeps the time of the wall clock: keep the time.Time, which knows the monotonic one too", s.at(n))
+				t.Errorf("%s discards the monotonic clock reading; keep the time.Time instead", s.at(n))
 			}
 			return true
 		})
@@ -95,7 +95,7 @@ func TestNothingSleepsToWait(t *testing.T) {
 				return false
 			}
 			if called(n, "time", "Sleep") && loops == 0 && !explained[s.fset.Position(n.Pos()).Line] {
-				t.Errorf("%s sleeps to wait: wait for what is to happen, on a channel or in a loop that asks again; or say in a comment on the line what the sleep plays", s.at(n))
+				t.Errorf("%s uses time.Sleep to wait; use a channel or a polling loop, or explain in a comment on the same line what the sleep simulates", s.at(n))
 			}
 			return true
 		}

@@ -31,7 +31,7 @@ func TestCommandsHavePlainWords(t *testing.T) {
 				for _, at := range inCommands(literal(arg)) {
 					checked++
 					if i+1+at >= len(call.Args) || !isWord(call.Args[i+1+at]) {
-						t.Errorf("%s: value %d of this message stands in a command: use shell.Word", s.at(n), at+1)
+						t.Errorf("%s: argument %d of this message is part of a command; use shell.Word", s.at(n), at+1)
 					}
 				}
 			}
@@ -39,7 +39,7 @@ func TestCommandsHavePlainWords(t *testing.T) {
 		})
 	}
 	if checked < 10 {
-		t.Errorf("only %d values found: the test looks for the wrong thing", checked)
+		t.Errorf("found only %d arguments in commands; the pattern is probably out of date", checked)
 	}
 }
 

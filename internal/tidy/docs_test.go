@@ -40,7 +40,7 @@ func TestPathsInDocumentsExist(t *testing.T) {
 			}
 			checked++
 			if _, err := os.Stat(filepath.Join(root(t), m[1]+m[2])); err != nil {
-				t.Errorf("%s names %s, which is not there", f, m[1]+m[2])
+				t.Errorf("%s mentions %s, which does not exist", f, m[1]+m[2])
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func TestLinksBetweenDocumentsResolve(t *testing.T) {
 			}
 			checked++
 			if _, err := os.Stat(filepath.Join(root(t), path.Dir(f), m[1])); err != nil {
-				t.Errorf("%s links to %s, which is not there", f, m[1])
+				t.Errorf("%s links to %s, which does not exist", f, m[1])
 			}
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // reason.
 func globals() map[string]string {
 	return map[string]string{
-		"cmd/holdfast.version":    "the linker sets it",
-		"internal/buffer.shelves": "it is memory, as a sync.Pool is, and empty in a release",
+		"cmd/holdfast.version":        "the linker sets it",
+		"internal/buffer.quarantines": "it holds only memory, like a sync.Pool, and is empty in production",
 	}
 }
 
@@ -41,7 +41,7 @@ func TestPackageVariablesAreErrorsOrTables(t *testing.T) {
 					why = "is not a table"
 				}
 				if why != "" {
-					t.Errorf("%s: package variable %s %s; make it part of a value, or give a reason in globals()", s.at(v.node), name, why)
+					t.Errorf("%s: package variable %s %s; move it into a struct, or give a reason in allowedGlobals()", s.at(v.node), name, why)
 				}
 			}
 		}

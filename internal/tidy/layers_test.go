@@ -84,7 +84,7 @@ func TestPackagesImportOnlyLayersBelow(t *testing.T) {
 				// Tests may import from any layer.
 			case entry == toEntry, to > layer:
 			default:
-				t.Errorf("%s imports %s: an arrow up or sideways", s.path, imported)
+				t.Errorf("%s imports %s, which is not in a lower layer", s.path, imported)
 			}
 		}
 	}
@@ -106,26 +106,26 @@ func bans() []ban {
 	shards := []string{"holdfast/erasure", "holdfast/erasure/", "holdfast/node", "holdfast/node/"}
 	records := []string{"holdfast/meta/client", "holdfast/meta/fsm", "holdfast/meta/replica", "holdfast/meta/wire"}
 	return []ban{
-		{in: []string{"meta/fsm"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "fsm is pure: every replica must come to the same state"},
-		{in: []string{"bucket"}, pkgs: []string{"os", "net", "net/http", "math/rand", "math/rand/v2", "crypto/rand", "log/slog"}, why: "a bucket's settings are pure: the time is passed in"},
+		{in: []string{"meta/fsm"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "fsm must be deterministic, so that all replicas reach the same state"},
+		{in: []string{"bucket"}, pkgs: []string{"os", "net", "net/http", "math/rand", "math/rand/v2", "crypto/rand", "log/slog"}, why: "bucket settings do no I/O and receive the time as an argument"},
 		{in: []string{"cluster/placement"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "placement is a pure function"},
-		{in: []string{"seal"}, except: []string{"seal/kms/vault"}, pkgs: append(clockless, "crypto/rand"), why: "seal sees no disk and no network; randomness is passed in"},
-		{in: []string{"seal/kms/vault"}, pkgs: []string{"crypto/rand", "math/rand", "math/rand/v2"}, why: "it reaches a Vault, and is given randomness and the clock"},
-		{in: []string{"seal"}, pkgs: append(shards, "holdfast/proto/metapb"), why: "seal knows no shard and no record"},
-		{in: []string{"erasure"}, except: []string{"erasure/fanout"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "geometry and code are pure"},
-		{in: []string{"erasure"}, pkgs: []string{"holdfast/meta", "holdfast/seal"}, why: "erasure knows no record and no key"},
-		{in: []string{"meta", "cluster"}, pkgs: []string{"holdfast/seal"}, why: "only who has the client's key opens what is sealed"},
-		{in: []string{"identity/sigv4", "identity/policy"}, pkgs: []string{"os", "crypto/rand", "math/rand", "math/rand/v2"}, why: "they are pure: the clock is passed in"},
-		{in: []string{"identity/policy"}, pkgs: []string{"net", "net/http", "log/slog", "holdfast/object", "holdfast/object/"}, why: "a policy is text and a request is a value"},
-		{in: []string{"identity"}, pkgs: append(append(shards, records...), "holdfast/object", "holdfast/cluster"), why: "identities know no objects, and are given the system group by an interface"},
-		{in: []string{"exchange"}, pkgs: append(shards, records...), why: "what comes and goes is objects; the system group is given by an interface"},
+		{in: []string{"seal"}, except: []string{"seal/kms/vault"}, pkgs: append(clockless, "crypto/rand"), why: "seal does no I/O and receives randomness as an argument"},
+		{in: []string{"seal/kms/vault"}, pkgs: []string{"crypto/rand", "math/rand", "math/rand/v2"}, why: "the Vault client receives randomness and the clock as arguments"},
+		{in: []string{"seal"}, pkgs: append(shards, "holdfast/proto/metapb"), why: "seal must not depend on shards or metadata"},
+		{in: []string{"erasure"}, except: []string{"erasure/fanout"}, pkgs: append(clockless, "crypto/rand", "log/slog"), why: "erasure coding is pure computation"},
+		{in: []string{"erasure"}, pkgs: []string{"holdfast/meta", "holdfast/seal"}, why: "erasure must not depend on metadata or encryption"},
+		{in: []string{"meta", "cluster"}, pkgs: []string{"holdfast/seal"}, why: "only code that has the client's key may decrypt"},
+		{in: []string{"identity/sigv4", "identity/policy"}, pkgs: []string{"os", "crypto/rand", "math/rand", "math/rand/v2"}, why: "these packages are pure and receive the clock as an argument"},
+		{in: []string{"identity/policy"}, pkgs: []string{"net", "net/http", "log/slog", "holdfast/object", "holdfast/object/"}, why: "policy evaluation works on plain values and does no I/O"},
+		{in: []string{"identity"}, pkgs: append(append(shards, records...), "holdfast/object", "holdfast/cluster"), why: "identity must not depend on objects, and reaches the system group through an interface"},
+		{in: []string{"exchange"}, pkgs: append(shards, records...), why: "exchange works with objects, and reaches the system group through an interface"},
 		{in: []string{"api"}, except: []string{"api/storetest"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/forming"),
-			why: "the APIs talk to object and cluster/operate"},
+			why: "the APIs must go through object and cluster/operations"},
 		{in: []string{"server"}, pkgs: []string{"github.com/spf13/"}, why: "flags are read in cmd/holdfast"},
 		{in: []string{"object", "cluster", "meta", "erasure", "seal", "node", "proto", "internal"},
 			except: []string{"internal/telemetry", "internal/listen", "internal/pki", "internal/sim", "seal/kms/vault"},
-			pkgs:   []string{"net/http"}, why: "HTTP is known in api, identity and exchange alone"},
-		{in: []string{"node"}, pkgs: []string{"holdfast/proto/metapb"}, why: "shards know no bucket and no key"},
+			pkgs:   []string{"net/http"}, why: "only api, identity and exchange may use HTTP"},
+		{in: []string{"node"}, pkgs: []string{"holdfast/proto/metapb"}, why: "the shard layer must not depend on buckets or keys"},
 	}
 }
 

@@ -31,9 +31,9 @@ func TestFilesStayShort(t *testing.T) {
 		switch {
 		case s.generated:
 		case s.lines > limit && !allowed:
-			t.Errorf("%s has %d lines, over %d: cut it by subject, or give a reason in longFiles()", s.path, s.lines, limit)
+			t.Errorf("%s has %d lines, more than %d; split it by subject, or give a reason in longFiles()", s.path, s.lines, limit)
 		case s.lines <= limit && allowed:
-			t.Errorf("%s is short now: take it out of longFiles()", s.path)
+			t.Errorf("%s is now within the limit; remove it from longFiles()", s.path)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestPackageNamesSayWhatIsInside(t *testing.T) {
 	empty := []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base", "lib", "shared"}
 	for _, s := range sources(t) {
 		if name := s.file.Name.Name; slices.Contains(empty, strings.TrimSuffix(name, "_test")) {
-			t.Errorf("%s: package %s says nothing of what is in it", s.path, name)
+			t.Errorf("%s: package name %s is too generic", s.path, name)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestNoInitFunctions(t *testing.T) {
 		}
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-				t.Errorf("%s: init(): what happens at start is written in server/serve.go", s.at(f))
+				t.Errorf("%s: init() is not allowed; put startup code in server/serve.go", s.at(f))
 			}
 		}
 	}

@@ -66,7 +66,7 @@ func reliances() []relied {
 func TestLibrariesAreAsReliedOn(t *testing.T) {
 	for _, r := range append(reliances(), messages(t)...) {
 		if text := foreign(t, r.module, r.file); !strings.Contains(text, r.line) {
-			t.Errorf("%s of %s no longer has the line\n\t%s\n%s.\nThen correct docs/decisions/badger.md and reliances in internal/tidy.", r.file, r.module, r.line, r.gone)
+			t.Errorf("%s of %s no longer has the line\n\t%s\n%s.\nThen update docs/decisions/badger.md and assumptions() in this test.", r.file, r.module, r.line, r.gone)
 		}
 	}
 }
@@ -85,10 +85,10 @@ func messages(t *testing.T) (list []relied) {
 			file = "db.go"
 		}
 		list = append(list, relied{badgerModule, file, string(m[1]),
-			"Badger words a message in another way on which " + path + " acts: look there for when it is said and with which arguments"})
+			"Badger has reworded a message that " + path + " reacts to: check when it is logged and with which arguments"})
 	}
 	if len(list) == 0 {
-		t.Errorf("%s acts on no message any more: remove this part of the test", path)
+		t.Errorf("%s no longer reacts to any message; remove this part of the test", path)
 	}
 	return list
 }

@@ -18,12 +18,12 @@ import (
 func uncalled() map[string]string {
 	const rebuilt = "being removed"
 	return map[string]string{
-		"api/intake.Intake.InUse": "tests of the APIs see that memory is given back",
+		"api/intake.Intake.InUse": "API tests check that memory is released",
 		"identity/sigv4.Presign":  "tests of several packages sign URLs as clients do",
-		"internal/vfs":            "the file systems that fail and forget are for the tests of all packages",
+		"internal/vfs":            "the fault-injecting file systems are used by the tests of all packages",
 		"meta/fsm":                rebuilt,
 		"node/drive":              rebuilt,
-		"object.NewReading":       "tests of the APIs make answers of their own",
+		"object.NewReading":       "API tests construct their own responses",
 	}
 }
 
@@ -51,11 +51,11 @@ func TestCodeHasCallersOutsideTests(t *testing.T) {
 			}
 		}
 		if !found {
-			t.Errorf("%s: no program reaches %s: delete it, move it to the tests, or give a reason in uncalled()", d.source.at(d.node), d.name)
+			t.Errorf("%s: no program reaches %s: delete it, move it to the tests, or give a reason in allowedUnreachable()", d.source.at(d.node), d.name)
 		}
 	}
 	for name := range excused {
-		t.Errorf("%s is called now, or gone: take it out of uncalled()", name)
+		t.Errorf("%s is now reachable or deleted: remove it from allowedUnreachable()", name)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 const Direct = 1 << 30
 
 // ErrNoDirect is returned by OpenFile if the file system does not support Direct.
-var ErrNoDirect = errors.New("vfs: file system refuses direct I/O")
+var ErrNoDirect = errors.New("vfs: file system does not support direct I/O")
 
 // ErrLocked is returned by Lock when another process (or this one) holds the lock.
 var ErrLocked = errors.New("vfs: already locked")

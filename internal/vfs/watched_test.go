@@ -26,7 +26,7 @@ func TestTheOldestCallIsKnown(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if got := w.Oldest(); got != oldest {
-				t.Errorf("the oldest call is under way for %v, not %v", got, oldest)
+				t.Errorf("oldest call age is %v, want %v", got, oldest)
 			}
 		}
 		want(0)

@@ -23,7 +23,7 @@ func Invalid(format string, args ...any) error {
 // named root.
 func Decode(s, root string, limit int) (Element, error) {
 	if len(s) > limit {
-		return Element{}, Invalid("it has %d bytes, and %s may have %d", len(s), root, limit)
+		return Element{}, Invalid("the document has %d bytes, but the limit for %s is %d", len(s), root, limit)
 	}
 	doc, err := Parse(s, root)
 	return Element{doc: doc}, err
@@ -92,7 +92,7 @@ func (e Element) Fields(list ...string) (Fields, error) {
 		}
 		for _, one := range found {
 			if e.doc[one.at].end > one.at+1 && !strings.HasPrefix(marks, "/") {
-				return nil, Invalid("%s has elements in it, want text alone", name)
+				return nil, Invalid("%s contains elements, want only text", name)
 			}
 		}
 	}

@@ -19,9 +19,9 @@ func decoded(s string) (string, error) {
 		b, err := plaintext.UTF8([]byte(marked))
 		switch {
 		case errors.Is(err, plaintext.ErrUTF16):
-			return "", Invalid("it is marked as UTF-16, and is cut short or damaged")
+			return "", Invalid("the document is marked as UTF-16, but is truncated or malformed")
 		case err != nil:
-			return "", Invalid("it is in UTF-32; save it as UTF-8")
+			return "", Invalid("the document is in UTF-32; save it as UTF-8")
 		}
 		return string(b), nil
 	}
@@ -34,7 +34,7 @@ func decoded(s string) (string, error) {
 	// A tool may have converted UTF-16 without updating the declaration.
 	case "", "utf-8", "utf8", "us-ascii", "ascii", "utf-16":
 		if !valid {
-			return "", Invalid("it is not UTF-8, and does not declare another encoding; save it as UTF-8")
+			return "", Invalid("the document is not UTF-8, and does not declare another encoding; save it as UTF-8")
 		}
 		return s, nil
 	case "iso-8859-1", "iso8859-1", "latin1", "latin-1", "windows-1252", "cp1252":
@@ -43,7 +43,7 @@ func decoded(s string) (string, error) {
 		}
 		return western(s), nil
 	}
-	return "", Invalid("it is in the encoding %.40q; save it as UTF-8", encoding)
+	return "", Invalid("the document is in the encoding %.40q; save it as UTF-8", encoding)
 }
 
 // withBOM returns s with a byte order mark if s is UTF-16 or UTF-32, and "" otherwise. A missing

@@ -88,7 +88,7 @@ func FuzzEncoding(f *testing.F) {
 
 func TestRefusalsNameTheirReason(t *testing.T) {
 	for in, want := range map[string]string{
-		"<a>\n<b>\n</a>":                        "line 3: </a> where </b> has to come",
+		"<a>\n<b>\n</a>":                        "line 3: found </a>, expected </b>",
 		"<a>":                                   "line 1: <a> is not closed",
 		"<b/>":                                  "the root element is <b>, want <a>",
 		"<a>AT&T</a>":                           "write &amp; for the character",
@@ -104,7 +104,7 @@ func TestRefusalsNameTheirReason(t *testing.T) {
 		"<a><S>Enabled</S></a>":                 "a has the element S, want s or n",
 		"<a><s>Enabled</s><n>1.5</n></a>":       `n is "1.5", want a whole number`,
 		"<a><s/><s/></a>":                       "a has s 2 times, want one",
-		"<a><s><n/></s></a>":                    "s has elements in it, want text alone",
+		"<a><s><n/></s></a>":                    "s contains elements, want only text",
 		"<a>Enabled</a>":                        `a is the text "Enabled", want elements: s or n`,
 		"<a><s>Enabled</s><other>x</other></a>": "a has the element other, want s or n",
 	} {

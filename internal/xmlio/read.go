@@ -53,7 +53,7 @@ func Parse(s, root string) (Doc, error) {
 // syntaxError returns the parse error with its line number.
 func (p *parser) malformed() error {
 	line := 1 + strings.Count(p.s[:min(p.at, len(p.s))], "\n")
-	p.why = cmp.Or(p.why, "a tag that is not well-formed")
+	p.why = cmp.Or(p.why, "malformed tag")
 	return Invalid("line %d: %s", line, p.why)
 }
 
@@ -103,9 +103,9 @@ func (p *parser) document() bool {
 		case strings.HasPrefix(rest, "</"):
 			ok = inside && p.endTag()
 		case strings.HasPrefix(rest, "<!"):
-			ok = p.fail("a document type or another declaration, which S3's XML does not have")
+			ok = p.fail("a document type or other declaration is not allowed")
 		case !inside && len(p.doc) > 0:
-			ok = p.fail("a second root element")
+			ok = p.fail("a second root element is not allowed")
 		default:
 			ok = p.startTag()
 		}
@@ -165,7 +165,7 @@ func (p *parser) characters(inside bool) bool {
 		text, ok := dereference(ref)
 		if !found || !ok {
 			p.at -= len(raw) // The line of the preceding tag is close enough.
-			return p.fail("an & that begins no character reference; write &amp; for the character")
+			return p.fail("invalid character reference; write &amp; for the character &")
 		}
 		p.chars = append(p.characterBuffer(), text...)
 		p.piece = ""
@@ -259,7 +259,7 @@ func (p *parser) endTag() bool {
 	p.space()
 	o := p.open[len(p.open)-1]
 	if name != o.name || !p.take('>') {
-		return p.fail("</%.64s> where </%.64s> has to come", name, o.name)
+		return p.fail("found </%.64s>, expected </%.64s>", name, o.name)
 	}
 	p.close()
 	return true
@@ -282,9 +282,9 @@ func (p *parser) startTag() bool {
 	name := p.name()
 	switch {
 	case name == "":
-		return p.fail("a < that begins no tag; write &lt; for the character")
+		return p.fail("invalid tag; write &lt; for the character <")
 	case len(p.open) == maxDepth:
-		return p.fail("more than %d elements within each other", maxDepth)
+		return p.fail("elements are nested more than %d deep", maxDepth)
 	case len(p.doc) == p.most:
 		return p.fail("more than %d elements, which is the limit for %s", p.most, p.root)
 	}

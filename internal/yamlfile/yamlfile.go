@@ -72,7 +72,7 @@ func plain(err error) error { return errors.New(strings.TrimPrefix(err.Error(), 
 // values.
 func check(n *yaml.Node, above []*yaml.Node, left *int) error {
 	if *left--; *left < 0 {
-		return fmt.Errorf("the file has more than %d values, with those that its aliases repeat", maxValues)
+		return fmt.Errorf("the file has more than %d values after expanding aliases", maxValues)
 	}
 	if slices.Contains(above, n) {
 		return fmt.Errorf("line %d: the anchor %s contains itself", n.Line, n.Anchor)

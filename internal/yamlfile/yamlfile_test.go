@@ -46,7 +46,7 @@ func TestAmbiguousFilesAreRefused(t *testing.T) {
 		"a:\n\tb: 1\n":                     "use spaces",
 		"a: {":                             "line 1",
 		"a: \xff":                          "line 1, column 4: the file is not UTF-8",
-		bomb:                               "aliases repeat",
+		bomb:                               "after expanding aliases",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: %v, want %q", text, err, want)

@@ -38,7 +38,7 @@ const (
 )
 
 // ErrRecord is returned for a record that is malformed or fails authentication.
-var ErrRecord = errors.New("rpc: the peer sent a malformed record, or somebody changed it on the way")
+var ErrRecord = errors.New("rpc: received a malformed or tampered record")
 
 // Conn encrypts a connection between two nodes.
 type Conn struct {

@@ -73,7 +73,7 @@ func TestRecordsRefuseChanges(t *testing.T) {
 		}
 		sent[at] ^= 1 << (at % 8)
 		if take(sent) {
-			t.Errorf("byte %d was changed, and nobody saw it", at)
+			t.Errorf("modification of byte %d was not detected", at)
 		}
 		sent[at] ^= 1 << (at % 8)
 	}
@@ -83,7 +83,7 @@ func TestRecordsRefuseChanges(t *testing.T) {
 		"moved": slices.Concat(second, first, rest), "cut off": sent[:len(sent)-1],
 	} {
 		if take(changed) {
-			t.Errorf("records were %s, and nobody saw it", name)
+			t.Errorf("records were %s, but this was not detected", name)
 		}
 	}
 }
