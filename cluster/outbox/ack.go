@@ -90,7 +90,8 @@ func (g *group) settle(ack *metapb.AckEvents, boxes []*box) {
 // maxErrorBytes is the maximum length of a stored error message.
 const maxReason = 500
 
-// tell notes how a delivery went. denied is an ErrDenied or nil. mu is held.
+// recordDelivery records the result of a delivery attempt. denied is nil or wraps ErrDenied. g.mu
+// must be held.
 func (g *group) tell(target string, arrived int, err, denied error) {
 	n := g.news[target]
 	if n == nil {
