@@ -24,10 +24,10 @@ import (
 	"holdfast/object"
 )
 
-// retryAfter is between two attempts while something is not applied.
+// retryInterval is the delay between attempts to apply the file.
 const retryAfter = 10 * time.Second
 
-// Users keeps users, groups, policies and access keys; *access.Store does.
+// Users stores users, groups, policies and access keys. It is implemented by *access.Store.
 type Users interface {
 	First() access.Account
 	HasSecret(ctx context.Context, accessKey, secretKey string) (bool, error)
@@ -46,22 +46,22 @@ type Users interface {
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
 }
 
-// Quotas limits the size of buckets; *object.Engine does.
+// Quotas reads and sets bucket quotas. It is implemented by *object.Engine.
 type Quotas interface {
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
 	SetQuota(ctx context.Context, bucket string, bytes int64) error
 }
 
-// Source is where the wanted buckets and users come from.
+// Source specifies the buckets and users to create.
 type Source struct {
-	Path    string   // of a file; "": none
-	Buckets []string // without settings
+	Path    string   // bootstrap file; empty if there is none
+	Buckets []string // additional buckets with default settings
 }
 
-// IsZero reports whether nothing is wanted.
+// IsZero reports whether the source specifies neither a file nor any buckets.
 func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets) == 0 }
 
-// read returns what can be read of the source; the rest is among the problems.
+// load reads the source. Entries that cannot be read are reported in File.Problems.
 func (s Source) read() *File {
 	f := &File{}
 	if s.Path != "" {
@@ -79,22 +79,23 @@ func (s Source) read() *File {
 // Applier applies a Source to the cluster.
 type Applier struct {
 	Source Source
-	S3     *client.Client // as the root
+	S3     *client.Client // authenticated as root
 	Users  Users
 	Quotas Quotas
-	// Explain adds to an error what helps. May be nil.
+	// Explain, if not nil, adds troubleshooting hints to an error.
 	Explain func(error) error
 	Logger  *slog.Logger
 
-	file *File           // as it was read last
-	done map[string]bool // steps of this file: what operators change later stays
+	file *File           // most recently loaded file
+	done map[string]bool // completed steps; not repeated, so later changes by operators are preserved
 
 	mu       sync.Mutex
 	problems []Problem
 }
 
-// Run applies the source, and tries again what is not possible until all of it is done: a file that is put right needs no restart. It ends
-// when it finds the same file a second time: the first time that may have been half of it, because it was being saved.
+// Run applies the source and retries until every entry has been applied, so correcting the file
+// does not require a restart. It returns only after reading the same contents twice in a row,
+// because the first read may have seen a partially saved file.
 func (a *Applier) Run(ctx context.Context) {
 	for last := (*File)(nil); ; last = a.file {
 		if a.Apply(ctx) && last != nil && last.text == a.file.text && (a.Source.Path == "" || strings.TrimSpace(a.file.text) != "") {
@@ -106,14 +107,15 @@ func (a *Applier) Run(ctx context.Context) {
 	}
 }
 
-// Problems are the parts that are not applied.
+// Problems returns the entries that could not be applied.
 func (a *Applier) Problems() []Problem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.problems
 }
 
-// Apply does what is possible now, and reports whether that was all. It logs each problem once.
+// Apply makes one attempt to apply the source and reports whether every entry was applied. Each
+// problem is logged only once.
 func (a *Applier) Apply(ctx context.Context) (all bool) {
 	f := a.Source.read()
 	if a.file == nil || a.file.text != f.text {
@@ -146,7 +148,7 @@ func (a *Applier) Apply(ctx context.Context) (all bool) {
 	return len(left) == 0
 }
 
-// steps does what is not done yet, and returns what is not possible.
+// runSteps runs the steps that have not completed yet and returns the failures.
 func (a *Applier) steps(ctx context.Context) (left []Problem) {
 	var steps []step
 	for _, name := range sorted(a.file.Buckets) {
@@ -169,16 +171,16 @@ func (a *Applier) steps(ctx context.Context) (left []Problem) {
 		case errors.As(err, &refused) || access:
 			left = append(left, Problem{s.what, err})
 			if strings.HasPrefix(s.what, "bucket ") {
-				refusedBucket = s.what // its settings would be refused, too
+				refusedBucket = s.what // skip its settings, which would be rejected too
 			}
-		default: // the cluster cannot do it now, and the rest neither
+		default: // the cluster is unavailable, so the remaining steps would fail too
 			return append(left, Problem{s.what, err})
 		}
 	}
 	return left
 }
 
-// step makes one thing as the file has it, and reports whether it was another before.
+// step applies one entry of the file. Its apply function reports whether it changed anything.
 type step struct {
 	what string
 	do   func(ctx context.Context) (changed bool, err error)
@@ -218,7 +220,7 @@ func (a *Applier) bucketSteps(name string) []step {
 	return steps
 }
 
-// isNone reports whether a bucket answers that it does not have a setting.
+// isSettingAbsent reports whether err means that the bucket exists but lacks the requested setting.
 func isNone(err error) bool {
 	var e *client.Error
 	return errors.As(err, &e) && e.Status == http.StatusNotFound && e.Code != "NoSuchBucket"
@@ -231,7 +233,8 @@ func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool,
 	case err == nil:
 		res.Body.Close()
 		return false, nil
-	case !errors.As(err, &e) || e.Status != http.StatusNotFound && e.Status != http.StatusBadRequest: // which PUT explains
+	// on 400, let the PUT return a detailed error
+	case !errors.As(err, &e) || e.Status != http.StatusNotFound && e.Status != http.StatusBadRequest:
 		return false, err
 	}
 	h := http.Header{}
@@ -247,13 +250,13 @@ func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool,
 	return true, nil
 }
 
-// setting is a document of a bucket; without a text there is to be none.
+// setting is a bucket configuration document. An empty document removes the setting.
 type setting struct {
 	name, text string
-	is         func(old string) bool // nothing is to be changed
+	is         func(old string) bool // reports whether the current document needs no change
 }
 
-// settings are those that the file has.
+// settings returns the configuration documents that the file specifies for the bucket.
 func (b *Bucket) settings() (list []setting) {
 	add := func(name string, doc xmlio.Writable) {
 		text := ""
@@ -262,7 +265,7 @@ func (b *Bucket) settings() (list []setting) {
 		}
 		list = append(list, setting{name, text, func(old string) bool { return strings.TrimSpace(old) == strings.TrimSpace(text) }})
 	}
-	if b.Versioning != nil && !b.ObjectLock { // which has it
+	if b.Versioning != nil && !b.ObjectLock { // object lock implies versioning
 		status := "Suspended"
 		if *b.Versioning {
 			status = "Enabled"

@@ -55,7 +55,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// source writes the file and its secret.
+// writeSource writes a bootstrap file and its secret file to a temporary directory.
 func source(t *testing.T, text, secret string) bootstrap.Source {
 	t.Helper()
 	dir := t.TempDir()
@@ -65,14 +65,14 @@ func source(t *testing.T, text, secret string) bootstrap.Source {
 	return bootstrap.Source{Path: path}
 }
 
-// applier applies a source to a store, and logs to a buffer.
+// newApplier returns an Applier for the store and the buffer that it logs to.
 func applier(s *storetest.Store, from bootstrap.Source) (*bootstrap.Applier, *bytes.Buffer) {
 	log := &bytes.Buffer{}
 	return &bootstrap.Applier{Source: from, Users: s.Who, Quotas: s.Engine, Logger: slog.New(slog.NewTextHandler(log, nil)),
 		S3: client.Local(s.API, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1")}, log
 }
 
-// apply applies a source once, and returns what was logged.
+// apply applies a source once and returns the log output.
 func apply(t *testing.T, s *storetest.Store, from bootstrap.Source) string {
 	t.Helper()
 	a, log := applier(s, from)
@@ -80,7 +80,8 @@ func apply(t *testing.T, s *storetest.Store, from bootstrap.Source) string {
 	return log.String()
 }
 
-// TestFileIsAppliedOnce: everything is made, a second start changes nothing, and a new secret replaces the old one.
+// TestFileIsAppliedOnce checks that the first start creates everything, a second start changes
+// nothing, and a new secret replaces the old one.
 func TestFileIsAppliedOnce(t *testing.T) {
 	s := storetest.New(t)
 	f := source(t, file, "secret-of-app")
@@ -109,7 +110,8 @@ func TestFileIsAppliedOnce(t *testing.T) {
 	}
 }
 
-// TestMistakeStopsNothingElse: a part that is refused is logged with its name, and the rest is applied.
+// TestRejectedEntryDoesNotBlockOthers checks that a rejected entry is logged by name and that the
+// other entries are applied.
 func TestMistakeStopsNothingElse(t *testing.T) {
 	s := storetest.New(t)
 	f := source(t, "buckets:\n  Wrong_Name: {}\n  right: {tags: {\"aws:x\": y}}\nusers:\n  app: {policies: [missing, readwrite]}\n", "")
@@ -124,7 +126,8 @@ func TestMistakeStopsNothingElse(t *testing.T) {
 	}
 }
 
-// TestMistakeIsNamed: a misspelt setting would be left out silently. Nothing that a mistake quotes is repeated.
+// TestLoadReportsInvalidEntries checks that errors such as misspelled settings are reported instead
+// of ignored, and that the messages do not echo invalid values.
 func TestMistakeIsNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"buckets:\n  a: {version: true}\n  b: {}\n":                                                     "bucket a: line 2: unknown setting \"version\"",
@@ -159,7 +162,8 @@ func TestMistakeIsNamed(t *testing.T) {
 	}
 }
 
-// TestSecretThatComesLaterIsApplied, and what an operator has changed since stays.
+// TestMissingSecretIsAppliedOnRetry checks that a secret file created later is picked up, and that
+// the retry preserves an operator's changes.
 func TestSecretThatComesLaterIsApplied(t *testing.T) {
 	s := storetest.New(t)
 	from := source(t, file, "")
@@ -188,7 +192,8 @@ func TestSecretThatComesLaterIsApplied(t *testing.T) {
 	}
 }
 
-// TestAKeyStaysSwitchedOff: a restart does not bring back the access key that an administrator switched off, also with another secret.
+// TestDisabledKeyStaysDisabled checks that a restart does not re-enable an access key that an
+// administrator disabled, even if its secret changed.
 func TestAKeyStaysSwitchedOff(t *testing.T) {
 	s := storetest.New(t)
 	text := "users:\n  ann: {access_keys: [{access_key: app-key, secret_key_file: SECRET}]}\n"
@@ -207,7 +212,8 @@ func TestAKeyStaysSwitchedOff(t *testing.T) {
 	}
 }
 
-// TestFileTakesSettingsBack: what was on is off, and an access key goes to another user.
+// TestFileRevertsSettings checks that the file can turn settings off and move an access key to
+// another user.
 func TestFileTakesSettingsBack(t *testing.T) {
 	s := storetest.New(t)
 	on := "buckets:\n  photos: {versioning: \"true\", quota: 1GiB, tags: {team: red}, encryption: aes256, expire: {prefix: tmp/, days: \"3\"}}\n" +

@@ -10,18 +10,18 @@ import (
 	"holdfast/internal/yamlfile"
 )
 
-// Bucket has the settings of a bucket. Those that are nil stay as they are.
+// Bucket holds the desired settings of a bucket. Nil settings are left unchanged.
 type Bucket struct {
 	Versioning *bool
-	ObjectLock bool               // at the creation only
-	Quota      *int64             // in bytes; 0: none
-	Encryption *encryption.Config // without an algorithm: none of its own
+	ObjectLock bool               // applied only when the bucket is created
+	Quota      *int64             // in bytes; 0 means unlimited
+	Encryption *encryption.Config // an empty algorithm removes the default encryption
 	Tags       map[string]string
-	Policy     string // as JSON; "": stays
+	Policy     string // JSON; empty leaves the policy unchanged
 	Expire     []Expiration
 }
 
-// Expiration is a lifecycle rule. Days of 0 are not given.
+// Expiration is a lifecycle rule. A day count of 0 means unset.
 type Expiration struct {
 	Prefix                    string
 	Days, Noncurrent, Uploads int64
@@ -72,7 +72,7 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 	return b, err
 }
 
-// noEncryption takes a bucket's own default encryption away.
+// noEncryption is the value that removes a bucket's default encryption.
 const noEncryption = "none"
 
 func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {

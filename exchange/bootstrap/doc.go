@@ -1,3 +1,4 @@
-// Package bootstrap makes buckets, policies, groups, users and access keys from a file. It changes what differs from the file and
-// deletes nothing, so each start of a node may apply the same file.
+// Package bootstrap creates buckets, policies, groups, users and access keys from a configuration
+// file. It changes only the settings that differ from the file and never deletes buckets or users,
+// so a node can safely apply the same file on every start.
 package bootstrap

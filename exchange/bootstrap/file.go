@@ -11,23 +11,23 @@ import (
 	"holdfast/internal/yamlfile"
 )
 
-// maxFile bounds the file in bytes.
+// maxFileSize is the maximum size of a bootstrap file in bytes.
 const maxFile = 4 << 20
 
-// File is what shall be there, by name.
+// File is a parsed bootstrap file. Its maps are keyed by name.
 type File struct {
 	Buckets  map[string]Bucket
-	Policies map[string]string // as JSON
+	Policies map[string]string // JSON documents
 	Groups   map[string]Group
 	Users    map[string]User
 
-	// Problems are the parts that were left out.
+	// Problems lists the entries that were skipped because they are invalid.
 	Problems []Problem
 
-	text string // to tell whether the file has changed
+	text string // raw contents, used to detect changes
 }
 
-// Problem is a part of the file that is not applied, and why.
+// Problem describes an entry of the file that could not be applied.
 type Problem struct {
 	What string
 	Why  error
@@ -39,8 +39,9 @@ func (f *File) problem(what string, why error) {
 	f.Problems = append(f.Problems, Problem{what, why})
 }
 
-// Load reads a file, and the secrets that it names. An entry with a mistake is left out and noted in Problems, as half a user or bucket
-// may be worse than none; an error means that nothing of the file can be read.
+// Load reads a bootstrap file and the secret files it references. An invalid entry is skipped
+// entirely and reported in Problems, because a partly configured user or bucket may be worse than
+// none. Load returns an error only if the file as a whole is unreadable.
 func Load(path string) (*File, error) {
 	text, err := plaintext.ReadFile(path, maxFile)
 	if err != nil {
@@ -61,7 +62,8 @@ func Load(path string) (*File, error) {
 	return f, nil
 }
 
-// section parses the entries of a section, each by itself.
+// parseSection parses the entries of a section independently, so that an invalid entry does not
+// affect the others.
 func section[T any](f *File, what string, v yamlfile.Value, into map[string]T, parse func(yamlfile.Value) (T, error)) error {
 	entries, err := v.Entries()
 	for _, e := range entries {
@@ -74,7 +76,7 @@ func section[T any](f *File, what string, v yamlfile.Value, into map[string]T, p
 	return err
 }
 
-// fields parses the fields of a value, and notes what is wrong.
+// parseTopLevel parses the fields of v and records each error as a problem.
 func (f *File) fields(what string, v yamlfile.Value, known map[string]func(yamlfile.Value) error) {
 	if err := fields(v, known); err != nil {
 		for _, err := range unjoin(err) {
@@ -83,7 +85,7 @@ func (f *File) fields(what string, v yamlfile.Value, known map[string]func(yamlf
 	}
 }
 
-// fields parses the fields of a value, each by its own function. Those that have nothing behind the colon are left out.
+// parseFields calls the matching parser in known for each field of v. Null fields are skipped.
 func fields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error {
 	entries, err := v.Entries()
 	errs := []error{err}
@@ -108,7 +110,7 @@ func unjoin(err error) []error {
 	return []error{err}
 }
 
-// Add has the file make buckets without settings, unless it has them already.
+// AddBuckets adds buckets with default settings, unless the file already defines them.
 func (f *File) Add(buckets []string) {
 	for _, name := range buckets {
 		if _, there := f.Buckets[name]; there {

@@ -17,12 +17,12 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// noUsers is for files without users.
+// noUsers is a Users stub for files that define no users.
 type noUsers struct{ bootstrap.Users }
 
 func (noUsers) First() access.Account { return access.Account{ID: "1"} }
 
-// buckets is an S3 API that makes buckets, unless it is unavailable.
+// fakeS3 is a minimal S3 API that creates buckets and can be made unavailable.
 type buckets struct {
 	names []string
 	away  atomic.Bool
@@ -40,7 +40,7 @@ func (b *buckets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// running runs an Applier until it ends by itself.
+// startApplier runs an Applier in the background. The returned channel is closed when Run returns.
 func running(t *testing.T, from bootstrap.Source, s *buckets) (ended chan struct{}) {
 	a := &bootstrap.Applier{Source: from, Users: noUsers{}, S3: client.Local(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -50,7 +50,8 @@ func running(t *testing.T, from bootstrap.Source, s *buckets) (ended chan struct
 	return ended
 }
 
-// TestHalfSavedFileIsReadAgain: an editor may write the rest of the file after the first look, and buckets of the rest are made, too.
+// TestHalfSavedFileIsReadAgain checks that buckets are also created if an editor finishes writing
+// the file after the first read.
 func TestHalfSavedFileIsReadAgain(t *testing.T) {
 	for _, begin := range []string{"", "buckets: {a: {}}\n"} {
 		from := source(t, begin, "")
@@ -71,7 +72,8 @@ func TestHalfSavedFileIsReadAgain(t *testing.T) {
 	}
 }
 
-// TestFileWaitsForTheCluster: what cannot be done now is done later, without a restart.
+// TestRunRetriesWhileClusterIsUnavailable checks that the file is applied without a restart once
+// the cluster becomes available.
 func TestFileWaitsForTheCluster(t *testing.T) {
 	from := source(t, "buckets: {a: {}}\n", "")
 	synctest.Test(t, func(t *testing.T) {

@@ -9,23 +9,23 @@ import (
 	"holdfast/internal/yamlfile"
 )
 
-// Group has policies by name.
+// Group lists the names of the policies to attach to a group.
 type Group struct{ Policies []string }
 
-// User has policies and groups by name.
+// User lists a user's access keys and the names of the user's policies and groups.
 type User struct {
 	Policies, Groups []string
 	AccessKeys       []AccessKey
 }
 
-// AccessKey is a key with its secret in a file of its own.
+// AccessKey is an access key whose secret is stored in a separate file.
 type AccessKey struct {
 	AccessKey, SecretKeyFile string
 
 	secret string
 }
 
-// parsePolicy takes a policy as YAML, or a text with JSON.
+// parsePolicy converts a policy, written as a YAML mapping or a JSON string, to JSON.
 func parsePolicy(v yamlfile.Value) (string, error) {
 	if text, err := v.Text(); err == nil && json.Valid([]byte(text)) {
 		return text, nil
@@ -65,7 +65,8 @@ func parseUser(v yamlfile.Value) (u User, err error) {
 	return u, err
 }
 
-// readSecrets reads the secrets of all access keys. A key without one is left out, and so is one that is another user's already.
+// readSecrets loads the secret of every access key. It skips keys whose secret is unreadable and
+// keys that are already assigned to another user.
 func (f *File) readSecrets() {
 	owners := map[string]string{}
 	for _, name := range sorted(f.Users) {
@@ -88,7 +89,7 @@ func (f *File) readSecrets() {
 	}
 }
 
-// read reads the secret.
+// readSecret loads the secret key from SecretKeyFile.
 func (k *AccessKey) read() (err error) {
 	if k.AccessKey == "" || k.SecretKeyFile == "" {
 		return errors.New("an access key needs access_key and secret_key_file")

@@ -45,7 +45,7 @@ func (a *Applier) makePolicy(ctx context.Context, account, name string) (bool, e
 	return true, a.Users.Replace(ctx, account, m.ARN(), doc)
 }
 
-// entitySteps make a user or a group, and attach its policies.
+// entitySteps returns the steps that create a user or group and attach its policies.
 func (a *Applier) entitySteps(account string, k access.Kind, name string, policies []string) []step {
 	what := k.String() + " " + name
 	steps := []step{{what, func(ctx context.Context) (bool, error) {
@@ -83,7 +83,8 @@ func (a *Applier) join(ctx context.Context, account, group, user string) (bool, 
 	return true, a.Users.Join(ctx, account, group, user)
 }
 
-// makeKey makes an access key, gives it the secret of the file, or takes it from the user who had it.
+// ensureAccessKey ensures that the access key exists, belongs to user and has the secret from the
+// file. A key that belongs to another user is reassigned.
 func (a *Applier) makeKey(ctx context.Context, account, user string, k *AccessKey) (bool, error) {
 	moved, err := a.takeKey(ctx, account, user, k.AccessKey)
 	if err != nil {
@@ -95,7 +96,7 @@ func (a *Applier) makeKey(ctx context.Context, account, user string, k *AccessKe
 		if err != nil || same {
 			return moved, err
 		}
-		// It stays switched off, ended or limited if it is.
+		// Change only the secret. The key keeps its status, expiration and policy.
 		err = a.Users.ChangeKey(ctx, account, user, k.AccessKey, access.KeyChange{SecretKey: k.secret})
 		return moved || err == nil, err
 	}
@@ -106,13 +107,13 @@ func (a *Applier) makeKey(ctx context.Context, account, user string, k *AccessKe
 	return moved || err == nil, err
 }
 
-// takeKey deletes an access key that another user of the account has.
+// deleteKeyOfOtherUser deletes the access key if it belongs to a different user in the account.
 func (a *Applier) takeKey(ctx context.Context, account, user, accessKey string) (taken bool, err error) {
 	k, err := a.Users.Key(ctx, accessKey)
 	if access.IsAbsent(err) {
 		return false, nil
 	}
-	if err != nil || k.Account != account || k.User == "" { // PutKey refuses those
+	if err != nil || k.Account != account || k.User == "" { // PutKey rejects root keys and keys of other accounts
 		return false, err
 	}
 	owner, there, err := a.Users.Find(ctx, k.User)

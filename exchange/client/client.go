@@ -1,4 +1,5 @@
-// Package client calls the S3 API of a store: of another one over the network, or of this process.
+// Package client implements a minimal S3 client for remote stores and for the S3 API of the local
+// process.
 package client
 
 import (
@@ -29,22 +30,25 @@ import (
 
 const (
 	dialTimeout   = 10 * time.Second
-	answerTimeout = time.Minute // until the header of an answer
-	// finishTimeout is that for the end of a large upload, which the store may put together first.
+	answerTimeout = time.Minute // maximum wait for response headers
+	// completeUploadTimeout replaces responseTimeout for CompleteMultipartUpload, because the store
+	// may assemble a large object before it responds.
 	finishTimeout = 30 * time.Minute
-	// A store that is quiet for quietFor is asked whether it lives. A connection ends when a byte was not acknowledged for deadAfter.
+	// A connection is probed after it has been idle for keepAliveIdle, and closed if data remains
+	// unacknowledged for deadPeerTimeout.
 	quietFor  = 10 * time.Second
 	deadAfter = 30 * time.Second
-	// MaxDocument bounds an XML or JSON answer in bytes: 1,000 versions with long keys take 3 MiB.
+	// MaxDocumentSize is the maximum size of an XML or JSON response in bytes. A listing of 1,000
+	// versions with long keys takes 3 MiB.
 	MaxDocument = 16 << 20
-	// maxError bounds the body of an error, in bytes.
+	// maxErrorSize is the maximum number of bytes read from an error response.
 	maxError = 64 << 10
 )
 
-// ErrAway: the store could not be asked, or cannot answer now.
+// ErrUnavailable indicates that the store is unreachable or temporarily unable to serve requests.
 var ErrAway = errors.New("the store is not reachable")
 
-// Error is a refusal of a store.
+// Error is an error response from a store.
 type Error struct {
 	Status  int    `xml:"-" json:"-"`
 	Code    string `xml:"Code" json:"code"`
@@ -58,22 +62,24 @@ func (e *Error) Error() string {
 	return e.Code + ": " + e.Message
 }
 
-// IsCode reports whether a store refused a request with one of these codes.
+// IsCode reports whether err is an error response with one of the given codes.
 func IsCode(err error, codes ...string) bool {
 	var e *Error
 	return errors.As(err, &e) && slices.Contains(codes, e.Code)
 }
 
-// Client calls a store, path style. It follows no redirect.
+// Client sends path-style requests to an S3 store. It does not follow redirects.
 type Client struct {
 	base        *url.URL
 	transport   http.RoundTripper
-	patient     http.RoundTripper // for finish
+	patient     http.RoundTripper // used by completeUpload
 	credentials sigv4.Credentials
 	region      string
 }
 
-// New makes a Client. ca has certificates in PEM form; "" trusts those of the system. connections is how many idle ones are kept.
+// New returns a Client for the store at address. The ca argument holds PEM-encoded root
+// certificates; if it is empty, the system roots are used. The client keeps at most the given
+// number of idle connections.
 func New(address, ca, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
 	var roots *x509.CertPool
 	if ca != "" {
@@ -85,7 +91,7 @@ func New(address, ca, region string, credentials sigv4.Credentials, connections 
 	return NewWithRoots(address, roots, region, credentials, connections)
 }
 
-// NewWithRoots is New with the certificates that are trusted; nil is those of the system.
+// NewWithRoots is like New but takes a certificate pool. A nil pool selects the system roots.
 func NewWithRoots(address string, roots *x509.CertPool, region string, credentials sigv4.Credentials, connections int) (*Client, error) {
 	base, err := endpoint(address)
 	if err != nil {
@@ -97,7 +103,7 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 		ResponseHeaderTimeout: answerTimeout,
 		MaxIdleConnsPerHost:   connections,
 		IdleConnTimeout:       time.Minute,
-		DisableCompression:    true, // an object that is stored compressed stays so
+		DisableCompression:    true, // return compressed objects exactly as stored
 		TLSClientConfig:       &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 	}
 	patient := t.Clone()
@@ -105,21 +111,22 @@ func NewWithRoots(address string, roots *x509.CertPool, region string, credentia
 	return &Client{base: base, transport: t, patient: patient, credentials: credentials, region: region}, nil
 }
 
-// LimitConnections opens no more connections than are kept idle: further requests wait for a free one. The caller must not begin a request
-// while it reads the answer to another.
+// LimitConnections caps the number of open connections at the idle limit, so that additional
+// requests wait for a free connection. To avoid deadlock, the caller must not start a request while
+// reading the response to another.
 func (c *Client) LimitConnections() {
 	if t, ok := c.transport.(*http.Transport); ok {
 		t.MaxConnsPerHost = t.MaxIdleConnsPerHost
 	}
 }
 
-// Address is that of the store.
+// Address returns the URL of the store.
 func (c *Client) Address() string { return c.base.String() }
 
-// Secure reports whether requests go over TLS.
+// Secure reports whether the client uses TLS.
 func (c *Client) Secure() bool { return c.base.Scheme == "https" }
 
-// endpoint reads the address of a store.
+// parseEndpoint parses and validates the address of a store.
 func endpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	switch {
@@ -131,7 +138,8 @@ func endpoint(text string) (*url.URL, error) {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
 
-// Ask sends a request. The caller closes the body of the answer. An error is an *Error or ErrAway.
+// Do sends a signed request. The caller must close the response body. Unless ctx is done, any error
+// is an *Error or wraps ErrUnavailable.
 func (c *Client) Ask(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body []byte) (*http.Response, error) {
 	sum := sha256.Sum256(body)
 	var r io.Reader
@@ -141,7 +149,8 @@ func (c *Client) Ask(ctx context.Context, method, bucket, key string, query url.
 	return c.send(ctx, method, bucket, key, query, header, r, int64(len(body)), hex.EncodeToString(sum[:]))
 }
 
-// Send puts an object, or a part, of size bytes. Its data is not in the signature: TLS protects it.
+// PutStream uploads an object or part of size bytes. The payload is unsigned and relies on TLS for
+// integrity.
 func (c *Client) Send(ctx context.Context, bucket, key string, query url.Values, header http.Header, body io.Reader, size int64) (*http.Response, error) {
 	return c.send(ctx, http.MethodPut, bucket, key, query, header, body, size, "UNSIGNED-PAYLOAD")
 }
@@ -172,13 +181,13 @@ func (c *Client) send(ctx context.Context, method, bucket, key string, query url
 	return nil, refusal(res)
 }
 
-// refusal makes an error of an answer.
+// responseError converts an unsuccessful response to an error.
 func refusal(res *http.Response) error {
 	e := &Error{Status: res.StatusCode}
 	text, _ := io.ReadAll(io.LimitReader(res.Body, maxError))
-	_ = xml.Unmarshal(text, e) // HEAD has no body, and a proxy may send HTML
+	_ = xml.Unmarshal(text, e) // may fail: HEAD responses have no body, and proxies may send HTML
 	if e.Code == "" {
-		_ = json.Unmarshal(text, e) // the API for operators
+		_ = json.Unmarshal(text, e) // the admin API returns JSON errors
 	}
 	switch {
 	case res.StatusCode < 400:
@@ -191,14 +200,15 @@ func refusal(res *http.Response) error {
 	return e
 }
 
-// finish completes a large upload, for which a store may take minutes.
+// completeUpload sends a CompleteMultipartUpload request with an extended timeout, because large
+// uploads can take minutes to complete.
 func (c *Client) finish(ctx context.Context, bucket, key string, upload url.Values, parts []byte) ([]byte, error) {
 	patient := *c
 	patient.transport = c.patient
 	return patient.document(ctx, finishTimeout, http.MethodPost, bucket, key, upload, parts)
 }
 
-// Document asks for a small answer.
+// DoDocument sends a request and returns the response body, which must not exceed MaxDocumentSize.
 func (c *Client) Document(ctx context.Context, method, bucket, key string, query url.Values, body []byte) ([]byte, error) {
 	return c.document(ctx, answerTimeout, method, bucket, key, query, body)
 }
@@ -207,7 +217,7 @@ func (c *Client) document(ctx context.Context, limit time.Duration, method, buck
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var header http.Header
-	if body != nil { // some settings need it
+	if body != nil { // some bucket configuration APIs require Content-MD5
 		sum := md5.Sum(body) //nolint:gosec // by definition
 		header = http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}}
 	}
@@ -226,7 +236,7 @@ func (c *Client) document(ctx context.Context, limit time.Duration, method, buck
 	return text, nil
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() {
 	for _, r := range []http.RoundTripper{c.transport, c.patient} {
 		if t, ok := r.(*http.Transport); ok {

@@ -9,10 +9,11 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// local calls the S3 API of this process without a network, so that settings are read and checked as those of clients.
+// localTransport calls the S3 handler of this process directly, so that settings are parsed and
+// validated exactly as they are for external clients.
 type local struct{ handler http.Handler }
 
-// Local makes a Client of the S3 API in this process.
+// NewLocal returns a Client that calls handler in process, without using the network.
 func Local(handler http.Handler, root sigv4.Credentials, region string) *Client {
 	return &Client{base: &url.URL{Scheme: "http", Host: "127.0.0.1"}, transport: local{handler}, credentials: root, region: region}
 }
@@ -28,7 +29,7 @@ func (l local) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.body), Request: r}, nil
 }
 
-// recorder keeps an answer.
+// recorder is an http.ResponseWriter that buffers the response in memory.
 type recorder struct {
 	header http.Header
 	status int

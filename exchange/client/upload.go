@@ -12,7 +12,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Upload is a multipart upload that a store has begun.
+// Upload is a multipart upload in progress.
 type Upload struct {
 	client      *Client
 	bucket, key string
@@ -25,7 +25,7 @@ type part struct {
 	ETag       string
 }
 
-// Begin begins a multipart upload.
+// CreateMultipartUpload starts a multipart upload.
 func (c *Client) Begin(ctx context.Context, bucket, key string, header http.Header) (*Upload, error) {
 	res, err := c.Ask(ctx, http.MethodPost, bucket, key, url.Values{"uploads": {""}}, header, nil)
 	if err != nil {
@@ -39,15 +39,16 @@ func (c *Client) Begin(ctx context.Context, bucket, key string, header http.Head
 	return &Upload{client: c, bucket: bucket, key: key, id: begun.UploadId}, nil
 }
 
-// Next is the query by which the next part is sent. It stays the same until Sent.
+// NextPartQuery returns the query parameters for uploading the next part. The part number advances
+// only when AddPart is called.
 func (u *Upload) Next() url.Values {
 	return url.Values{"uploadId": {u.id}, "partNumber": {strconv.Itoa(len(u.parts) + 1)}}
 }
 
-// Sent notes the ETag of the next part, which the store has now.
+// AddPart records the ETag of a successfully uploaded part.
 func (u *Upload) Sent(etag string) { u.parts = append(u.parts, part{len(u.parts) + 1, etag}) }
 
-// Complete makes an object of the parts.
+// Complete assembles the uploaded parts into an object.
 func (u *Upload) Complete(ctx context.Context) error {
 	list, err := xml.Marshal(struct {
 		XMLName xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ CompleteMultipartUpload"`
@@ -63,7 +64,8 @@ func (u *Upload) Complete(ctx context.Context) error {
 	return late(answer, "it did not complete an upload: ")
 }
 
-// late finds the error that may follow after the status 200 where the work takes long.
+// embeddedError returns the error in the body of a 200 response, if any. S3 reports errors this way
+// for long-running operations.
 func late(answer []byte, what string) error {
 	refused := struct {
 		XMLName xml.Name
@@ -75,7 +77,8 @@ func late(answer []byte, what string) error {
 	return nil
 }
 
-// Copy makes an object of a version in the same store, and returns the ID of the new version. The header says what else is to be.
+// Copy copies a version to a new object in the same store and returns the new version ID. The
+// header carries any additional copy options.
 func (c *Client) Copy(ctx context.Context, bucket, key string, from *Version, header http.Header) (string, error) {
 	header.Set("X-Amz-Copy-Source", sigv4.EscapePath("/"+bucket+"/"+from.Key)+"?versionId="+url.QueryEscape(from.ID))
 	res, err := c.Ask(ctx, http.MethodPut, bucket, key, nil, header, nil)
@@ -90,7 +93,7 @@ func (c *Client) Copy(ctx context.Context, bucket, key string, from *Version, he
 	return res.Header.Get("X-Amz-Version-Id"), late(answer, "")
 }
 
-// Abort gives the upload up.
+// Abort cancels the upload and discards its parts.
 func (u *Upload) Abort(ctx context.Context) error {
 	res, err := u.client.Ask(ctx, http.MethodDelete, u.bucket, u.key, url.Values{"uploadId": {u.id}}, nil, nil)
 	if err != nil {

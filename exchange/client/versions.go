@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// versionsPage is the number of versions in a page of a listing.
+// versionsPageSize is the number of versions requested per listing page.
 const versionsPage = 1000
 
-// NullVersion is the ID of a version from a time without versioning.
+// NullVersion is the version ID of objects written while versioning was not enabled.
 const NullVersion = "null"
 
-// Version is a version or a delete marker, as a listing has it.
+// Version is a version or delete marker in a listing.
 type Version struct {
 	Key      string
 	ID       string
@@ -30,14 +30,15 @@ type Version struct {
 	Class    string
 }
 
-// VersionsPage is a page of a listing: by key, newest version first.
+// VersionsPage is one page of a version listing, sorted by key and then from newest to oldest.
 type VersionsPage struct {
 	Versions                 []Version
 	More                     bool
 	KeyMarker, VersionMarker string
 }
 
-// listVersionsResult is a page. The order of versions and delete markers matters, so both are in one list.
+// listVersionsResult is the XML response to ListObjectVersions. Versions and delete markers share
+// one list to preserve their relative order.
 type listVersionsResult struct {
 	EncodingType        string
 	IsTruncated         bool
@@ -54,7 +55,8 @@ type listVersionsResult struct {
 	} `xml:",any"`
 }
 
-// Histories calls use for each key after a given one, in order, with all its versions, newest first.
+// WalkVersions calls fn in key order for each key that sorts after the given key, passing all of
+// its versions, newest first.
 func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, use func([]Version) error) error {
 	q := VersionsQuery(prefix)
 	if after != "" {
@@ -94,7 +96,7 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 	}
 }
 
-// VersionsQuery asks for the first page of the versions whose keys begin with a prefix.
+// VersionsQuery returns the query for the first page of versions with the given key prefix.
 func VersionsQuery(prefix string) url.Values {
 	q := url.Values{"versions": {""}, "max-keys": {strconv.Itoa(versionsPage)}, "encoding-type": {"url"}}
 	if prefix != "" {
@@ -103,7 +105,7 @@ func VersionsQuery(prefix string) url.Values {
 	return q
 }
 
-// Next makes the query that of the next page. It reports whether there is another one.
+// AdvanceQuery updates q to request the next page and reports whether there is one.
 func (p *VersionsPage) Next(q url.Values) bool {
 	if !p.More || p.KeyMarker == q.Get("key-marker") && p.VersionMarker == q.Get("version-id-marker") {
 		return false
@@ -116,7 +118,7 @@ func (p *VersionsPage) Next(q url.Values) bool {
 	return true
 }
 
-// Versions asks for a page of a listing.
+// ListVersions returns one page of a version listing.
 func (c *Client) Versions(ctx context.Context, bucket string, q url.Values) (*VersionsPage, error) {
 	text, err := c.Document(ctx, http.MethodGet, bucket, "", q, nil)
 	if err != nil {

@@ -12,10 +12,12 @@ import (
 	"holdfast/object"
 )
 
-// countShare is how many times as long as a count of what is left the rest before the next one is.
+// countPauseFactor limits the cost of counting stubs: the pause between two counts is at least this
+// many times as long as the last count took.
 const countShare = 20
 
-// after is what remains to be done for a bucket when clients write to it here.
+// backfillBucket does the work that remains for a bucket after the switch: it runs any requested
+// verification and copies data that is still at the source.
 func (r *run) after(ctx context.Context, job *Job, m *Moved) error {
 	c, err := r.copier(ctx, job, m)
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -59,7 +61,8 @@ func (r *run) after(ctx context.Context, job *Job, m *Moved) error {
 	return c.bring(ctx, job.Parallel, left, report)
 }
 
-// uncompared ends a comparison that is not possible, because one side has the bucket no more.
+// abortVerification marks a pending verification as finished when the bucket has been deleted on
+// either side.
 func (m *Moved) uncompared(job *Job, why ...Failure) {
 	if !m.unverified(job) {
 		return
@@ -70,10 +73,11 @@ func (m *Moved) uncompared(job *Job, why ...Failure) {
 	m.Last, m.Verified, m.Differs = &last, &last, nil
 }
 
-// None reports whether it was counted that no data is left.
+// IsEmpty reports whether a count has confirmed that no data remains at the source.
 func (l *Left) None() bool { return l != nil && l.Versions+l.Customer == 0 }
 
-// rested waits until what is left is worth another look. It reports whether nothing is.
+// waitForNextBackfill returns true immediately if all data has been copied. Otherwise it waits
+// until the next backfill round is due and returns false.
 func (r *run) rested(ctx context.Context, source string) (done bool) {
 	pause := max(r.i.cfg.Rest, countShare*r.counting)
 	r.counting = 0
@@ -92,7 +96,8 @@ func (r *run) rested(ctx context.Context, source string) (done bool) {
 	return done
 }
 
-// bring copies the data that is still at the source, but for what only clients can read.
+// backfill copies the data of all stubs, except for SSE-C objects, which cannot be read without the
+// client's key.
 func (c *copier) bring(ctx context.Context, parallel int, left Left, report func(Left)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -110,7 +115,7 @@ func (c *copier) bring(ctx context.Context, parallel int, left Left, report func
 	return err
 }
 
-// countAway counts the versions of a bucket whose data is not here.
+// countStubs counts the versions of a bucket whose data is still at the source.
 func countAway(ctx context.Context, here Engine, bucket string) (left Left, err error) {
 	err = away(ctx, here, bucket, func(e *object.VersionEntry) {
 		if e.Customer {
@@ -124,7 +129,7 @@ func countAway(ctx context.Context, here Engine, bucket string) (left Left, err 
 	return left, err
 }
 
-// away calls use for each version whose data is not here.
+// forEachStub calls fn for each version whose data is still at the source.
 func away(ctx context.Context, engine Engine, bucket string, use func(*object.VersionEntry)) error {
 	here := &shelf{engine: engine, bucket: bucket}
 	for {
@@ -141,7 +146,7 @@ func away(ctx context.Context, engine Engine, bucket string, use func(*object.Ve
 	}
 }
 
-// bringing copies several versions at the same time.
+// backfiller copies the data of several stubs concurrently.
 type bringing struct {
 	*copier
 	slots   chan struct{}
@@ -182,7 +187,8 @@ func (b *bringing) one(ctx context.Context, e *object.VersionEntry) error {
 	return b.fill(ctx, versionOf(away), &copied{})
 }
 
-// done takes in what came of a version. One that could not be copied stays.
+// recordResult updates the progress with the result of one copy. A version that failed still counts
+// as remaining.
 func (b *bringing) done(e *object.VersionEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -199,7 +205,7 @@ func (b *bringing) done(e *object.VersionEntry, err error) {
 	}
 }
 
-// versionOf is a version at the source as a record here knows it.
+// sourceVersion returns the source version that a local stub refers to.
 func versionOf(v *object.AwayVersion) *version {
 	return &version{Key: v.Key, Name: v.Origin.Version, ID: v.ID, Null: v.Null, ETag: v.ETag, Size: v.Size}
 }

@@ -22,19 +22,22 @@ import (
 // The mark allows a new import from the same source although the bucket has objects, unless clients
 // have written to it since. An import that opens the bucket for writes removes the mark.
 
-// abandonedSetting is the name of the document by which a bucket remembers an import that was given up.
+// abandonedSetting is the name of the bucket document that marks an abandoned import.
 const abandonedSetting = "import-abandoned"
 
-// abandoned is an import of a bucket that was given up. The same import can start again: what is older came from the source.
+// abandonMarker records that the import of a bucket was abandoned. Versions older than Ended came
+// from the source, so the same import can be restarted.
 type abandoned struct {
 	Source string    `json:"source"`
 	Ended  time.Time `json:"ended"`
 }
 
-// clockError is how far the clocks of nodes may differ: certificates fail then. Versions of that time are looked up at the source.
+// maxClockSkew is the largest possible clock difference between nodes; beyond it, certificate
+// validation fails. Versions written within this margin are checked against the source.
 const clockError = time.Hour
 
-// again decides whether an import that was given up can go on in a bucket with objects. It cannot if clients have written here since.
+// checkResumable returns an error unless an abandoned import can be resumed in the non-empty bucket
+// b. It cannot be resumed if clients have written to the bucket since.
 func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) error {
 	var a abandoned
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
@@ -63,14 +66,15 @@ func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) e
 	}
 }
 
-// isCopy reports whether a null version came from a source: then its ID follows from what it is. That of a client's is random.
+// isImportedNullVersion reports whether e is a null version that was copied from a source. Such a
+// version has an ID derived from its attributes, whereas client writes get random IDs.
 func isCopy(e *object.VersionEntry) bool {
 	v := version{Key: e.Key, Name: e.VersionID, Marker: e.DeleteMarker, Modified: e.Modified, ETag: e.ETag, Size: e.Size}
 	v.identify()
 	return v.Null && v.ID == e.Identity
 }
 
-// history lists the versions of one key, newest first.
+// listKeyVersions returns the versions of one key, newest first.
 func (r *remote) history(ctx context.Context, bucket, key string) (all []version, err error) {
 	q := client.VersionsQuery(key)
 	for {
@@ -79,7 +83,7 @@ func (r *remote) history(ctx context.Context, bucket, key string) (all []version
 			return nil, err
 		}
 		for i := range page.Versions {
-			if page.Versions[i].Key != key { // a longer one: they follow
+			if page.Versions[i].Key != key { // longer keys with this prefix sort after the key itself
 				return all, nil
 			}
 			all = append(all, listed(&page.Versions[i]))
@@ -90,7 +94,8 @@ func (r *remote) history(ctx context.Context, bucket, key string) (all []version
 	}
 }
 
-// giveUp lets clients write to buckets that are imported from a source, which can be imported again.
+// abandonBuckets opens the given buckets for writes if they are being imported from source, and
+// marks them so that the import can be restarted.
 func (i *Importer) giveUp(ctx context.Context, source string, buckets []string) error {
 	text, err := json.Marshal(abandoned{Source: source, Ended: time.Now().UTC()})
 	if err != nil {
@@ -108,7 +113,7 @@ func (i *Importer) giveUp(ctx context.Context, source string, buckets []string) 
 	return nil
 }
 
-// closed reports whether clients cannot write to a bucket because it is imported from a source.
+// isImporting reports whether the bucket is read-only because it is being imported from source.
 func (i *Importer) closed(ctx context.Context, source, bucket string) (bool, error) {
 	b, err := i.cfg.Engine.HeadBucket(ctx, bucket)
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -117,7 +122,8 @@ func (i *Importer) closed(ctx context.Context, source, bucket string) (bool, err
 	return err == nil && string(b.Documents[Setting]) == source, err
 }
 
-// release lets clients write to a bucket, which keeps a mark if its import was given up.
+// allowWrites opens a bucket for client writes. If mark is not nil, it is stored as the marker of
+// an abandoned import.
 func (i *Importer) release(ctx context.Context, bucket string, mark []byte) error {
 	_, err := i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: nil, abandonedSetting: mark}})
 	return err

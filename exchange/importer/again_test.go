@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestTrialCanBeRepeated: an import that was given up starts again, also if the source has changed since. What clients have written
-// here meanwhile is not lost: the import of that bucket does not start, and names it.
+// TestAbandonedImportCanRestart checks that an abandoned import can be restarted even if the source
+// has changed. A bucket that clients wrote to in the meantime is not imported, and the error names
+// the conflicting key.
 func TestTrialCanBeRepeated(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

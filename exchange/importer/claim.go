@@ -16,7 +16,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// makeBucket makes a bucket like that of the source, and closes it to clients.
+// claimBucket creates the local bucket if necessary, with the source's object lock mode, and blocks
+// client writes to it.
 func (r *run) makeBucket(ctx context.Context, m *Moved) error {
 	ours, err := r.i.free(ctx, r.from, m.Bucket)
 	if ours || err != nil && !kind.Is(err, kind.NoSuchBucket) {
@@ -36,12 +37,13 @@ func (r *run) makeBucket(ctx context.Context, m *Moved) error {
 		}
 		res.Body.Close()
 	}
-	*m = Moved{Source: m.Source, Bucket: m.Bucket} // what an earlier import did says nothing about this one
+	*m = Moved{Source: m.Source, Bucket: m.Bucket} // discard the progress of any earlier import
 	return r.close(ctx, m.Bucket)
 }
 
-// free reports whether a bucket here is being imported from a source already. It fails if the bucket
-// belongs to others or holds their objects.
+// checkDestination reports whether the local bucket is already being imported from this source. It
+// returns an error if the bucket belongs to another import or account, or contains objects written
+// by clients.
 func (i *Importer) free(ctx context.Context, from *remote, name string) (ours bool, err error) {
 	b, err := i.cfg.Engine.HeadBucket(ctx, name)
 	if err != nil || string(b.Documents[Setting]) == from.name {
@@ -60,7 +62,8 @@ func (i *Importer) free(ctx context.Context, from *remote, name string) (ours bo
 	return false, err
 }
 
-// close keeps clients from writing to a bucket. If an operator has left it out meanwhile, it is open again.
+// blockWrites makes a bucket read-only for clients. It undoes this and returns an error if an
+// operator has skipped the bucket or stopped the import in the meantime.
 func (r *run) close(ctx context.Context, name string) error {
 	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, name, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
 		return err
@@ -72,7 +75,8 @@ func (r *run) close(ctx context.Context, name string) error {
 	return errors.Join(errors.New("the bucket is not to be imported any more"), err, r.i.giveUp(ctx, r.source.Name, []string{name}))
 }
 
-// possible refuses to wait for an import that cannot end, because a bucket cannot be copied.
+// checkImportable returns an error if any bucket of the job cannot be copied, so that the operator
+// does not wait for an import that can never finish.
 func (i *Importer) possible(ctx context.Context, j *Job) error {
 	from, err := i.connect(ctx, j.Source)
 	if err != nil {
@@ -92,7 +96,7 @@ func (i *Importer) possible(ctx context.Context, j *Job) error {
 	return nil
 }
 
-// missed are the buckets that the source has now, and that are neither imported nor left out.
+// unselectedBuckets returns the source buckets that are neither imported nor skipped.
 func (i *Importer) missed(ctx context.Context, j *Job) ([]string, error) {
 	from, err := i.connect(ctx, j.Source)
 	if err != nil {
@@ -106,7 +110,8 @@ func (i *Importer) missed(ctx context.Context, j *Job) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
 
-// whole refuses to end the import of all buckets while the source has others: they were made after the start.
+// checkAllBucketsSelected returns an error if the job should import all buckets but new ones have
+// been created at the source since it started.
 func (i *Importer) whole(ctx context.Context, j *Job) error {
 	if !j.All {
 		return nil
@@ -119,7 +124,8 @@ func (i *Importer) whole(ctx context.Context, j *Job) error {
 		strings.Join(missed, ", "), shell.Word(j.Source, "SOURCE"), shell.Word(j.Source, "SOURCE"), shell.Word(missed[0], "BUCKET"))
 }
 
-// Skip leaves buckets out of an import. What was copied stays, and clients can write to it.
+// Skip removes buckets from an import. The objects copied so far are kept, and the buckets are
+// opened for writes.
 func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*Job, error) {
 	if len(buckets) == 0 {
 		return nil, invalid("Name the buckets to leave out.")
@@ -149,7 +155,8 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		return nil, err
 	}
 	for _, name := range buckets {
-		if m := moved[name]; m == nil || m.Now.Number > 0 { // some of what was copied may have its data at the source: it comes after the switch
+		// keep the state: the bucket may have stubs to backfill after the switch
+		if m := moved[name]; m == nil || m.Now.Number > 0 {
 			continue
 		}
 		if _, err := documents.Change(ctx, i.cfg.Metadata, &metapb.DocumentChange{Collection: movedCollection, Name: source + "/" + name}); err != nil {
@@ -159,7 +166,8 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 	return j, nil
 }
 
-// offered refuses buckets that neither the import nor the source knows.
+// checkBucketsKnown returns an error if a bucket is neither part of the job nor present at the
+// source.
 func (i *Importer) offered(ctx context.Context, j *Job, buckets []string) error {
 	all := slices.Concat(j.Buckets, j.Skipped)
 	strange := func(name string) bool { return !slices.Contains(all, name) }
@@ -177,7 +185,7 @@ func (i *Importer) offered(ctx context.Context, j *Job, buckets []string) error 
 	return nil
 }
 
-// union has the names of both lists once, in order.
+// union returns the sorted, deduplicated elements of a and b.
 func union(a, b []string) []string {
 	all := slices.Concat(a, b)
 	slices.Sort(all)

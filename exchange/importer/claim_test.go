@@ -14,7 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// small starts to import three buckets with an object each, after prepare.
+// startSmallImport creates three source buckets with one object each, calls prepare, and starts the
+// import.
 func small(t *testing.T, prepare func(from, to *store), edit ...func(*importer.Config)) (from, to *store, i *importer.Importer) {
 	t.Helper()
 	from, to = newStore(t), newStore(t)
@@ -32,7 +33,7 @@ func small(t *testing.T, prepare func(from, to *store), edit ...func(*importer.C
 	return from, to, i
 }
 
-// arrived waits until buckets are copied.
+// waitForBuckets waits until each of the given buckets has completed a pass.
 func arrived(t *testing.T, i *importer.Importer, buckets ...string) {
 	t.Helper()
 	await(t, i, strings.Join(buckets, " and "), func(s *importer.Status) bool {
@@ -46,7 +47,8 @@ func arrived(t *testing.T, i *importer.Importer, buckets ...string) {
 	})
 }
 
-// TestTakenNameHoldsNothingUp: the other buckets are copied, the switch is refused at once, and goes on without the bucket.
+// TestNameConflictDoesNotBlockOtherBuckets checks that the other buckets are copied, and that the
+// switch is rejected immediately until the conflicting bucket is skipped.
 func TestTakenNameHoldsNothingUp(t *testing.T) {
 	_, to, i := small(t, func(_, to *store) {
 		must(t, to.MakeBucket(t.Context(), "aaa", minio.MakeBucketOptions{}))
@@ -72,7 +74,8 @@ func TestTakenNameHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// TestBucketOfAnotherAccountStaysEmpty: the account would own what the source has.
+// TestBucketOfAnotherAccountStaysEmpty checks that nothing is imported into a bucket owned by
+// another account, which would gain access to the data.
 func TestBucketOfAnotherAccountStaysEmpty(t *testing.T) {
 	_, to, i := small(t, func(_, to *store) {
 		_, key, err := to.Who.CreateAccount(t.Context(), access.NewAccount{Name: "other"})
@@ -90,7 +93,7 @@ func TestBucketOfAnotherAccountStaysEmpty(t *testing.T) {
 	}
 }
 
-// TestUnreachableBucketHoldsNothingUp: for one bucket the source answers as if it were busy, always.
+// TestUnreachableBucketDoesNotBlockOthers uses a source that always returns 503 for one bucket.
 func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -116,8 +119,8 @@ func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// TestWeakCredentialsStopTheBucket: what the source does not show is not taken for absent. The right that lacks is named, and the
-// import goes on when it is there.
+// TestMissingPermissionBlocksBucket checks that an unreadable setting is not treated as absent. The
+// error names the missing permission, and the import resumes once it is granted.
 func TestWeakCredentialsStopTheBucket(t *testing.T) {
 	for setting, right := range map[string]string{
 		"object-lock": "s3:GetBucketObjectLockConfiguration", "versioning": "s3:GetBucketVersioning", "retention": "s3:GetObjectRetention",

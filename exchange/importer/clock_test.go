@@ -16,7 +16,7 @@ import (
 	"holdfast/object"
 )
 
-// edit changes a document of the system group, as a node with another clock would write it.
+// editDocument modifies a system group document to simulate a write by a node with a skewed clock.
 func edit[T any](t *testing.T, s *store, collection, name string, change func(*T)) {
 	t.Helper()
 	_, err := documents.Update(t.Context(), s.Meta, collection, name, func(v *T, _ bool) error {
@@ -26,8 +26,8 @@ func edit[T any](t *testing.T, s *store, collection, name string, change func(*T
 	must(t, err)
 }
 
-// TestLastPassBeginsAnew: a pass is under way when the switch is asked for by a node whose clock is an hour behind. What changed at the source
-// meanwhile, on keys that the pass had done, is here after the switch.
+// TestFinalPassRestartsDespiteClockSkew requests the switch during a pass, from a node whose clock
+// is an hour behind. Changes to keys that the pass had already copied must still be imported.
 func TestLastPassBeginsAnew(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
@@ -61,7 +61,8 @@ func TestLastPassBeginsAnew(t *testing.T) {
 	to.holds(t, "photos", "a", []byte("after"))
 }
 
-// TestComparisonIsForItsRequest: whichever clock is ahead, a comparison counts if it began after it was asked for, and not otherwise.
+// TestVerificationFollowsRequestDespiteClockSkew checks that a verification counts only if it
+// started after the request, whichever clock is ahead.
 func TestComparisonIsForItsRequest(t *testing.T) {
 	from, to, i := small(t, func(_, _ *store) {}, oncePerHour)
 	ctx := t.Context()
@@ -87,8 +88,9 @@ func TestComparisonIsForItsRequest(t *testing.T) {
 	await(t, i, "a comparison that a node with a clock ahead asked for", compared)
 }
 
-// TestLateClockCostsNothing: a client writes here after an import was given up, through a node whose clock is half an hour late. The same import does
-// not take that for a version which the source has deleted.
+// TestClockSkewDoesNotLoseClientWrites writes an object after an import was abandoned, through a
+// node whose clock is 30 minutes behind. The restarted import must not mistake the object for one
+// that was deleted at the source.
 func TestLateClockCostsNothing(t *testing.T) {
 	from, to, i := small(t, func(from, _ *store) { must(t, from.EnableVersioning(t.Context(), "aaa")) })
 	ctx := t.Context()

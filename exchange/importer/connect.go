@@ -12,7 +12,7 @@ import (
 	"holdfast/meta/documents"
 )
 
-// source finds a source and its secret key.
+// loadSource returns the named source and its decrypted secret key.
 func (i *Importer) source(ctx context.Context, name string) (*Source, string, error) {
 	all, err := documents.Read[Source](ctx, i.cfg.Metadata, sourceCollection)
 	if err != nil {
@@ -49,8 +49,8 @@ func (i *Importer) connectTo(ctx context.Context, s *Source, key string) (*remot
 	return r, i.findOwner(ctx, r, s, key)
 }
 
-// findOwner chooses the account that will own the imported buckets: the one whose root has the same credentials here as at the source. If there is
-// none, it is the first account.
+// selectOwner chooses the owner of the imported buckets. This is the local account whose root
+// credentials match the source's credentials, or the first account if there is no match.
 func (i *Importer) findOwner(ctx context.Context, r *remote, s *Source, key string) error {
 	c, ok, err := i.cfg.Users.Lookup(ctx, s.AccessKey)
 	if err != nil || !ok || subtle.ConstantTimeCompare([]byte(c.SecretKey), []byte(key)) != 1 {

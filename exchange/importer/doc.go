@@ -1,24 +1,26 @@
-// Package importer moves buckets from another S3 store, for example MinIO, into this cluster.
+// Package importer migrates buckets from another S3 store, such as MinIO, into this cluster.
 //
-//	Source    the other store: address and credentials, which are stored sealed
-//	Job       the import of some buckets of a source; the node that leads the system group runs it
-//	pass      one walk over a bucket of the source; it copies the versions that are not here yet
+//	Source    the remote store: its address and encrypted credentials
+//	Job       the import of a set of buckets from a source, run by the system group leader
+//	Pass      one scan of a source bucket, which copies the versions that are missing locally
 //
-// # How a bucket moves
+// # How a bucket is imported
 //
-// The first pass makes the bucket with the settings of the source and copies all versions, oldest first, with their IDs,
-// times, ETags, metadata, tags and locks. Later passes copy what has changed since. During that time clients use the
-// source, and this cluster refuses their writes to the bucket (Setting). A switch makes one more pass, after which
-// the bucket is an ordinary one.
+// The first pass creates the bucket with the source's settings and copies all versions, oldest
+// first, preserving their IDs, timestamps, ETags, metadata, tags and locks. Later passes copy the
+// changes. During this time clients keep using the source, and this cluster rejects writes to the
+// bucket (see Setting). The switch runs a final pass and then opens the bucket for writes.
 //
-// # What always holds
+// # Invariants
 //
-//   - The source is only read.
-//   - Data is stored whole, and agrees with its length, and with its ETag or checksum.
-//   - A version becomes visible after its data. There are two exceptions: objects under SSE-C, and large ones during a switch, are
-//     here without data first, and reads of them go through to the source (record.go, fetcher.go).
-//   - The state of a job is stored after each part of the work. Whoever leads next continues, and what was copied twice
-//     is stored once: versions are compared by ID.
-//   - After the last pass, clients get one bucket after the other. That this begins is stored first, and nothing is copied over what they write.
-//   - An unreachable source is not a failure: the job waits and says so.
+//   - The source is never modified.
+//   - Data is stored only if it is complete and matches its length and its ETag or checksum.
+//   - A version becomes visible only after its data is stored, with two exceptions: SSE-C objects,
+//     and large objects copied during the switch. These are first imported as stubs without data,
+//     and reads are forwarded to the source (see stub.go and readthrough.go).
+//   - Progress is saved regularly, so a new leader resumes the job. Versions are matched by ID, so
+//     a version that is copied twice is stored only once.
+//   - After the final pass, the buckets are opened for writes one at a time. The start of this
+//     phase is persisted first, so no later pass can overwrite client writes.
+//   - An unreachable source is not a failure. The job waits and reports the reason in its status.
 package importer

@@ -13,7 +13,8 @@ import (
 	"holdfast/exchange/client"
 )
 
-// The files of MinIO's export, below iam-assets/. Each is one JSON object by name.
+// These types describe the files under iam-assets/ in a MinIO export. Each file holds one JSON
+// object, keyed by name.
 type (
 	exportedUser struct {
 		SecretKey string `json:"secretKey"`
@@ -24,7 +25,7 @@ type (
 		Members []string `json:"members"`
 	}
 	exportedMapping struct {
-		Policy string `json:"policy"` // names, separated by commas
+		Policy string `json:"policy"` // comma-separated policy names
 	}
 	exportedService struct {
 		Parent        string          `json:"parent"`
@@ -35,7 +36,7 @@ type (
 	}
 )
 
-// export is what MinIO knows of its users.
+// minioExport holds the IAM data exported by MinIO.
 type export struct {
 	policies map[string]json.RawMessage
 	users    map[string]exportedUser
@@ -45,7 +46,7 @@ type export struct {
 	ofGroup  map[string]exportedMapping
 }
 
-// readExport reads the archive.
+// parseMinIOExport parses the ZIP archive returned by MinIO's export-iam API.
 func readExport(text []byte) (*export, error) {
 	z, err := zip.NewReader(bytes.NewReader(text), int64(len(text)))
 	if err != nil {
@@ -70,7 +71,7 @@ func readExport(text []byte) (*export, error) {
 		if err == nil && len(b) > client.MaxDocument {
 			err = fmt.Errorf("it is longer than %d MiB", client.MaxDocument>>20)
 		}
-		if err == nil && json.Unmarshal(b, to) != nil { // its error could quote a secret
+		if err == nil && json.Unmarshal(b, to) != nil { // discard the JSON error, which could quote a secret
 			err = errors.New("it is not as MinIO writes it")
 		}
 		if err != nil {

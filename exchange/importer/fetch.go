@@ -20,31 +20,33 @@ import (
 	"holdfast/seal"
 )
 
-// errCustomer: the object is encrypted with a key that only its clients have (SSE-C).
+// errCustomerKeyRequired indicates that the object cannot be read without the client's SSE-C key.
 var errCustomer = errors.New("the object is encrypted with a client's key (SSE-C)")
 
-// errChanged: the source has other data by now; the next pass sees it.
+// errSourceChanged indicates that the object changed after it was listed. The next pass picks up
+// the change.
 var errChanged = errors.New("the object changed at the source")
 
-// partsSuffix ends the ETag of a multipart object.
+// multipartETag matches the ETag of a multipart object.
 var partsSuffix = regexp.MustCompile(`^[0-9a-f]{32}-([0-9]{1,5})$`)
 
-// plainETag is the MD5 of the data.
+// plainETag matches an ETag that has the form of an MD5 digest.
 var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
-// adoption describes a version of the source, whose data is read as it is stored. done ends that.
+// openVersion returns an Adoption that streams a version from the source as the data is stored. The
+// caller must call done to close the response.
 func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *object.Adoption, done func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
 		return a, func() {}, nil
 	}
-	first := 0 // part
+	first := 0 // part number of the first request; 0 reads the whole object
 	if m := partsSuffix.FindStringSubmatch(v.ETag); m != nil {
 		first = 1
 	}
 	res, err := r.get(ctx, bucket, v, first)
 	if first == 1 && client.IsCode(err, "InvalidPartNumber", "InvalidPart", "InvalidRange", "NotImplemented", "InvalidArgument") {
-		first = 0 // the store has no parts to show
+		first = 0 // the store does not support reading individual parts
 		res, err = r.get(ctx, bucket, v, first)
 	}
 	if err != nil {
@@ -65,13 +67,14 @@ func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *ob
 			return nil, nil, fmt.Errorf("%w: it has %d bytes, and the listing says %d", errChanged, res.ContentLength, v.Size)
 		}
 		a.Checksum = checksumOf(res.Header)
-		if a.Checksum != nil && a.Checksum.Type == metapb.Checksum_COMPOSITE { // of parts that are not shown
+		// a composite checksum is unusable without the part boundaries
+		if a.Checksum != nil && a.Checksum.Type == metapb.Checksum_COMPOSITE {
 			a.Checksum = nil
 		}
 		a.Parts = []object.AdoptedPart{{Number: 1, Open: opened(res)}}
 		return a, done, nil
 	}
-	if checksumOf(res.Header) != nil { // that of the part
+	if checksumOf(res.Header) != nil { // this checksum covers only the first part
 		if a.Checksum, err = r.checksum(ctx, bucket, v); err != nil {
 			done()
 			return nil, nil, err
@@ -91,8 +94,8 @@ func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *ob
 	return a, done, nil
 }
 
-// unreadable reports whether a store that seems to be away only fails to read this object. MinIO says SlowDownRead when too many
-// shards of an object are damaged.
+// isObjectUnreadable reports whether an error that looks like an outage affects only one object.
+// For example, MinIO returns SlowDownRead when too many shards of an object are corrupt.
 func (r *remote) unreadable(ctx context.Context, err error) bool {
 	var refused *client.Error
 	if !errors.As(err, &refused) || refused.Code == "" {
@@ -102,12 +105,12 @@ func (r *remote) unreadable(ctx context.Context, err error) bool {
 	return err == nil
 }
 
-// opened gives out the body of an answer that is there already.
+// bodyOpener returns an Open function that yields the body of an existing response.
 func opened(res *http.Response) func(context.Context) (io.ReadCloser, int64, error) {
 	return func(context.Context) (io.ReadCloser, int64, error) { return res.Body, res.ContentLength, nil }
 }
 
-// get reads a version, or one of its parts.
+// getObject requests a version, or one of its parts if part is positive.
 func (r *remote) get(ctx context.Context, bucket string, v *version, part int) (*http.Response, error) {
 	q := url.Values{"versionId": {v.Name}}
 	if part > 0 {
@@ -132,10 +135,10 @@ func (r *remote) get(ctx context.Context, bucket string, v *version, part int) (
 	return res, err
 }
 
-// headers are those of each request for a version's data.
+// requestHeaders returns the headers for a GET or HEAD request for v.
 func (r *remote) headers(v *version) (http.Header, error) {
 	h := http.Header{"X-Amz-Checksum-Mode": {"ENABLED"}}
-	if v.Null { // a client may replace it at any time
+	if v.Null { // a client can overwrite a null version at any time
 		h.Set("If-Match", `"`+v.ETag+`"`)
 	}
 	if v.customer == nil {
@@ -152,13 +155,13 @@ func (r *remote) headers(v *version) (http.Header, error) {
 	})
 }
 
-// checksum asks for that of a whole multipart object.
+// fetchChecksum returns the checksum of an entire multipart object.
 func (r *remote) checksum(ctx context.Context, bucket string, v *version) (*object.ChecksumValue, error) {
 	h, err := r.head(ctx, bucket, v)
 	return checksumOf(h), err
 }
 
-// head describes a version by headers.
+// headObject returns the response headers of a HEAD request for v.
 func (r *remote) head(ctx context.Context, bucket string, v *version) (http.Header, error) {
 	h, err := r.headers(v)
 	if err != nil {
@@ -171,12 +174,14 @@ func (r *remote) head(ctx context.Context, bucket string, v *version) (http.Head
 	return res.Header, res.Body.Close()
 }
 
-// hasMD5 reports whether the ETag of an object is the MD5 of its data: not so with SSE-KMS.
+// isETagMD5 reports whether the object's ETag is the MD5 of its data, which is not the case with
+// SSE-KMS.
 func hasMD5(h http.Header) bool {
 	return !strings.HasPrefix(h.Get("X-Amz-Server-Side-Encryption"), "aws:kms")
 }
 
-// describe reads what the headers say of a version, and its tags.
+// loadAttributes fills in a from the response headers h and fetches the version's tags, if it has
+// any.
 func (r *remote) describe(ctx context.Context, bucket string, v *version, h http.Header, a *object.Adoption) error {
 	a.Attributes = attributes(h)
 	if h.Get("X-Amz-Server-Side-Encryption") != "" {
@@ -206,7 +211,7 @@ func (r *remote) tags(ctx context.Context, bucket string, v *version) (string, e
 
 const metadataPrefix = "X-Amz-Meta-"
 
-// attributes are what the headers of an answer say of an object, but for its tags.
+// parseAttributes extracts all object attributes except tags from response headers.
 func attributes(h http.Header) object.Attributes {
 	a := object.Attributes{Headers: map[string]string{}, Metadata: map[string]string{}}
 	for _, name := range []string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"} {
@@ -235,7 +240,8 @@ func attributes(h http.Header) object.Attributes {
 	return a
 }
 
-// checksumOf is the checksum that an answer has, nil without one that is known here.
+// parseChecksum returns the checksum in the response headers, or nil if there is none with a
+// supported algorithm.
 func checksumOf(h http.Header) *object.ChecksumValue {
 	for name, algorithm := range metapb.Checksum_Algorithm_value {
 		v := h.Get("X-Amz-Checksum-" + name)

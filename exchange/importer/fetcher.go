@@ -18,28 +18,28 @@ import (
 )
 
 const (
-	// promptSize is the size in bytes up to which a client waits until its object is here. Larger ones are read from the source
-	// meanwhile.
+	// maxSyncFetchSize is the size in bytes of the largest object that is copied while the client
+	// waits. Larger objects are streamed from the source and copied in the background.
 	promptSize = 8 << 20
-	// fetchers is how many larger objects are copied at the same time because clients read them.
+	// fetchWorkers is the maximum number of concurrent background copies triggered by client reads.
 	fetchers = 4
-	// knownFor is how long the address and credentials of a source are believed.
+	// sourceCacheTTL is how long the address and credentials of a source are cached.
 	knownFor = 10 * time.Second
 )
 
-// fetcher copies what clients read while it is still at a source.
+// fetcher copies objects on demand when clients read them before their data has been imported.
 type fetcher struct {
 	later chan fetch
 
 	mu      sync.Mutex
 	known   map[string]*knownSource
-	running map[id.Version]chan struct{} // closed when it has ended
+	running map[id.Version]chan struct{} // closed when the copy finishes
 }
 
 type fetch struct {
 	from *remote
 	v    *object.AwayVersion
-	key  *seal.CustomerKey // a copy; nil without one
+	key  *seal.CustomerKey // a private copy of the SSE-C key, or nil
 }
 
 type knownSource struct {
@@ -51,7 +51,8 @@ func newFetcher() fetcher {
 	return fetcher{later: make(chan fetch), known: map[string]*knownSource{}, running: map[id.Version]chan struct{}{}}
 }
 
-// ServeReads copies large objects that clients read, until ctx ends. Each node that serves clients does so.
+// RunFetchWorkers copies large objects that clients have read, until ctx is done. It runs on every
+// node that serves clients.
 func (i *Importer) ServeReads(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -98,7 +99,7 @@ func (i *Importer) Fetch(ctx context.Context, v *object.AwayVersion, customer *s
 	}
 	select {
 	case i.later <- f:
-	default: // all are busy: with the next read, then
+	default: // all workers are busy; try again on the next read
 		f.key.Zero()
 	}
 	a := attributes(h)
@@ -108,7 +109,8 @@ func (i *Importer) Fetch(ctx context.Context, v *object.AwayVersion, customer *s
 		}}, nil
 }
 
-// bring copies the data of a version, unless somebody else does so here.
+// fetchData copies the data of a stub from the source. If another goroutine is already copying it,
+// fetchData waits for that copy first.
 func (i *Importer) bring(ctx context.Context, from *remote, v *object.AwayVersion, customer *seal.CustomerKey) error {
 	for {
 		i.mu.Lock()
@@ -143,13 +145,13 @@ func (i *Importer) bring(ctx context.Context, from *remote, v *object.AwayVersio
 	}
 	defer done()
 	a.Bucket = v.Bucket
-	if err = i.cfg.Engine.Fill(ctx, a); kind.Is(err, kind.Conflict) { // another node was faster
+	if err = i.cfg.Engine.Fill(ctx, a); kind.Is(err, kind.Conflict) { // another node copied it first
 		err = nil
 	}
 	return err
 }
 
-// explain turns an error of a source into the answer to a client.
+// toClientError converts an error from a source to the error that is returned to the S3 client.
 func (i *Importer) explain(err error, from *remote, customer *seal.CustomerKey) error {
 	var refused *client.Error
 	switch {
@@ -165,7 +167,7 @@ func (i *Importer) explain(err error, from *remote, customer *seal.CustomerKey) 
 	return err
 }
 
-// remoteOf finds a source by its name.
+// cachedRemote returns a connection to the named source, reusing it for sourceCacheTTL.
 func (i *Importer) remoteOf(ctx context.Context, name string) (*remote, error) {
 	i.mu.Lock()
 	k := i.known[name]
@@ -186,7 +188,7 @@ func (i *Importer) remoteOf(ctx context.Context, name string) (*remote, error) {
 	return r, nil
 }
 
-// read writes n bytes of a version from off on.
+// readRange copies n bytes of a version to w, starting at offset off.
 func (r *remote) read(ctx context.Context, bucket string, v *version, off, n int64, w io.Writer) error {
 	if n == 0 {
 		return nil

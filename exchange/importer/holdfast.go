@@ -15,17 +15,19 @@ import (
 	"holdfast/identity/policy"
 )
 
-// adminAPI is where operators of a Holdfast cluster call it, as a client names a bucket.
+// adminAPI and accountsPath form the path of Holdfast's admin API for accounts. They are passed to
+// the client in place of a bucket and a key.
 const adminAPI, accountsCall = "-", "admin/v1/accounts"
 
-// cluster is what a source tells about itself if it is a Holdfast cluster.
+// clusterInfo records whether a source is a Holdfast cluster.
 type cluster struct {
 	is    bool
-	first access.Account // told to the root of the cluster alone
+	first access.Account // set only if the source credentials are the cluster's root
 }
 
-// cluster asks whether the source is a Holdfast cluster, once. A proxy may have taken the name away, and may answer anything for a path that it does not
-// know.
+// detectCluster determines whether the source is a Holdfast cluster and caches the result. It
+// checks both the Server header and the admin API, because a proxy may strip the header or return
+// an arbitrary response for an unknown path.
 func (r *remote) cluster(ctx context.Context) (*cluster, error) {
 	if r.kind != nil {
 		return r.kind, nil
@@ -53,7 +55,8 @@ func (r *remote) cluster(ctx context.Context) (*cluster, error) {
 	return found, nil
 }
 
-// renumbered names the first account of this cluster where a document of the source names that of the source.
+// rewriteAccountID replaces references to the source's first account in a document with references
+// to the first account of this cluster.
 func (r *remote) renumbered(ctx context.Context, text []byte) ([]byte, error) {
 	c, err := r.cluster(ctx)
 	if err != nil {
@@ -62,13 +65,13 @@ func (r *remote) renumbered(ctx context.Context, text []byte) ([]byte, error) {
 	return []byte(access.Renumbered(string(text), c.first, r.here)), nil
 }
 
-// fitList takes the access control list of a bucket over.
+// convertACL adapts a bucket ACL from the source to this cluster.
 func fitList(ctx context.Context, from *remote, text []byte) (fitted, error) {
 	text, err := from.renumbered(ctx, text)
 	return fitted{text: text}, err
 }
 
-// export asks a Holdfast cluster for its users, sealed for a new key.
+// exportUsers fetches the IAM data of a Holdfast source, encrypted for a newly generated key.
 func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
 	key, err := access.NewImporter()
 	if err != nil {
@@ -87,7 +90,7 @@ func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
 	return key, answer.Sealed, nil
 }
 
-// importCluster takes accounts, users and their keys over from a Holdfast cluster.
+// importHoldfastUsers imports accounts, users and access keys from a Holdfast cluster.
 func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*ImportedUsers, error) {
 	if r.kind.first.ID == r.here.ID {
 		return nil, invalid("The source is this cluster itself.")
@@ -98,7 +101,7 @@ func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*
 		return nil, invalid("The users cannot be copied: %v", err)
 	}
 	o := access.ImportOptions{Update: true}
-	if j, err := i.job(ctx, r.name); err == nil && j.over() { // from then on operators change users here
+	if j, err := i.job(ctx, r.name); err == nil && j.over() { // after the switch, users are managed in this cluster
 		o.Update = false
 	}
 	if root != "" {
@@ -116,8 +119,9 @@ func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*
 	return out, err
 }
 
-// rootUser is the unique ID of the user who gets the access keys of the source's root. It is made if it is not here, and can use all buckets and
-// administer nothing.
+// ensureRootKeyUser returns the unique ID of the user that receives the access keys of the source's
+// root. If the user does not exist, it is created with access to all buckets and no administrative
+// permissions.
 func (i *Importer) rootUser(ctx context.Context, name string, out *ImportedUsers) (string, error) {
 	account := i.cfg.Users.First().ID
 	canned, _ := policy.FindCanned(rootPolicy)

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// operated answers the API for operators as well, as a Holdfast cluster does.
+// serveAdminAPI makes the store serve the admin API as well, like a Holdfast cluster.
 func (s *store) operated(t *testing.T) {
 	t.Helper()
 	operators, err := admin.New(admin.Config{Credentials: s.Who.Lookup, Region: "us-east-1", Operator: &operate.Operator{}, Accounts: s.Who, Buckets: s.Engine})
@@ -38,7 +38,8 @@ const (
 	blocked         = `<PublicAccessBlockConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><BlockPublicPolicy>true</BlockPublicPolicy></PublicAccessBlockConfiguration>`
 )
 
-// TestHoldfastBringsEverything: users with their keys, and the settings that only Holdfast has. The comparison says so.
+// TestImportFromHoldfastCopiesUsersAndSettings checks that users, access keys and Holdfast-only
+// settings are imported, and that verification finds no differences.
 func TestHoldfastBringsEverything(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -52,7 +53,7 @@ func TestHoldfastBringsEverything(t *testing.T) {
 	must(t, err)
 	must(t, from.SetBucketPolicy(ctx, "kept", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+account+`:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::kept/*"}]}`))
 	from.document(t, "mixed", "ownershipControls", listedOwnership)
-	from.document(t, "plain", "publicAccessBlock", blocked) // after its public policy
+	from.document(t, "plain", "publicAccessBlock", blocked) // must follow the bucket's public policy
 	leads := &leader{}
 	leads.Store(true)
 	i := to.start(t, leads)
@@ -83,7 +84,7 @@ func TestHoldfastBringsEverything(t *testing.T) {
 	}
 }
 
-// document sets a setting of a bucket, or reads it if text is "".
+// getOrPutSetting writes a bucket setting, or reads it if text is empty.
 func (s *store) document(t *testing.T, bucket, setting, text string) string {
 	t.Helper()
 	method, body := http.MethodGet, []byte(nil)
@@ -96,7 +97,7 @@ func (s *store) document(t *testing.T, bucket, setting, text string) string {
 	return string(got)
 }
 
-// compared reports whether all buckets were compared since that was asked for.
+// allVerified reports whether all buckets have been verified since the last request.
 func compared(s *importer.Status) bool {
 	for _, m := range s.Moved {
 		if m.Verified == nil || m.Verified.Began.Before(s.Verify) {
@@ -106,7 +107,8 @@ func compared(s *importer.Status) bool {
 	return len(s.Moved) > 0
 }
 
-// TestComparisonFindsSettings: one that is another here after the switch is named.
+// TestVerifyReportsChangedSettings checks that verification reports a setting that was changed
+// locally after the switch.
 func TestComparisonFindsSettings(t *testing.T) {
 	_, to, i := begin(t, "mixed", "plain")
 	await(t, i, "a pass", passed(1))
@@ -121,7 +123,8 @@ func TestComparisonFindsSettings(t *testing.T) {
 	}
 }
 
-// TestPolicyNamesNoStranger: a user here with the name of one at the source does not get the rights that the source's bucket policy gives.
+// TestPolicyWithConflictingPrincipalIsRejected checks that an unrelated local user with the same
+// name as a source user gains no permissions from an imported bucket policy.
 func TestPolicyNamesNoStranger(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.operated(t)
@@ -150,7 +153,8 @@ func TestPolicyNamesNoStranger(t *testing.T) {
 	}
 }
 
-// TestRemovedSettingsGo: what the source takes back is taken back here before the switch. What only this cluster has stays, and the comparison names it.
+// TestSettingsRemovedAtSourceAreRemoved checks that settings removed at the source before the
+// switch are removed locally. Local-only settings are kept and reported by verification.
 func TestRemovedSettingsGo(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.furnish(t)
@@ -201,7 +205,8 @@ func TestRemovedSettingsGo(t *testing.T) {
 	}
 }
 
-// TestAccountsKeepTheirBuckets: with the credentials of an account's root, its buckets belong to it here as well.
+// TestAccountsKeepTheirBuckets checks that buckets imported with an account's root credentials
+// belong to the same account locally.
 func TestAccountsKeepTheirBuckets(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.operated(t)
@@ -227,8 +232,8 @@ func TestAccountsKeepTheirBuckets(t *testing.T) {
 	}
 }
 
-// TestHoldfastRootKeysGetNoRoot: an access key of the source's root comes along for a named user, who can use buckets and nothing else. A user with
-// other rights does not get it.
+// TestHoldfastRootKeysLoseRootAccess checks that an access key of the source's root is assigned to
+// the named user, who can only use buckets. A user with other permissions is rejected.
 func TestHoldfastRootKeysGetNoRoot(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.operated(t)

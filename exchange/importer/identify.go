@@ -10,19 +10,21 @@ import (
 	"holdfast/identity/policy"
 )
 
-// peopleFor is how long the users of a source are remembered. Until then, a policy that was refused is not looked at anew: the source logs each export.
+// userExportTTL is how long a source's user export is cached, because the source logs every export.
+// A rejected policy is not re-evaluated against fresh data until the cache expires.
 const peopleFor = 10 * time.Minute
 
-// people are the users of a source, sealed.
+// userExport is a cached, encrypted export of a source's users.
 type people struct {
 	key    *access.Importer
 	sealed []byte
 	read   time.Time
-	last   bool // for the last pass
+	last   bool // fetched for the final pass
 }
 
-// identify refuses a bucket policy of another Holdfast if it names a user or role whose name belongs to somebody else here, who would get the rights.
-// The first account has another ID here, and so takes part in it; a name alone proves nothing.
+// checkPrincipals rejects a bucket policy from a Holdfast source if it refers to a user or role
+// whose name belongs to a different identity in this cluster. The policy is rewritten to use the
+// local first account, so that identity would otherwise gain the permissions.
 func (r *run) identify(ctx context.Context, bucket string, text []byte, last bool) error {
 	c, err := r.from.cluster(ctx)
 	if err != nil || c.first.ID == "" || r.i.cfg.Users == nil {
@@ -34,7 +36,7 @@ func (r *run) identify(ctx context.Context, bucket string, text []byte, last boo
 	}
 	var named []policy.Named
 	for _, who := range p.Principals() {
-		if strings.Contains(who.Name, "/") { // a user, a role or a session of one
+		if strings.Contains(who.Name, "/") { // a user, role or role session
 			named = append(named, who)
 		}
 	}

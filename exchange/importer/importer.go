@@ -19,28 +19,29 @@ import (
 	"holdfast/meta/documents"
 )
 
-// Config is what an Importer is made of.
+// Config configures an Importer.
 type Config struct {
 	// Engine stores objects. Required.
 	Engine Engine
-	// Metadata keeps sources and jobs. Required.
+	// Metadata stores sources and jobs. Required.
 	Metadata documents.Group
-	// Groups says whether the system group is led here: then the jobs run here. nil: they never do.
+	// Groups reports whether this node leads the system group. Jobs run only on the leader. If
+	// Groups is nil, this node never runs jobs.
 	Groups interface{ Leads(group uint32) bool }
-	// S3 is the S3 API of this process, and Root may do everything there. Required.
+	// S3 is the S3 API of this process, and Root holds its root credentials. Required.
 	S3   http.Handler
 	Root sigv4.Credentials
-	// Users gets those of sources. nil: they cannot be imported.
+	// Users receives imported users. If it is nil, users cannot be imported.
 	Users Users
-	// Region is what requests to S3 are signed for.
+	// Region is the signing region for requests to S3.
 	Region string
-	// Secret is the cluster's root key, under which the secret keys of sources are sealed. Required.
+	// Secret is the cluster's root key, used to encrypt the secret keys of sources. Required.
 	Secret secret.Cluster
-	// Rest is the time between two passes. Default 30 s.
+	// PassInterval is the pause between passes. The default is 30 s.
 	Rest time.Duration
-	// Poll is how often the jobs are looked at. Default 2 s.
+	// PollInterval is how often the jobs are checked for changes. The default is 2 s.
 	Poll time.Duration
-	// Rand is crypto/rand.Reader but in tests.
+	// Rand is the source of randomness. The default is crypto/rand.Reader.
 	Rand   io.Reader
 	Logger *slog.Logger
 }
@@ -58,7 +59,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Importer keeps the sources, and runs the jobs where the system group is led.
+// Importer manages import sources and runs import jobs on the leader of the system group.
 type Importer struct {
 	cfg  Config
 	here *client.Client
@@ -66,7 +67,7 @@ type Importer struct {
 	fetcher
 }
 
-// New makes an Importer; Run runs its jobs.
+// New returns an Importer. Call Run to start its jobs.
 func New(cfg Config) (*Importer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -78,13 +79,13 @@ func New(cfg Config) (*Importer, error) {
 	return &Importer{cfg: cfg, here: client.Local(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher()}, nil
 }
 
-// Run runs the jobs until ctx ends, as long as the system group is led here.
+// Run runs the import jobs whenever this node leads the system group. It returns when ctx is done.
 func (i *Importer) Run(ctx context.Context) {
 	if i.cfg.Groups == nil {
 		return
 	}
 	runs := map[string]*run{}
-	var led time.Time // since when; zero: it is not
+	var led time.Time // zero while this node is not the leader
 	var all sync.WaitGroup
 	defer all.Wait()
 	tick := time.NewTicker(i.cfg.Poll)
@@ -132,10 +133,12 @@ func (i *Importer) Run(ctx context.Context) {
 	}
 }
 
-// handover is for how many polls a new leader waits: the former one has ended its runs by then.
+// leaderGracePolls is the number of poll intervals that a new leader waits, so that the previous
+// leader has time to stop its jobs.
 const handover = 5
 
-// jobs are all imports. Without an answer soon there are none, and what runs ends: others may lead by now.
+// loadJobs returns all import jobs. On an error or timeout it returns none, which stops the running
+// jobs, because another node may have become the leader.
 func (i *Importer) jobs(ctx context.Context) []Job {
 	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.Poll+time.Second)
 	defer cancel()
@@ -146,7 +149,8 @@ func (i *Importer) jobs(ctx context.Context) []Job {
 	return jobs
 }
 
-// continues reports whether there is work after the switch: data that is still at the source, or a comparison.
+// hasWorkAfterSwitch reports whether a switched job still has data to backfill or a verification to
+// run.
 func (i *Importer) continues(ctx context.Context, j *Job) bool {
 	if j.State != Switched {
 		return false

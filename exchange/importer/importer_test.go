@@ -32,7 +32,7 @@ const (
 	rootKey  = storetest.Key
 )
 
-// store is one side of an import.
+// store is the source or destination of an import.
 type store struct{ *storetest.Store }
 
 func newStore(t *testing.T) *store { return &store{storetest.New(t)} }
@@ -44,12 +44,12 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// leader says that the system group is led here while it is true.
+// fakeLeader controls whether a node considers itself the leader of the system group.
 type leader struct{ atomic.Bool }
 
 func (l *leader) Leads(uint32) bool { return l.Load() }
 
-// start runs an Importer for the store.
+// startImporter runs an Importer for the store until the test ends.
 func (s *store) start(t *testing.T, leads *leader, edit ...func(*importer.Config)) *importer.Importer {
 	t.Helper()
 	cfg := importer.Config{
@@ -70,7 +70,7 @@ func (s *store) start(t *testing.T, leads *leader, edit ...func(*importer.Config
 	return i
 }
 
-// begin starts to import from a store that has everything.
+// startFullImport starts an import from a source filled by populate.
 func begin(t *testing.T, buckets ...string) (from, to *store, i *importer.Importer) {
 	t.Helper()
 	from, to = newStore(t), newStore(t)
@@ -84,7 +84,7 @@ func begin(t *testing.T, buckets ...string) (from, to *store, i *importer.Import
 	return from, to, i
 }
 
-// switchOver waits until clients can write.
+// switchOver requests the switch and waits until it completes.
 func switchOver(t *testing.T, i *importer.Importer) {
 	t.Helper()
 	_, err := i.Switch(t.Context(), "old", false, false)
@@ -92,7 +92,7 @@ func switchOver(t *testing.T, i *importer.Importer) {
 	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
-// add names a store as a source.
+// addSource registers a store as the source "old".
 func add(t *testing.T, i *importer.Importer, from *store) {
 	t.Helper()
 	addAs(t, i, from, sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey})
@@ -105,10 +105,10 @@ func addAs(t *testing.T, i *importer.Importer, from *store, c sigv4.Credentials)
 	must(t, err)
 }
 
-// patience is the longest that a test waits for one step of an import, on a busy machine.
+// waitTimeout is the maximum wait for one step of an import. It allows for a busy machine.
 const patience = 5 * time.Minute
 
-// await looks at the import until it is as wanted.
+// waitForStatus polls the import status until cond returns true.
 func await(t *testing.T, i *importer.Importer, what string, is func(*importer.Status) bool) *importer.Status {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
@@ -123,14 +123,14 @@ func await(t *testing.T, i *importer.Importer, what string, is func(*importer.St
 	}
 }
 
-// passed reports whether each bucket has had n whole passes.
+// hasCompletedPasses returns a condition that holds once every bucket has completed n passes.
 func passed(n int) func(*importer.Status) bool {
 	return func(s *importer.Status) bool {
 		return len(s.Moved) == len(s.Buckets) && !slices.ContainsFunc(s.Moved, func(m importer.Moved) bool { return m.Last == nil || m.Last.Number < n })
 	}
 }
 
-// customerKey is what clients of both stores have.
+// customerKey returns the SSE-C key used with both stores.
 func customerKey(t *testing.T) encrypt.ServerSide {
 	t.Helper()
 	sse, err := encrypt.NewSSEC(bytes.Repeat([]byte("k"), 32))
@@ -144,19 +144,19 @@ func (s *store) put(t *testing.T, bucket, key string, body []byte, o minio.PutOb
 	must(t, err)
 }
 
-// oddNames are keys that go wrong where text is not treated as text.
+// unusualKeys returns keys that expose escaping and normalization bugs.
 func oddNames() []string {
 	return []string{"a b", "a+b", "a%2Fb", "ä/ö ü", "\u65e5\u672c", "q?x=1&y", "<&>'\"", "dir/", "dir//x", "trailing.", "../up", "x\x01y", "~tilde*", "a#b", "back\\slash", " leading"}
 }
 
-// furnish fills a versioned bucket with all that an object can have.
+// populate creates buckets and objects that cover all supported object attributes.
 func (s *store) furnish(t *testing.T) {
 	t.Helper()
 	ctx := t.Context()
 	must(t, s.MakeBucket(ctx, "plain", minio.MakeBucketOptions{}))
 	must(t, s.MakeBucket(ctx, "kept", minio.MakeBucketOptions{ObjectLocking: true}))
 	must(t, s.MakeBucket(ctx, "mixed", minio.MakeBucketOptions{}))
-	large := bytes.Repeat([]byte("0123456789abcdef"), 700_000) // two parts of 5 MiB, and a rest
+	large := bytes.Repeat([]byte("0123456789abcdef"), 700_000) // two 5 MiB parts and a shorter final part
 	for _, bucket := range []string{"plain", "kept"} {
 		for n, key := range oddNames() {
 			s.put(t, bucket, key, []byte(strings.Repeat(key, n*1000)), minio.PutObjectOptions{ContentType: "text/x-" + fmt.Sprint(n), UserMetadata: map[string]string{"Name": fmt.Sprint("n ", n)}, UserTags: map[string]string{"nr": fmt.Sprint(n), "a b": "c+d"}})
@@ -184,7 +184,7 @@ func (s *store) furnish(t *testing.T) {
 	must(t, s.SetBucketTagging(ctx, "mixed", set))
 }
 
-// seen describes everything in a store that a client can see, but for what only one of the two may have.
+// snapshot describes all client-visible state of a store, except for per-request headers.
 func (s *store) seen(t *testing.T) []string {
 	t.Helper()
 	var all []string
@@ -237,7 +237,7 @@ func sum(b []byte) (n uint64) {
 	return n
 }
 
-// same compares two stores line by line.
+// assertStoresEqual compares the snapshots of two stores line by line.
 func same(t *testing.T, from, to *store, without func(line string) bool) {
 	t.Helper()
 	want, got := slices.DeleteFunc(from.seen(t), without), to.seen(t)
@@ -255,7 +255,8 @@ func same(t *testing.T, from, to *store, without func(line string) bool) {
 
 func nothing(string) bool { return false }
 
-// TestImportKeepsEverything: versions, IDs, times, ETags, metadata, tags, locks, checksums and settings are the same on both sides.
+// TestImportPreservesVersionsAndSettings checks that versions, IDs, times, ETags, metadata, tags,
+// locks, checksums and settings match on both sides.
 func TestImportKeepsEverything(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -273,7 +274,8 @@ func TestImportKeepsEverything(t *testing.T) {
 	same(t, from, to, nothing)
 }
 
-// TestClientsWriteAfterSwitch: until then the source is changed, and what changes there follows.
+// TestClientsWriteAfterSwitch checks that writes are rejected until the switch, and that changes
+// made at the source until then are imported.
 func TestClientsWriteAfterSwitch(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 	"holdfast/object"
 )
 
-// Engine stores what is copied; *object.Engine does.
+// Engine stores the imported objects. It is implemented by *object.Engine.
 type Engine interface {
 	Adopt(ctx context.Context, a *object.Adoption) error
 	Fill(ctx context.Context, a *object.Adoption) error
@@ -30,14 +30,14 @@ type Engine interface {
 	AbortUpload(ctx context.Context, bucket, key, uploadID string) error
 }
 
-// copied is what came of a key.
+// keyResult is the result of synchronizing one key.
 type copied struct {
-	versions, bytes int64 // copied now
-	removed         int64 // versions that are not at the source any more
-	customer        int64 // versions that only a client can read, and that are here without their data
-	settled         int64 // versions whose tags or locks were changed
-	missing         int64 // versions that are not here, and are not to be copied
-	err             error // of the first version that could not be copied; newer ones wait for it
+	versions, bytes int64 // copied in this pass
+	removed         int64 // versions deleted because the source no longer has them
+	customer        int64 // SSE-C versions that exist locally only as stubs
+	settled         int64 // versions whose tags or locks were updated
+	missing         int64 // versions that are missing locally and will not be copied
+	err             error // first copy error; newer versions are not copied until it is resolved
 }
 
 // copier copies the keys of a bucket.
@@ -45,15 +45,17 @@ type copier struct {
 	from   *remote
 	to     Engine
 	bucket string
-	source string                                       // name
-	pace   func(ctx context.Context, bytes int64) error // waits as long as the source's limit wants
-	whole  bool                                         // compare metadata, tags and locks as well
-	closed bool                                         // clients write here: only compare
-	quick  bool                                         // clients wait: the data of large objects comes later
-	locks  bool                                         // the bucket has object lock
+	source string                                       // name of the source
+	pace   func(ctx context.Context, bytes int64) error // enforces the job's rate limit
+	whole  bool                                         // also compare metadata, tags and locks
+	closed bool                                         // the bucket is open for writes, so only compare
+	// clients are waiting for the switch, so import large objects as stubs
+	quick bool
+	locks bool // the bucket has object lock enabled
 }
 
-// key makes a key here what it is at the source. held are its versions here, oldest first.
+// syncKey makes the local versions of a key match the source. The local argument lists the existing
+// local versions, oldest first.
 func (c *copier) key(ctx context.Context, h history, held []object.VersionEntry) (out copied) {
 	if c.whole {
 		out.err = c.compare(ctx, h, held, &out)
@@ -85,7 +87,8 @@ func (c *copier) key(ctx context.Context, h history, held []object.VersionEntry)
 	return out
 }
 
-// below sees to a version that is not newer than those here: its data may still be at the source.
+// syncExistingVersion handles a source version that is not newer than the newest local version. If
+// the local version is a stub, it may copy the data.
 func (c *copier) below(ctx context.Context, v *version, held []object.VersionEntry, out *copied) error {
 	at := slices.IndexFunc(held, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
@@ -99,9 +102,10 @@ func (c *copier) below(ctx context.Context, v *version, held []object.VersionEnt
 	return nil
 }
 
-// prune deletes the versions here that the source has no more, and those above one that is missing here: versions can only be added in
-// their order. It returns the others. A null version stays if another takes its
-// place: until then clients can read it.
+// pruneVersions deletes the local versions that no longer exist at the source, and returns the
+// rest. It also deletes those that are newer than a missing version, because versions can only be
+// added in order. A null version that is about to be replaced is kept, so that clients can read it
+// until then.
 func (c *copier) prune(ctx context.Context, h history, held []object.VersionEntry, out *copied) ([]object.VersionEntry, error) {
 	var left []object.VersionEntry
 	null := slices.ContainsFunc(h.versions, func(v version) bool { return v.Null && !v.Marker })
@@ -129,7 +133,8 @@ func (c *copier) prune(ctx context.Context, h history, held []object.VersionEntr
 	return left, nil
 }
 
-// ours fails when clients can write to the bucket: what only this side has may be theirs then. Another node may have ended the import.
+// checkStillImporting returns an error if the bucket has been opened for writes, possibly by
+// another node. Versions that exist only locally may then have been written by clients.
 func (c *copier) ours(ctx context.Context) error {
 	b, err := c.to.HeadBucket(ctx, c.bucket)
 	if err == nil && string(b.Documents[Setting]) != c.source {
@@ -138,7 +143,7 @@ func (c *copier) ours(ctx context.Context) error {
 	return err
 }
 
-// version copies a version behind the newest one here.
+// copyVersion copies v and adds it after the newest local version.
 func (c *copier) version(ctx context.Context, v *version, after id.Version, out *copied) error {
 	if c.quick && v.Size > quickSize && !v.Marker {
 		return c.record(ctx, v, after, out)
@@ -159,7 +164,7 @@ func (c *copier) version(ctx context.Context, v *version, after id.Version, out 
 	return c.to.Adopt(ctx, a)
 }
 
-// record brings a version here without its data.
+// createStub imports a version without its data.
 func (c *copier) record(ctx context.Context, v *version, after id.Version, out *copied) error {
 	a, err := c.from.record(ctx, c.bucket, v, c.locks)
 	if err != nil {
@@ -172,7 +177,7 @@ func (c *copier) record(ctx context.Context, v *version, after id.Version, out *
 	return c.to.Adopt(ctx, a)
 }
 
-// fill brings the data of a version that is here without it.
+// fillStub copies the data of a version that was imported as a stub.
 func (c *copier) fill(ctx context.Context, v *version, out *copied) error {
 	a, done, err := c.from.adoption(ctx, c.bucket, v)
 	if err != nil {
@@ -184,7 +189,7 @@ func (c *copier) fill(ctx context.Context, v *version, out *copied) error {
 		return err
 	}
 	err = c.to.Fill(ctx, a)
-	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) { // a client has read it, or deleted it
+	if kind.Is(err, kind.Conflict) || kind.Is(err, kind.NoSuchVersion) { // a client has already read or deleted it
 		return nil
 	}
 	out.bytes += v.Size

@@ -9,8 +9,9 @@ import (
 	"holdfast/bucket/lifecycle"
 )
 
-// fitLifecycle leaves out the rules that are not possible here: MinIO has elements of its own. A rule without them could delete
-// something else.
+// convertLifecycle drops the lifecycle rules that this cluster does not support, such as those with
+// MinIO-specific elements. It drops whole rules, because a rule stripped of an element could delete
+// the wrong objects.
 func fitLifecycle(_ context.Context, _ *remote, text []byte) (fitted, error) {
 	if _, err := lifecycle.Parse(string(text)); err == nil {
 		return fitted{text: text}, nil

@@ -14,14 +14,14 @@ import (
 	"holdfast/seal"
 )
 
-// remote is the source.
+// remote is a connection to an import source.
 type remote struct {
 	*client.Client
 	name  string
-	here  access.Account // the first one of this cluster
-	owner string         // canonical ID of the account that is to own the buckets here; "": nobody looks
-	as    *client.Client // the S3 API of this process, as that account
-	kind  *cluster       // nil until it is asked
+	here  access.Account // first account of this cluster
+	owner string         // canonical ID of the local bucket owner; empty disables the ownership check
+	as    *client.Client // local S3 API, authenticated as the owner
+	kind  *cluster       // nil until detectCluster is called
 }
 
 func newRemote(s *Source, secretKey string) (*remote, error) {
@@ -29,11 +29,11 @@ func newRemote(s *Source, secretKey string) (*remote, error) {
 	return &remote{Client: c, name: s.Name}, err
 }
 
-// version is one of a key at the source.
+// version is an object version at the source.
 type version struct {
 	Key      string
-	Name     string     // the source's version ID
-	ID       id.Version // here
+	Name     string     // version ID at the source
+	ID       id.Version // local version ID
 	Null     bool
 	Marker   bool
 	Modified time.Time
@@ -41,16 +41,16 @@ type version struct {
 	Size     int64
 	Class    string
 
-	customer *seal.CustomerKey // of a client that reads it now
+	customer *seal.CustomerKey // SSE-C key of the client that is reading the version
 }
 
-// history is a key with its versions, oldest first.
+// keyHistory holds a key and its versions, oldest first.
 type history struct {
 	key      string
 	versions []version
 }
 
-// histories calls use for each key after a given one, in order.
+// walkKeys calls fn in key order for each key that sorts after the given key.
 func (r *remote) histories(ctx context.Context, bucket, after string, use func(history) error) error {
 	return r.Histories(ctx, bucket, "", after, func(all []client.Version) error {
 		h := history{all[0].Key, make([]version, len(all))}
@@ -67,8 +67,9 @@ func listed(v *client.Version) version {
 	return own
 }
 
-// identify sets the ID here. MinIO's IDs are UUIDs and stay. Others, which are longer than an ID here, are hashed, and a null
-// version gets one of what it holds: another object in its place is another version.
+// assignID derives the local version ID. MinIO's IDs are UUIDs and are preserved. Other IDs do not
+// fit and are hashed. The ID of a null version is a hash of its attributes, so that an overwrite
+// yields a different ID.
 func (v *version) identify() {
 	v.Null = v.Name == client.NullVersion
 	if v.Null {
@@ -83,7 +84,7 @@ func (v *version) identify() {
 	}
 }
 
-// keeps reports whether clients find the version by the ID that it has at the source.
+// keepsID reports whether the version has the same ID locally as at the source.
 func (v *version) keeps() bool {
 	return v.Null || strings.EqualFold(strings.ReplaceAll(v.Name, "-", ""), v.ID.String())
 }

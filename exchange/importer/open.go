@@ -10,8 +10,9 @@ import (
 	"holdfast/internal/beat"
 )
 
-// open lets clients write to the buckets after the last pass. That there is no way back is stored first: whoever leads after an interruption opens
-// the other buckets, and makes no pass over what clients have written.
+// completeSwitch opens the buckets for writes after the final pass. It first persists that the
+// switch is irreversible, so that after an interruption the next leader opens the remaining buckets
+// instead of running a pass that would overwrite client writes.
 func (r *run) open(ctx context.Context, passed *Job) error {
 	job, err := r.i.change(ctx, passed.Source, func(j *Job) error {
 		if j.State != Switching || !j.Asked.Equal(passed.Asked) || !slices.Equal(j.Buckets, passed.Buckets) {
@@ -43,7 +44,8 @@ func (r *run) open(ctx context.Context, passed *Job) error {
 	}
 }
 
-// openBuckets opens those that are still closed. One that fails does not hold up the others.
+// openBuckets opens the buckets that are still read-only. A failure in one bucket does not block
+// the others.
 func (r *run) openBuckets(ctx context.Context, job *Job) error {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return err
@@ -77,13 +79,14 @@ func (r *run) openBucket(ctx context.Context, m *Moved) error {
 		return err
 	}
 	m.Waiting = ""
-	if err := r.i.note(ctx, m); err != nil { // by it, the data that is still at the source is not forgotten
+	if err := r.i.note(ctx, m); err != nil { // save first, so that the bucket's stubs are backfilled later
 		return err
 	}
 	return r.i.release(ctx, m.Bucket, nil)
 }
 
-// forced reports whether the operator wants the switch by now whatever is missing.
+// isForced reports whether the operator has asked to switch even if some keys or settings cannot be
+// copied.
 func (r *run) forced() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

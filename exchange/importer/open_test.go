@@ -23,7 +23,7 @@ import (
 	"holdfast/object"
 )
 
-// stubborn does not let clients write to one bucket.
+// failingOpenEngine fails every attempt to open one bucket for writes.
 type stubborn struct {
 	importer.Engine
 	bucket atomic.Value
@@ -36,10 +36,11 @@ func (s *stubborn) UpdateBucket(ctx context.Context, name string, c object.Bucke
 	return s.Engine.UpdateBucket(ctx, name, c)
 }
 
-// oncePerHour makes one pass before the switch.
+// oncePerHour sets the pass interval so long that only one pass runs before the switch.
 func oncePerHour(c *importer.Config) { c.Rest = time.Hour }
 
-// damage has a store fail to read one object, as MinIO does.
+// makeUnreadable makes reads of one object fail with the error that MinIO returns for corrupt
+// objects.
 func (s *store) damage(key string) {
 	s.in(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/"+key) {
@@ -50,7 +51,7 @@ func (s *store) damage(key string) {
 	})
 }
 
-// finished forgets the source as soon as all data is here.
+// finishImport retries Finish until all data has been copied.
 func finished(t *testing.T, i *importer.Importer) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
@@ -74,8 +75,8 @@ func (s *store) holds(t *testing.T, bucket, key string, want []byte) {
 	}
 }
 
-// TestInterruptedSwitchGoesOn: the node that runs the import dies when clients can write to the first bucket. The next one opens the others, copies
-// nothing over what clients have written, and brings the data that was still at the source.
+// TestInterruptedSwitchResumes stops the leader after it has opened the first bucket. The next
+// leader must open the others, preserve client writes and backfill the remaining data.
 func TestInterruptedSwitchGoesOn(t *testing.T) {
 	t.Parallel()
 	from, to, ctx := newStore(t), newStore(t), t.Context()
@@ -125,8 +126,8 @@ func TestInterruptedSwitchGoesOn(t *testing.T) {
 	}
 }
 
-// TestSkippedBucketGetsItsData: the last pass may bring large objects without their data. If the bucket is left out then, the source is not forgotten
-// before the data is here.
+// TestSkippedBucketIsBackfilled skips a bucket after the final pass has created stubs in it. The
+// source must not be removed until their data has been copied.
 func TestSkippedBucketGetsItsData(t *testing.T) {
 	from, to, i := small(t, func(_, _ *store) {}, oncePerHour)
 	arrived(t, i, "aaa", "bbb", "ccc")
@@ -144,7 +145,7 @@ func TestSkippedBucketGetsItsData(t *testing.T) {
 	to.holds(t, "aaa", "large", large)
 }
 
-// TestFinishOpensAllBuckets: also one that was left out while the cluster could not open it.
+// TestFinishOpensAllBuckets checks that Finish also opens a bucket that Skip failed to open.
 func TestFinishOpensAllBuckets(t *testing.T) {
 	var e *stubborn
 	_, to, i := small(t, func(_, _ *store) {}, func(c *importer.Config) {
@@ -162,7 +163,7 @@ func TestFinishOpensAllBuckets(t *testing.T) {
 	to.put(t, "aaa", "new", []byte("x"), minio.PutObjectOptions{})
 }
 
-// scans counts the versions that a bucket has each time when replication rules are set.
+// scanRecorder records the number of versions in a bucket each time replication rules are set.
 type scans struct {
 	to *store
 
@@ -182,7 +183,8 @@ func (*scans) Find(context.Context, string) (string, error)         { return "dr
 func (*scans) Permit(context.Context, string, string, string) error { return nil }
 func (*scans) Release(context.Context, string) error                { return nil }
 
-// TestReplicationRulesMissNothing: they announce what a bucket has when they are set, so they come when all is here.
+// TestReplicationRulesApplyAfterFinalPass checks that replication rules are set only after all
+// objects are copied, because setting them triggers the scan of existing objects.
 func TestReplicationRulesMissNothing(t *testing.T) {
 	const rules = `<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter/><Status>Enabled</Status>` +
 		`<ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>` +
@@ -228,7 +230,8 @@ func TestReplicationRulesMissNothing(t *testing.T) {
 	}
 }
 
-// TestSettingIsNotedFirst: if a node dies while it sets a policy of the source, the next one knows where that is from, and removes it with the source.
+// TestSettingIsRecordedBeforeItIsApplied checks that a policy is recorded as imported before it is
+// set, so that after a crash the next leader can still remove it if the source does.
 func TestSettingIsNotedFirst(t *testing.T) {
 	var known atomic.Bool
 	_, _, i := small(t, func(from, _ *store) {
@@ -249,7 +252,8 @@ func TestSettingIsNotedFirst(t *testing.T) {
 	}
 }
 
-// TestForcedSwitchNeedsNoSettings: if the source does not tell the last settings of a bucket, this one waits, and says so. Force opens it without them.
+// TestForcedSwitchSkipsUnreadableSettings checks that a bucket whose final settings cannot be read
+// stays read-only and reports the reason, until the switch is forced.
 func TestForcedSwitchNeedsNoSettings(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -19,20 +19,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// DefaultParallel is how many keys are copied at the same time unless the operator says otherwise.
+// DefaultParallel is the default number of keys that are copied concurrently.
 const DefaultParallel = 16
 
-// planTime bounds how long a plan counts. What is not counted by then is said to be more.
+// planTimeout limits the time spent counting objects. Counts that do not finish are reported as
+// incomplete.
 const planTime = 40 * time.Second
 
-// sourceName is short and needs no quotes in a shell.
+// sourceNamePattern restricts source names to short strings that need no shell quoting.
 var sourceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 func invalid(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-// AddSource stores a source after it has shown its buckets. One of the same name is replaced.
+// AddSource verifies that the source's buckets can be listed and then stores the source, replacing
+// any source with the same name.
 func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*Source, error) {
 	if !sourceName.MatchString(s.Name) {
 		return nil, invalid("A source's name has lower-case letters, digits, '.', '_' and '-', and begins with a letter or digit.")
@@ -56,7 +58,7 @@ func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*
 	return &s, nil
 }
 
-// Sources lists them, without their secrets.
+// Sources returns all sources, without their secret keys.
 func (i *Importer) Sources(ctx context.Context) ([]Source, error) {
 	all, err := documents.Read[Source](ctx, i.cfg.Metadata, sourceCollection)
 	for n := range all {
@@ -65,7 +67,7 @@ func (i *Importer) Sources(ctx context.Context) ([]Source, error) {
 	return all, err
 }
 
-// bucketList is what a store answers to ListBuckets.
+// bucketList is the XML response to ListBuckets.
 type bucketList struct {
 	XMLName xml.Name `xml:"ListAllMyBucketsResult"`
 	Owner   string   `xml:"Owner>ID"`
@@ -83,36 +85,38 @@ func (r *remote) list(ctx context.Context) (l bucketList, err error) {
 	return l, nil
 }
 
-// buckets lists the buckets of a store.
+// bucketNames returns the names of the source's buckets.
 func (r *remote) buckets(ctx context.Context) ([]string, error) {
 	l, err := r.list(ctx)
 	return l.Names, err
 }
 
-// ownerAtMinIO owns all buckets of every MinIO. Unlike the header Server, it also passes proxies.
+// minioOwnerID is the fixed owner ID that MinIO reports for all buckets. Unlike the Server header,
+// it is not altered by proxies.
 const ownerAtMinIO = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4"
 
-// isMinIO reports whether a store reads policies as MinIO does.
+// isMinIO reports whether the source is MinIO, which interprets policies differently.
 func (r *remote) isMinIO(ctx context.Context) (bool, error) {
 	l, err := r.list(ctx)
 	return l.Owner == ownerAtMinIO, err
 }
 
-// PlannedBucket is what a bucket of the source would bring.
+// PlannedBucket summarizes what importing a bucket would copy.
 type PlannedBucket struct {
 	Name     string `json:"name"`
 	Keys     int64  `json:"keys"`
 	Versions int64  `json:"versions"`
 	Bytes    int64  `json:"bytes"`
-	Complete bool   `json:"complete"` // all was counted
-	Renamed  int64  `json:"renamed"`  // versions that get another ID
+	Complete bool   `json:"complete"` // counting finished
+	Renamed  int64  `json:"renamed"`  // versions whose ID will change
 	Problem  string `json:"problem,omitempty"`
 
-	Settings []string `json:"settings,omitempty"` // what will not come along, with reasons
-	Notes    []string `json:"notes,omitempty"`    // settings that will read otherwise here
+	Settings []string `json:"settings,omitempty"` // settings that will not be imported, with reasons
+	Notes    []string `json:"notes,omitempty"`    // settings that will be rewritten
 }
 
-// Plan counts what the buckets of a source hold, and says what will not come along; of all of them if none is named.
+// Plan counts the contents of the given buckets, or of all buckets if only is empty, and reports
+// the settings that cannot be imported.
 func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]PlannedBucket, error) {
 	r, err := i.connect(ctx, source)
 	if err != nil {
@@ -126,7 +130,7 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 	counting, cancel := context.WithTimeout(ctx, planTime)
 	defer cancel()
 	out := make([]PlannedBucket, len(names))
-	expected := make([]*Moved, len(names)) // before the count, which may take all the time
+	expected := make([]*Moved, len(names)) // check settings first, because counting may use up the timeout
 	problems := make([]error, len(names))
 	for n, name := range names {
 		expected[n], problems[n] = r.foresee(counting, name)
@@ -147,7 +151,7 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 	return out, ctx.Err()
 }
 
-// count counts what a bucket holds, as long as ctx lets it.
+// countBucket counts the keys, versions and bytes of a bucket, stopping early if ctx is done.
 func (r *remote) count(ctx context.Context, bucket string) PlannedBucket {
 	b := PlannedBucket{Name: bucket}
 	err := r.histories(ctx, bucket, "", func(h history) error {
@@ -168,7 +172,8 @@ func (r *remote) count(ctx context.Context, bucket string) PlannedBucket {
 	return b
 }
 
-// choose are the buckets that are named, if the source has them, or all.
+// selectBuckets returns the buckets in only, after checking that they exist at the source. If only
+// is empty, it returns all buckets.
 func (r *remote) choose(ctx context.Context, only []string) ([]string, error) {
 	all, err := r.buckets(ctx)
 	if err != nil || len(only) == 0 {
@@ -182,10 +187,12 @@ func (r *remote) choose(ctx context.Context, only []string) ([]string, error) {
 	return only, nil
 }
 
-// agreeTime is how long the nodes of a new cluster may take to agree on what they all can, generously.
+// featureWaitTimeout is a generous limit on the time that the nodes of a new cluster need to agree
+// on their common features.
 const agreeTime = 20 * time.Second
 
-// agreed waits until all nodes are known to hold versions without data.
+// waitForStubSupport waits until all nodes are known to support versions without data. It returns
+// false on timeout or cancellation.
 func (i *Importer) agreed(ctx context.Context) bool {
 	for end := time.Now().Add(agreeTime); !i.cfg.Engine.HoldsOrigins(); _ = beat.Pause(ctx, i.cfg.Poll) {
 		if ctx.Err() != nil || time.Now().After(end) {
@@ -195,7 +202,8 @@ func (i *Importer) agreed(ctx context.Context) bool {
 	return true
 }
 
-// Start begins an import, or goes on with one that was stopped. Buckets that are named later join the others.
+// Start starts an import or resumes a stopped one. Calling it again with other buckets adds them to
+// the job.
 func (i *Importer) Start(ctx context.Context, source string, only []string, parallel int, rate int64) (*Job, error) {
 	if parallel < 0 || parallel > maxParallel || rate < 0 {
 		return nil, invalid("Copy 1 to %d keys at the same time, at a rate of 0 (no limit) or more bytes per second.", maxParallel)
@@ -237,7 +245,7 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 	})
 }
 
-// Stop holds an import up. What is copied stays.
+// Stop pauses an import. The objects copied so far are kept.
 func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 	return i.change(ctx, source, func(j *Job) error {
 		if j.over() {
@@ -248,10 +256,12 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 	})
 }
 
-// Switch asks for the last pass. With force, keys that cannot be copied do not hold it up. With compare, that pass compares everything.
+// Switch requests the final pass. If force is set, keys that cannot be copied do not block the
+// switch. If compare is set, the pass also runs a full verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, compare bool) (*Job, error) {
 	return i.change(ctx, source, func(j *Job) error {
-		if !j.over() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) { // a last pass that compares less begins anew
+		// restart a final pass that lacks the requested verification
+		if !j.over() && (j.State != Switching || compare && !j.Verify.Equal(j.Asked)) {
 			if err := i.possible(ctx, j); err != nil {
 				return err
 			}
@@ -272,7 +282,8 @@ func (i *Importer) Switch(ctx context.Context, source string, force, compare boo
 	})
 }
 
-// Verify asks for a comparison of everything. Until the switch, what differs is copied again; afterwards it is only counted.
+// Verify requests a full comparison with the source. Before the switch, differences are copied
+// again. After the switch, they are only counted.
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	return i.change(ctx, source, func(j *Job) error {
 		if j.State == Stopped {
@@ -292,8 +303,9 @@ func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	})
 }
 
-// now is the time of a request. It is later than the beginning of each pass so far, whatever the clock of its node said: only later ones are for
-// the request.
+// requestTime returns a timestamp for an operator request. It is later than the start of every pass
+// so far, regardless of clock skew between nodes, so that only a later pass can satisfy the
+// request.
 func (i *Importer) now(ctx context.Context, source string) (time.Time, error) {
 	now := time.Now().UTC()
 	moved, err := i.moved(ctx, source)
@@ -307,8 +319,8 @@ func (i *Importer) now(ctx context.Context, source string) (time.Time, error) {
 	return now, err
 }
 
-// Finish forgets a source and its import. Before the switch it does so only if the import is to be abandoned: what was copied
-// stays, and clients can write to it.
+// Finish removes a source and its import job. Before the switch it requires abandon, which keeps
+// the objects copied so far and opens the buckets for writes.
 func (i *Importer) Finish(ctx context.Context, source string, abandon bool) error {
 	j, err := i.job(ctx, source)
 	switch {
@@ -330,14 +342,15 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 			return err
 		}
 	}
-	// A Skip that did not end may have left a bucket closed, and nobody could open it without the import.
+	// Include skipped buckets. An interrupted Skip may have left one read-only, and it could not be
+	// opened once the job is gone.
 	if err := i.giveUp(ctx, source, slices.Concat(j.Buckets, j.Skipped)); err != nil {
 		return err
 	}
 	return i.forget(ctx, source)
 }
 
-// complete refuses to forget a source that still has data which clients can read here.
+// checkBackfillComplete returns an error if any local version still depends on data at the source.
 func (i *Importer) complete(ctx context.Context, source string) error {
 	moved, err := i.moved(ctx, source)
 	if err != nil {
@@ -349,7 +362,7 @@ func (i *Importer) complete(ctx context.Context, source string) error {
 		if m.Left.None() {
 			continue
 		}
-		l, err := countAway(ctx, i.cfg.Engine, m.Bucket) // clients may have read the rest since the last count
+		l, err := countAway(ctx, i.cfg.Engine, m.Bucket) // recount, because client reads may have copied the rest
 		if err != nil && !kind.Is(err, kind.NoSuchBucket) {
 			return err
 		}
@@ -366,7 +379,7 @@ func (i *Importer) complete(ctx context.Context, source string) error {
 		left.Versions, source, left.Customer, strings.Join(union(buckets, nil), ", "))
 }
 
-// forget deletes all records about a source.
+// deleteSource deletes a source, its job and its bucket states.
 func (i *Importer) forget(ctx context.Context, source string) error {
 	moved, err := i.moved(ctx, source)
 	if err != nil {
@@ -382,7 +395,7 @@ func (i *Importer) forget(ctx context.Context, source string) error {
 	return err
 }
 
-// moved are the buckets of an import by name.
+// loadBucketStates returns the progress of each bucket of an import, keyed by bucket name.
 func (i *Importer) moved(ctx context.Context, source string) (map[string]*Moved, error) {
 	all, err := documents.Read[Moved](ctx, i.cfg.Metadata, movedCollection)
 	if err != nil {
@@ -397,13 +410,13 @@ func (i *Importer) moved(ctx context.Context, source string) (map[string]*Moved,
 	return out, nil
 }
 
-// Status is an import with its buckets.
+// Status holds an import job and the progress of its buckets.
 type Status struct {
 	Job
 	Moved []Moved `json:"moved"`
 }
 
-// Status shows all imports, or that from one source.
+// Status returns the status of the import from source, or of all imports if source is empty.
 func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) {
 	jobs, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {

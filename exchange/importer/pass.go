@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// maxParallel bounds the keys that are copied at the same time.
+	// maxParallel is the maximum number of keys that are copied concurrently.
 	maxParallel = 64
-	// saveEvery is how often the state of a pass is stored.
+	// saveInterval is how often the progress of a pass is saved.
 	saveEvery = 5 * time.Second
-	// maxFailures bounds the failures of a pass that are kept with their reasons.
+	// maxFailures is the maximum number of failures per pass that are recorded in detail.
 	maxFailures = 20
 )
 
-// pass walks over a bucket of the source, and calls report now and then. It begins after p.After and ends with
-// p.After empty.
+// runPass synchronizes a bucket with the source and calls report periodically. It resumes after the
+// key p.After and clears p.After on success.
 func (c *copier) pass(ctx context.Context, p *Pass, parallel int, report func(Pass)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -38,7 +38,7 @@ func (c *copier) pass(ctx context.Context, p *Pass, parallel int, report func(Pa
 		w.start(ctx, h, held)
 		return context.Cause(ctx)
 	})
-	if err == nil { // what is here behind the last key of the source
+	if err == nil { // handle local keys that sort after the source's last key
 		var gone [][]object.VersionEntry
 		if gone, _, err = here.upTo(ctx, ""); err == nil {
 			for _, g := range gone {
@@ -57,7 +57,7 @@ func (c *copier) pass(ctx context.Context, p *Pass, parallel int, report func(Pa
 	return err
 }
 
-// walk copies several keys at the same time, and knows how far all of them are done.
+// passRunner copies keys concurrently and tracks the key up to which all of them are done.
 type walk struct {
 	*copier
 	slots   chan struct{}
@@ -67,7 +67,7 @@ type walk struct {
 
 	mu     sync.Mutex
 	pass   *Pass
-	order  []*underWay // as they began
+	order  []*underWay // in the order they were started
 	stored time.Time
 }
 
@@ -76,7 +76,7 @@ type underWay struct {
 	done bool
 }
 
-// start copies a key as soon as there is room.
+// start waits for a free slot and then copies a key in the background.
 func (w *walk) start(ctx context.Context, h history, held []object.VersionEntry) {
 	select {
 	case w.slots <- struct{}{}:
@@ -90,7 +90,8 @@ func (w *walk) start(ctx context.Context, h history, held []object.VersionEntry)
 	w.running.Go(func() {
 		defer func() { <-w.slots }()
 		out := w.key(ctx, h, held)
-		if errors.Is(out.err, client.ErrAway) && !w.from.unreadable(ctx, out.err) || ctx.Err() != nil { // the job waits, and begins here again
+		// abort the pass; the job later resumes at this key
+		if errors.Is(out.err, client.ErrAway) && !w.from.unreadable(ctx, out.err) || ctx.Err() != nil {
 			w.stop(out.err)
 			return
 		}
@@ -113,17 +114,19 @@ func (w *walk) finish(u *underWay, h *history, out *copied) {
 	}
 }
 
-// shelf reads the versions of a bucket here, beside the listing of the source.
+// localLister iterates over the versions of a local bucket in step with the source listing.
 type shelf struct {
 	engine  Engine
 	bucket  string
-	after   string // key
-	version string // a page may end within a key
+	after   string // key marker
+	version string // version marker, because a page can end within a key
 	ended   bool
 	read    []object.VersionEntry
 }
 
-// upTo returns the versions of the keys before key, by key, and those of key itself, oldest first. An empty key is behind all others.
+// advanceTo consumes the listing up to and including key. It returns the versions of the preceding
+// keys, grouped by key, and the versions of key itself, all oldest first. An empty key consumes the
+// rest of the listing.
 func (s *shelf) upTo(ctx context.Context, key string) (before [][]object.VersionEntry, same []object.VersionEntry, err error) {
 	for {
 		h, err := s.next(ctx)
@@ -142,7 +145,7 @@ func (s *shelf) upTo(ctx context.Context, key string) (before [][]object.Version
 	}
 }
 
-// next is the history of the next key, newest first, without taking it.
+// peekKey returns the versions of the next key, newest first, without consuming them.
 func (s *shelf) next(ctx context.Context) ([]object.VersionEntry, error) {
 	for {
 		n := slices.IndexFunc(s.read, func(e object.VersionEntry) bool { return e.Key != s.read[0].Key })

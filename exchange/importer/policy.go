@@ -9,28 +9,29 @@ import (
 	"holdfast/identity/policy"
 )
 
-// translated is a policy of a MinIO as it has to read here to mean the same.
+// translatedPolicy is a MinIO policy rewritten to have the same meaning in Holdfast.
 type translated struct {
-	text      string // "": nothing is left
-	plain     string // without what was added, as earlier versions imported it
-	withAdmin bool   // it had statements about MinIO's administration, which mean nothing here
+	text      string // empty if no statements remain
+	plain     string // without the added entries, as earlier releases imported it
+	withAdmin bool   // MinIO admin statements were removed because they have no effect here
 	added     []string
-	skipped   []string // resources whose buckets cannot be told by a pattern of their own
+	skipped   []string // resources for which no safe bucket pattern exists
 }
 
-// translate reads a policy as MinIO does:
+// translateMinIOPolicy rewrites a policy to account for these differences in MinIO:
 //
-//   - It asks for the same right whether or not a request names a version, and s3:ListBucket is enough to list versions.
-//   - The policies of users cover a bucket itself by BUCKET/*. Those of buckets do not.
-//   - It writes the element Id as ID.
+//   - A request needs the same permission with or without a version ID, and s3:ListBucket is enough
+//     to list versions.
+//   - In user policies, BUCKET/* also covers the bucket itself. In bucket policies it does not.
+//   - The Id element is spelled ID.
 //
-// Denials are translated as well. Where a meaning is not certain, the policy allows less.
+// Deny statements are translated too. Where the meaning is uncertain, the result allows less.
 func translate(doc []byte, ofBucket bool) translated {
 	t := translated{text: string(doc), plain: string(doc)}
 	var p map[string]json.RawMessage
 	var statements []map[string]json.RawMessage
 	if json.Unmarshal(doc, &p) != nil {
-		return t // the store refuses it with a reason
+		return t // validation reports the error later
 	}
 	id, changed := p["ID"]
 	if _, there := p["Id"]; changed && !there {
@@ -50,7 +51,7 @@ func translate(doc []byte, ofBucket bool) translated {
 		return t
 	}
 	print := func() string {
-		p["Statement"], _ = json.Marshal(left) // it was read from JSON
+		p["Statement"], _ = json.Marshal(left) // cannot fail: the value came from JSON
 		b, _ := json.Marshal(p)
 		return string(b)
 	}
@@ -68,8 +69,9 @@ func translate(doc []byte, ofBucket bool) translated {
 	return t
 }
 
-// byVersion are rights that MinIO asks for where a request names a version, too, with those that it takes here. Deletions are not
-// given: some releases and relatives of MinIO ask for s3:DeleteObjectVersion.
+// impliedActions maps each action that MinIO also applies to versioned requests to the separate
+// action that Holdfast requires. Version deletion is never granted implicitly, because some MinIO
+// releases and forks require s3:DeleteObjectVersion.
 var byVersion = []struct {
 	right, here string
 	given       bool
@@ -82,12 +84,12 @@ var byVersion = []struct {
 	{policy.DeleteObject, policy.DeleteObjectVersion, false},
 }
 
-// widen adds what MinIO understands by the actions and resources of a statement.
+// expandStatement adds the actions and resources that the statement implies in MinIO.
 func (t *translated) widen(s map[string]json.RawMessage, ofBucket bool) {
 	var effect string
-	_ = json.Unmarshal(s["Effect"], &effect) // the store refuses it with a reason
+	_ = json.Unmarshal(s["Effect"], &effect) // validation reports the error later
 	for _, field := range []string{"Action", "NotAction"} {
-		gives := (effect == "Allow") == (field == "Action") // more, if the list is longer
+		gives := (effect == "Allow") == (field == "Action") // whether extending the list grants more access
 		list := listOf(s[field])
 		was := len(list)
 		for _, v := range byVersion {
@@ -120,7 +122,7 @@ func (t *translated) widen(s map[string]json.RawMessage, ofBucket bool) {
 	}
 }
 
-// replace writes a list that has become longer than it was.
+// updateList stores list in the statement if it has grown beyond oldLen, and records the additions.
 func (t *translated) replace(s map[string]json.RawMessage, field string, list []string, was int) {
 	if len(list) > was {
 		s[field], _ = json.Marshal(list)
@@ -130,8 +132,9 @@ func (t *translated) replace(s map[string]json.RawMessage, field string, list []
 
 const s3ARN = "arn:aws:s3:::"
 
-// itself is the resource of the buckets whose objects are BUCKET/*; "" for other resources. It is exact if no object matches it
-// that the other does not: a wildcard in the middle could reach over the slash.
+// bucketResource returns the bucket ARN for a resource of the form BUCKET/*, or "" for any other
+// resource. The result is exact if it matches no additional objects. A wildcard in the middle of
+// the name is not exact, because it can match across a slash.
 func itself(resource string) (bucket string, exact bool) {
 	text, ok := strings.CutPrefix(resource, s3ARN)
 	name, all := strings.CutSuffix(strings.TrimRight(text, "*"), "/")
@@ -142,7 +145,7 @@ func itself(resource string) (bucket string, exact bool) {
 	return s3ARN + name, !strings.ContainsAny(fixed, "*?$")
 }
 
-// names reports whether a list of actions has one, by its name or a pattern.
+// matchesAction reports whether any name or pattern in list matches action.
 func names(list []string, action string) bool {
 	return slices.ContainsFunc(list, func(pattern string) bool {
 		ok, err := path.Match(strings.ToLower(pattern), strings.ToLower(action))
@@ -150,7 +153,7 @@ func names(list []string, action string) bool {
 	})
 }
 
-// listOf is a text or a list of texts.
+// parseStringList decodes a JSON string or array of strings.
 func listOf(raw json.RawMessage) []string {
 	var v any
 	if json.Unmarshal(raw, &v) != nil {
@@ -159,13 +162,13 @@ func listOf(raw json.RawMessage) []string {
 	return texts(v)
 }
 
-// adminOnly reports whether actions are all of MinIO's administration. Such statements name no resource, which no other policy may
-// leave out.
+// isAdminOnly reports whether all actions are MinIO admin actions. Such statements have no Resource
+// element, which Holdfast requires.
 func adminOnly(actions []string) bool {
 	return len(actions) > 0 && !slices.ContainsFunc(actions, func(a string) bool { return !strings.HasPrefix(strings.ToLower(a), "admin:") })
 }
 
-// notes say what a translation has changed.
+// notes describes the changes that the translation made.
 func (t *translated) notes() (all []string) {
 	if t.withAdmin {
 		all = append(all, "the rights for MinIO's administration (admin:…) were left out; they have no effect here")

@@ -8,12 +8,13 @@ import (
 	"testing"
 )
 
-// statement is a policy of one statement.
+// singleStatementPolicy returns a policy document with one statement.
 func statement(rest string) string {
 	return `{"Version":"2012-10-17","Statement":[{` + rest + `}]}`
 }
 
-// TestPoliciesMeanTheSame: what MinIO reads into a policy is written out, for denials too, and never more than that.
+// TestTranslationPreservesPolicyMeaning checks that translation adds exactly what MinIO implies, in
+// both Allow and Deny statements.
 func TestPoliciesMeanTheSame(t *testing.T) {
 	for _, row := range []struct {
 		name, from, want string
@@ -59,7 +60,8 @@ func TestPoliciesMeanTheSame(t *testing.T) {
 	}
 }
 
-// TestRulesOfTheirOwnAreNamed: a lifecycle rule with an element of MinIO's own costs the bucket no other rule.
+// TestUnsupportedLifecycleRulesAreReported checks that rules with MinIO-specific elements are
+// dropped and reported without affecting the other rules.
 func TestRulesOfTheirOwnAreNamed(t *testing.T) {
 	const good = `<Rule><ID>tmp</ID><Status>Enabled</Status><Filter><Prefix>tmp/</Prefix></Filter><Expiration><Days>7</Days></Expiration></Rule>`
 	rule := func(id, action string) string {

@@ -12,11 +12,12 @@ import (
 	"holdfast/exchange/client"
 )
 
-// quotaName is what a quota is called among the settings of a bucket.
+// quotaName is the name under which a quota is reported among the bucket settings.
 const quotaName = "quota"
 
-// quota is that of a bucket at the source in bytes, 0 for none. S3 knows no quotas: MinIO's own API tells them, which Holdfast has as well. Other
-// stores have none.
+// fetchQuota returns the quota of a source bucket in bytes, or 0 if it has none. S3 has no quota
+// API, so it uses MinIO's admin API, which Holdfast also implements. Other stores are assumed to
+// have no quotas.
 func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
 	text, err := r.Document(ctx, http.MethodGet, "minio", "admin/v3/get-bucket-quota", url.Values{"bucket": {bucket}}, nil)
 	var refused *client.Error
@@ -28,7 +29,7 @@ func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
 	}
 	var q struct {
 		Size  int64 `json:"size"`
-		Quota int64 `json:"quota"` // of older releases
+		Quota int64 `json:"quota"` // used by older releases
 	}
 	if err := json.Unmarshal(text, &q); err != nil {
 		return 0, fmt.Errorf("read the quota: %w", err)
@@ -36,7 +37,7 @@ func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
 	return cmp.Or(q.Size, q.Quota), nil
 }
 
-// takeQuota takes the quota of a bucket over.
+// importQuota copies the quota of a source bucket.
 func (r *run) takeQuota(ctx context.Context, bucket string) error {
 	bytes, err := r.from.quota(ctx, bucket)
 	if err != nil || bytes <= 0 {
@@ -45,7 +46,8 @@ func (r *run) takeQuota(ctx context.Context, bucket string) error {
 	return r.i.cfg.Engine.SetQuota(ctx, bucket, bytes)
 }
 
-// otherQuota describes how the quota of a bucket differs from the source's; "" if it does not.
+// quotaDifference describes how the local quota differs from the source's. It returns "" if they
+// match or the source has none.
 func (r *run) otherQuota(ctx context.Context, bucket string) (string, error) {
 	want, err := r.from.quota(ctx, bucket)
 	switch {

@@ -11,10 +11,12 @@ import (
 	"holdfast/identity/policy"
 )
 
-// Names are no proof: an "ann" or an "admins" here may be somebody else. What is here counts as the source's only if this
-// gives nobody more rights than they had there.
+// A matching name does not prove a matching identity: a local "ann" or "admins" may be unrelated to
+// the one at the source. A local entity is treated as the same only if that gives no user more
+// permissions than they had at the source.
 
-// theirs reports whether a user that exists here is the source's: they share a secret key, or the user here can do nothing yet.
+// isSameUser reports whether an existing local user can be treated as the source's user. This is
+// the case if they share a secret key, or if the local user has no keys, policies or groups.
 func (u *userImport) theirs(ctx context.Context, name string) (bool, error) {
 	keys, err := u.to.Keys(ctx, u.account, name)
 	if err != nil {
@@ -30,7 +32,8 @@ func (u *userImport) theirs(ctx context.Context, name string) (bool, error) {
 	return err == nil && len(keys)+len(e.Attached)+len(e.Inline)+len(e.Groups) == 0, err
 }
 
-// sameGroup reports whether a group that was here before has no other rights and no other members than the source's.
+// isSameGroup reports whether an existing local group has no policies or members beyond those of
+// the source's group.
 func (u *userImport) sameGroup(ctx context.Context, name string) (bool, error) {
 	g, err := u.to.Get(ctx, u.account, access.Group, name)
 	if err != nil {
@@ -52,12 +55,13 @@ func (u *userImport) sameGroup(ctx context.Context, name string) (bool, error) {
 	return !slices.ContainsFunc(g.Attached, func(a access.Attachment) bool { return !slices.Contains(arns, a.ARN) }), nil
 }
 
-// policyNames are those of a mapping, which separates them by commas.
+// policyNames splits the comma-separated policy list of a MinIO mapping.
 func policyNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// samePolicy reports whether a policy here allows no more than the source's document.
+// isSamePolicy reports whether the local policy equals the source's document or, for a built-in
+// policy, allows no more than it.
 func samePolicy(here *access.Managed, doc string) bool {
 	if here.Account == "aws" {
 		return coversCanned(doc, here.Name)
@@ -67,21 +71,22 @@ func samePolicy(here *access.Managed, doc string) bool {
 	return ok && json.Unmarshal([]byte(v.Document), &a) == nil && json.Unmarshal([]byte(doc), &b) == nil && reflect.DeepEqual(a, b)
 }
 
-// coversCanned reports whether the source allows all that a policy of every cluster does: somebody may have changed it there.
+// coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
+// The source's policy of that name may have been modified.
 func coversCanned(doc, name string) bool {
 	canned, ok := policy.FindCanned(name)
 	there, plain := plainActions(doc)
 	here, _ := plainActions(canned.Document)
 	return ok && plain && !slices.ContainsFunc(here, func(action string) bool {
 		service, _, _ := strings.Cut(action, ":")
-		// Administrators of a MinIO manage users, sessions and keys by admin: actions.
+		// MinIO uses admin: actions to manage users, sessions and keys.
 		managed := service != "s3" && slices.Contains(there, "admin:*")
 		return !managed && !slices.Contains(there, action) && !slices.Contains(there, service+":*")
 	})
 }
 
-// plainActions are the actions that a policy allows on everything. A policy that also denies, or allows under conditions or on
-// some resources, is not plain.
+// unconditionalActions returns the actions that a policy allows on all resources. It returns false
+// if the policy has a Deny statement or a condition, or is limited to specific resources.
 func plainActions(doc string) (actions []string, plain bool) {
 	var p struct{ Statement []map[string]any }
 	if json.Unmarshal([]byte(doc), &p) != nil {
@@ -102,7 +107,7 @@ func plainActions(doc string) (actions []string, plain bool) {
 	return actions, true
 }
 
-// texts are a text or a list of texts.
+// toStrings converts a decoded JSON string or array of strings to a slice.
 func texts(v any) (out []string) {
 	if one, ok := v.(string); ok {
 		return []string{one}

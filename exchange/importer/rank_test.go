@@ -10,7 +10,7 @@ import (
 	"holdfast/identity/access"
 )
 
-// importFrom runs an import of users from a store with the credentials of its root.
+// importUsersFrom imports users from a fake MinIO export and returns the result and its notes.
 func importFrom(t *testing.T, to *store, files map[string]string, root string) (*importer.ImportedUsers, string) {
 	t.Helper()
 	from := newStore(t)
@@ -22,7 +22,8 @@ func importFrom(t *testing.T, to *store, files map[string]string, root string) (
 	return u, strings.Join(u.Notes, "\n")
 }
 
-// keysOf are the access keys of a user of the first account; "" is its root.
+// accessKeys returns the access keys of a user in the first account. An empty name selects the
+// root.
 func (s *store) keysOf(t *testing.T, user string) (names []string) {
 	t.Helper()
 	keys, err := s.Who.Keys(t.Context(), s.Who.First().ID, user)
@@ -33,7 +34,8 @@ func (s *store) keysOf(t *testing.T, user string) (names []string) {
 	return names
 }
 
-// TestImportAddsNoRootKeys: service accounts of the other store's root are not keys of the root here, whether it is named or not.
+// TestImportAddsNoRootKeys checks that service accounts of the source's root never become local
+// root keys, with or without --root.
 func TestImportAddsNoRootKeys(t *testing.T) {
 	for _, root := range []string{"", "rooter"} {
 		to := newStore(t)
@@ -50,7 +52,8 @@ func TestImportAddsNoRootKeys(t *testing.T) {
 	}
 }
 
-// TestImportKeepsDisabledUsersOut: at MinIO, the service accounts of a disabled user may do nothing.
+// TestImportDisablesKeysOfDisabledUsers checks that the service accounts of a disabled user stay
+// unusable, as they are in MinIO.
 func TestImportKeepsDisabledUsersOut(t *testing.T) {
 	to, files := newStore(t), exported()
 	files["svcaccts.json"] = `{"SERVICE4":{"parent":"bob","accessKey":"SERVICE4","secretKey":"secret-of-service4","status":"on","sessionPolicy":null}}`
@@ -67,7 +70,7 @@ func TestImportKeepsDisabledUsersOut(t *testing.T) {
 	}
 }
 
-// TestImportShowsRootKeys: 0.2.0 made root keys of service accounts.
+// TestImportReportsLegacyRootKeys covers service accounts that release 0.2.0 imported as root keys.
 func TestImportShowsRootKeys(t *testing.T) {
 	to := newStore(t)
 	_, _, err := to.Who.CreateKey(t.Context(), to.Who.First().ID, "", &access.GivenKey{AccessKey: "SERVICE2", SecretKey: "secret-of-service2"}, time.Time{})
@@ -77,7 +80,8 @@ func TestImportShowsRootKeys(t *testing.T) {
 	}
 }
 
-// TestImportRefusesWrongRoots: a user with few rights is not taken for the root.
+// TestImportRejectsInvalidRootName checks that a regular user or service account is not accepted as
+// the source's root.
 func TestImportRefusesWrongRoots(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.exports(t, exported())
@@ -90,7 +94,8 @@ func TestImportRefusesWrongRoots(t *testing.T) {
 	}
 }
 
-// TestImportKeepsStrangersApart: users, groups and policies here that share a name with one of the other store lend it no rights, and get none.
+// TestImportDoesNotMergeUnrelatedIdentities checks that local users, groups and policies neither
+// grant nor gain permissions just because the source uses the same name.
 func TestImportKeepsStrangersApart(t *testing.T) {
 	to := newStore(t)
 	account, ctx := to.Who.First().ID, t.Context()
@@ -109,7 +114,8 @@ func TestImportKeepsStrangersApart(t *testing.T) {
 
 	files := exported()
 	files["user_mappings.json"] = `{"ann":{"policy":"ops"},"bob":{"policy":"photos,readwrite"}}`
-	files["policies.json"] = strings.Replace(files["policies.json"], `"s3:*"`, `"s3:ListBucket"`, 1) // of readwrite
+	// narrows the readwrite policy
+	files["policies.json"] = strings.Replace(files["policies.json"], `"s3:*"`, `"s3:ListBucket"`, 1)
 	_, notes := importFrom(t, to, files, "")
 
 	if keys := to.keysOf(t, "ann"); !slices.Equal(keys, []string{"ann"}) {

@@ -16,17 +16,20 @@ import (
 	"holdfast/seal"
 )
 
-// quickSize is the size in bytes up to which an object is copied as fast as it is described. During a switch, larger ones
-// come here without their data first.
+// maxSwitchCopySize is the size in bytes of the largest object that is copied in full during the
+// switch. Up to this size, copying is about as fast as reading the metadata. Larger objects are
+// first imported as stubs.
 const quickSize = 1 << 20
 
-// record describes a version whose data stays at the source for now. locks: its bucket has object lock.
+// buildStub returns an Adoption for a version whose data stays at the source for now. The
+// objectLock argument specifies whether the bucket has object lock enabled.
 func (r *remote) record(ctx context.Context, bucket string, v *version, locks bool) (*object.Adoption, error) {
 	a := &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size,
 		Origin: &metapb.Origin{Source: r.name, Version: v.Name}}
 	h, err := r.head(ctx, bucket, v)
 	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == http.StatusBadRequest { // the answer to HEAD has no code
+	// implies SSE-C; HEAD responses carry no error code
+	if errors.As(err, &refused) && refused.Status == http.StatusBadRequest {
 		a.Origin.Customer = true
 		a.Attributes, err = r.visible(ctx, bucket, v, locks)
 		return a, err
@@ -35,11 +38,11 @@ func (r *remote) record(ctx context.Context, bucket string, v *version, locks bo
 		return nil, err
 	}
 	err = r.describe(ctx, bucket, v, h, a)
-	a.SSE = seal.SSE{} // that is decided when the data comes
+	a.SSE = seal.SSE{} // encryption is chosen when the data is copied
 	return a, err
 }
 
-// visible is what a store tells of an object without its client's key.
+// attributesWithoutKey returns the attributes of an SSE-C object that can be read without its key.
 func (r *remote) visible(ctx context.Context, bucket string, v *version, locks bool) (a object.Attributes, err error) {
 	tags, err := r.tags(ctx, bucket, v)
 	if err != nil && !client.IsCode(err, "NoSuchTagSet") {
@@ -56,12 +59,13 @@ func (r *remote) visible(ctx context.Context, bucket string, v *version, locks b
 	return a, nil
 }
 
-// locks asks for retention and legal hold of a version, and sets the headers that would tell them.
+// fetchLockHeaders fetches the retention and legal hold of a version and sets the equivalent
+// headers in h.
 func (r *remote) locks(ctx context.Context, bucket string, v *version, h http.Header) error {
 	for _, what := range []string{"retention", "legal-hold"} {
 		text, err := r.Document(ctx, http.MethodGet, bucket, v.Key, url.Values{what: {""}, "versionId": {v.Name}}, nil)
 		if client.IsCode(err, "NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "InvalidRequest") {
-			continue // it has none
+			continue // not set on this version
 		}
 		if err != nil {
 			return err
@@ -83,8 +87,9 @@ func (r *remote) locks(ctx context.Context, bucket string, v *version, h http.He
 	return nil
 }
 
-// showsAll looks at an object of a bucket as an example: a store leaves tags and locks out of its answers, and does not say so, if
-// the credentials lack the right to see them. Without locks an import does not go on, and without tags they are lost.
+// checkTagAndLockAccess uses a sample object to check that the credentials can read tags and locks,
+// because stores silently omit them when the permission is missing. Unreadable tags are reported in
+// lost. Unreadable locks are an error that blocks the import.
 func (r *remote) showsAll(ctx context.Context, bucket string) (lost []string, err error) {
 	page, err := r.Versions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {

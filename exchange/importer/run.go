@@ -16,38 +16,39 @@ import (
 )
 
 const (
-	// While the source is not reachable, a bucket gets some attempts before the others have their turn. The first wait between two
-	// is firstWait, and each further one is twice as long.
+	// While the source is unreachable, each bucket is tried maxAttempts times before the job moves
+	// on to the next. The delay starts at initialBackoff and doubles after each attempt.
 	firstWait, attempts = time.Second, 3
-	// noteTimeout bounds the storing of a state.
+	// saveTimeout is the timeout for saving the progress of a bucket.
 	noteTimeout = 20 * time.Second
 )
 
-// run is a job that runs here.
+// jobRunner runs one import job on this node.
 type run struct {
 	i        *Importer
-	name     string // of the source
+	name     string // name of the source
 	done     chan struct{}
 	source   *Source
 	from     *remote
-	here     *client.Client // the S3 API of this process, as the owner of the buckets
+	here     *client.Client // local S3 API, authenticated as the bucket owner
 	limit    limiter
-	counting time.Duration // of what is left, since the last rest
-	people   *people       // nil until a policy names somebody
-	wake     chan struct{} // operators want something else: a rest is over
+	counting time.Duration // time spent counting stubs since the last pause
+	people   *people       // nil until a bucket policy refers to a user or role
+	wake     chan struct{} // interrupts sleep when the job changes
 
 	mu     sync.Mutex
 	job    Job
-	cancel context.CancelFunc // of what is under way
+	cancel context.CancelFunc // cancels the current round
 	ended  bool
 }
 
-// tell takes in what operators want now.
+// updateJob applies the latest job definition, interrupting the current round or pause if
+// necessary.
 func (r *run) tell(j Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if (j.State == Switching && !j.Asked.Equal(r.job.Asked) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
-		r.cancel() // the last pass begins at once, and a bucket that was left out is the clients'
+		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
 	}
 	if !j.Verify.Equal(r.job.Verify) || len(j.Buckets) > len(r.job.Buckets) {
 		beat.Poke(r.wake)
@@ -56,7 +57,7 @@ func (r *run) tell(j Job) {
 	r.limit.set(j.Rate)
 }
 
-// rest waits between two passes, unless an operator wants something else.
+// sleep pauses between passes. It returns early if an operator changes the job.
 func (r *run) rest(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -76,7 +77,8 @@ func (r *run) end() {
 	}
 }
 
-// now is the job, and a context that ends when it changes.
+// beginRound returns the current job and a context that is canceled when a job change invalidates
+// the round. It returns false if the runner has been stopped.
 func (r *run) now(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +86,7 @@ func (r *run) now(ctx context.Context) (Job, context.Context, context.CancelFunc
 	return r.job, ctx, r.cancel, !r.ended
 }
 
-// work makes one round of passes after the other.
+// loop runs rounds of passes until the job finishes or is stopped.
 func (r *run) work(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
@@ -96,7 +98,7 @@ func (r *run) work(ctx context.Context) {
 			return
 		}
 		failed, err := int64(0), error(nil)
-		if !job.opening() { // else there is no way back: a pass would go over what clients write
+		if !job.opening() { // once buckets are being opened, a pass would overwrite client writes
 			failed, err = r.round(round, &job)
 		}
 		switch {
@@ -128,7 +130,7 @@ func (r *run) work(ctx context.Context) {
 	}
 }
 
-// connect reads the source.
+// connect reloads the source definition and replaces the connection.
 func (r *run) connect(ctx context.Context, name string) error {
 	s, key, err := r.i.source(ctx, name)
 	if err != nil {
@@ -145,8 +147,8 @@ func (r *run) connect(ctx context.Context, name string) error {
 	return nil
 }
 
-// round makes a pass over each bucket. It returns the number of keys that could not be copied, and the first error of a bucket: the
-// others are not held up by it.
+// runRound runs one pass over each bucket. It returns the number of keys that could not be copied
+// and the first bucket error. An error in one bucket does not block the others.
 func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 	if err := r.connect(ctx, job.Source); err != nil {
 		return 0, err
@@ -157,7 +159,7 @@ func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 	}
 	var first error
 	names := job.Buckets
-	if job.State == Switched { // some data of buckets that were left out may still be at the source, too
+	if job.State == Switched { // skipped buckets may also have stubs to backfill
 		names = union(names, slices.Collect(maps.Keys(states)))
 	}
 	for _, name := range names {
@@ -166,7 +168,7 @@ func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 			m = &Moved{Source: job.Source, Bucket: name}
 		}
 		if job.State == Switching && m.Now.Ended.IsZero() && !m.Now.Asked.Equal(job.Asked) {
-			m.Now = Pass{Number: m.Now.Number} // what has been compared may have changed since
+			m.Now = Pass{Number: m.Now.Number} // restart, because keys already compared may have changed
 		}
 		step := r.bucket
 		if job.State == Switched {
@@ -188,7 +190,8 @@ func (r *run) round(ctx context.Context, job *Job) (failed int64, err error) {
 	return failed, first
 }
 
-// patiently tries again while the source is not reachable, and says so.
+// retryWhileUnavailable calls try up to maxAttempts times while the source is unreachable, and
+// records each error in the bucket's status.
 func (r *run) patiently(ctx context.Context, m *Moved, try func() error) error {
 	for n, wait := 1, firstWait; ; n, wait = n+1, 2*wait {
 		err := try()
@@ -206,7 +209,7 @@ func (r *run) patiently(ctx context.Context, m *Moved, try func() error) error {
 	}
 }
 
-// bucket makes or continues a pass.
+// syncBucket starts or resumes a pass over a bucket.
 func (r *run) bucket(ctx context.Context, job *Job, m *Moved) error {
 	if job.State != Switched {
 		if err := r.makeBucket(ctx, m); err != nil {
@@ -261,8 +264,9 @@ func (r *run) copier(ctx context.Context, job *Job, m *Moved) (*copier, error) {
 		closed: job.State == Switched, quick: job.State == Switching, locks: b.ObjectLock}, err
 }
 
-// next is the pass after that one. Whoever waits for a comparison looks for one that began later than he asked, which was by the clock of another
-// node.
+// nextPass returns the initial state of the next pass. Its start time is never before job.Verify,
+// which may come from another node's clock, because callers wait for a verification that started
+// after their request.
 func (m *Moved) next(job *Job) Pass {
 	p := Pass{Number: m.Now.Number + 1, Began: time.Now().UTC(), Whole: m.unverified(job), Asked: job.Asked}
 	if p.Began.Before(job.Verify) {
@@ -271,8 +275,9 @@ func (m *Moved) next(job *Job) Pass {
 	return p
 }
 
-// unverified reports whether an operator waits for a comparison of everything. One that is part of the switch counts only without failures: another
-// pass would not see them.
+// needsVerification reports whether a requested full verification is still outstanding. A
+// verification that is part of the switch counts only if it had no failures, because a regular pass
+// would not detect them again.
 func (m *Moved) unverified(job *Job) bool {
 	if job.Verify.IsZero() || !slices.Contains(job.Buckets, m.Bucket) {
 		return false
@@ -280,7 +285,8 @@ func (m *Moved) unverified(job *Job) bool {
 	return m.Verified == nil || m.Verified.Began.Before(job.Verify) || job.State == Switching && m.Verified.Asked.Equal(job.Asked) && m.Verified.Failed > 0
 }
 
-// prepare is what comes before a pass that copies.
+// preparePass aborts stale uploads, imports the bucket settings and checks permissions before a
+// pass. It does nothing after the switch.
 func (r *run) prepare(ctx context.Context, job *Job, m *Moved) error {
 	if job.State == Switched {
 		return nil
@@ -296,7 +302,8 @@ func (r *run) prepare(ctx context.Context, job *Job, m *Moved) error {
 	return err
 }
 
-// abandoned aborts the uploads that a node left when it died in the middle of an object.
+// abortStaleUploads aborts the multipart uploads left behind by a node that crashed while importing
+// an object.
 func (r *run) abandoned(ctx context.Context, bucket string) error {
 	page, err := r.i.cfg.Engine.ListUploads(ctx, object.ListUploadsRequest{Bucket: bucket, Limit: object.MaxListKeys})
 	if err != nil {
@@ -313,7 +320,8 @@ func (r *run) abandoned(ctx context.Context, bucket string) error {
 	return nil
 }
 
-// note stores the state of a bucket, also when the run is about to end. A failure does no harm: what is done is done again.
+// saveProgress persists the state of a bucket, even if ctx is canceled. A failure is harmless and
+// only causes work to be repeated.
 func (r *run) note(ctx context.Context, m *Moved) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
 	defer cancel()
@@ -322,11 +330,11 @@ func (r *run) note(ctx context.Context, m *Moved) {
 	}
 }
 
-// limiter spreads bytes over time.
+// limiter limits the copy rate in bytes per second.
 type limiter struct {
 	mu   sync.Mutex
-	rate int64     // bytes per second; 0: no limit
-	free time.Time // when the next bytes may begin
+	rate int64     // bytes per second; 0 means unlimited
+	free time.Time // earliest start of the next transfer
 }
 
 func (l *limiter) set(rate int64) {
@@ -335,7 +343,7 @@ func (l *limiter) set(rate int64) {
 	l.rate = rate
 }
 
-// take waits for the turn of n bytes.
+// wait blocks until a transfer of n bytes may start.
 func (l *limiter) take(ctx context.Context, n int64) error {
 	l.mu.Lock()
 	if l.rate == 0 {

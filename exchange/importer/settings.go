@@ -24,32 +24,34 @@ import (
 	"holdfast/internal/xmlio"
 )
 
-// setting is a document of a bucket, by the name of its subresource.
+// setting describes how to import one bucket configuration document, identified by its S3
+// subresource name.
 type setting struct {
 	name  string
-	right string   // that reading it takes at the source
-	none  []string // codes of a source that has none
-	has   string   // what a document that says something contains
-	last  bool     // taken over at the switch only
-	ours  bool     // taken over from another Holdfast alone: elsewhere it means something else, or the question is answered with a listing
-	vital bool     // without it the objects would be others, so the import of the bucket does not go on
-	// fit makes of a document what is possible here; nil: nothing is known to be impossible.
+	right string   // needed to read it at the source
+	none  []string // error codes meaning that it is not set
+	has   string   // substring that a non-empty configuration contains
+	last  bool     // imported only during the switch
+	ours  bool     // imported only from Holdfast; other stores interpret it differently or return a listing
+	vital bool     // affects how objects are stored, so the import cannot proceed without it
+	// convert adapts a document to this cluster. If nil, the document is used unchanged.
 	fit func(ctx context.Context, from *remote, text []byte) (fitted, error)
-	// check says what is wrong with a document before it is set; nil: that shows then.
+	// validate checks a document in advance. If nil, errors surface when the document is applied.
 	check func(bucket, text string) error
-	// spell prints a document as it is stored here; nil: as it was sent, but for white space.
+	// normalize formats a document as this cluster stores it. If nil, the document is stored as
+	// sent, apart from white space.
 	spell func(text string) (string, error)
 }
 
-// fitted is a document of the source as it is possible here.
+// convertedSetting is a source document adapted to this cluster.
 type fitted struct {
-	text  []byte   // nil: nothing is left
-	none  bool     // the source was asked, and has none
-	lost  []string // what is not possible, with reasons
-	notes []string // what reads otherwise here
+	text  []byte   // nil if there is nothing to apply
+	none  bool     // the source confirmed that the setting is not set
+	lost  []string // parts that cannot be imported, with reasons
+	notes []string // parts that were rewritten
 }
 
-// parsed completes a setting by the parser of its documents.
+// withParser returns s with normalize and, unless already set, validate derived from parse.
 func parsed[T xmlio.Writable](s setting, parse func(string) (T, error)) setting {
 	s.spell = func(text string) (string, error) {
 		w, err := parse(text)
@@ -71,7 +73,7 @@ func objectLock() setting {
 	return parsed(setting{name: "object-lock", right: policy.GetBucketObjectLockConfiguration, none: []string{"ObjectLockConfigurationNotFoundError"}, vital: true}, lock.Parse)
 }
 
-// settings in the order in which they are set.
+// bucketSettings returns the importable settings in the order in which they must be applied.
 func settings() []setting {
 	needsTarget := func(string, string) error {
 		return errors.New("these rules come along only if you define targets of the same names here before the switch: holdfast admin target add")
@@ -86,13 +88,16 @@ func settings() []setting {
 		parsed(setting{name: "ownershipControls", right: policy.GetBucketOwnershipControls, none: []string{"OwnershipControlsNotFoundError"}, ours: true}, acl.ParseOwnership),
 		{name: "acl", right: policy.GetBucketAcl, ours: true, fit: fitList},
 		{name: "policy", right: policy.GetBucketPolicy, none: []string{"NoSuchBucketPolicy"}, fit: fitPolicy, check: checkPolicy},
-		// It refuses new policies and lists that are public, so it comes after these.
+		// This setting rejects new public policies and ACLs, so it must be applied after them.
 		parsed(setting{name: "publicAccessBlock", right: policy.GetBucketPublicAccessBlock, none: []string{"NoSuchPublicAccessBlockConfiguration"}, ours: true}, acl.ParsePublicAccessBlock),
-		// Both sides would delete, at different times, and each pass would bring back what the source still has.
+		// Before the switch, the two sides would expire objects at different times, and each pass
+		// would restore those that the source still has.
 		parsed(setting{name: "lifecycle", right: policy.GetLifecycleConfiguration, none: []string{"NoSuchLifecycleConfiguration"}, last: true, fit: fitLifecycle}, lifecycle.Parse),
-		// These name targets. If the operator has not defined them here, status lists the rules as lost.
+		// These rules refer to targets. If the operator has not defined them in this cluster, the
+		// status lists the rules as not imported.
 		parsed(setting{name: "notification", right: policy.GetBucketNotification, has: "<Event>", last: true, check: needsTarget}, notification.Parse),
-		// The target bucket and its policy are there by then, if they come along at all.
+		// By the time of the switch, the log bucket and its policy exist if they are part of the
+		// import.
 		parsed(setting{name: "logging", right: policy.GetBucketLogging, has: "<LoggingEnabled>", last: true}, logging.Parse),
 		parsed(setting{name: "replication", right: policy.GetReplicationConfiguration, none: []string{"ReplicationConfigurationNotFoundError"}, last: true, check: needsTarget}, replication.Parse),
 	}
@@ -114,7 +119,8 @@ func checkPolicy(bucket, text string) error {
 	return err
 }
 
-// lacks is the error for a right that the credentials of the source do not have; nil if err says something else.
+// permissionError returns an error naming the missing permission if err is a 403 response, and nil
+// otherwise.
 func lacks(err error, right string) error {
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
@@ -123,15 +129,15 @@ func lacks(err error, right string) error {
 	return nil
 }
 
-// absent reports whether the answer of a store says that a bucket does not have the setting.
+// isAbsent reports whether a response means that the setting is not configured on the bucket.
 func (s *setting) absent(text []byte, err error) bool {
-	if s.name == "acl" && err == nil { // each bucket has a list; with one entry, it is the owner's
+	if s.name == "acl" && err == nil { // every bucket has an ACL, and a single grant is the owner's default
 		return bytes.Count(text, []byte("<Grant>")) < 2
 	}
 	return err == nil && !bytes.Contains(text, []byte(s.has)) || client.IsCode(err, s.none...)
 }
 
-// setting reads a setting of a bucket, as it is possible here.
+// fetchSetting reads a bucket setting from the source and adapts it to this cluster.
 func (r *remote) setting(ctx context.Context, bucket string, s *setting) (fitted, error) {
 	if s.ours {
 		if c, err := r.cluster(ctx); err != nil || !c.is {
@@ -153,7 +159,7 @@ func (r *remote) setting(ctx context.Context, bucket string, s *setting) (fitted
 	return fitted{text: text}, err
 }
 
-// add notes what has become of a setting.
+// addSettingNotes records the parts of a setting that were dropped or rewritten.
 func (m *Moved) add(name string, f *fitted) {
 	for _, text := range f.lost {
 		m.Settings = append(m.Settings, name+": "+text)
@@ -163,7 +169,7 @@ func (m *Moved) add(name string, f *fitted) {
 	}
 }
 
-// foresee says what of a bucket will not come along.
+// previewSettings reports which settings of a bucket would be dropped or rewritten by an import.
 func (r *remote) foresee(ctx context.Context, bucket string) (*Moved, error) {
 	m := &Moved{Bucket: bucket}
 	for _, s := range settings() {
@@ -184,7 +190,8 @@ func (r *remote) foresee(ctx context.Context, bucket string) (*Moved, error) {
 	return m, err
 }
 
-// keeps fails if the source does not say how a bucket keeps its objects.
+// checkRequiredSettings returns an error if the versioning or object lock configuration of a source
+// bucket cannot be read.
 func (r *remote) keeps(ctx context.Context, bucket string) error {
 	for _, s := range settings() {
 		if !s.vital {

@@ -14,14 +14,15 @@ import (
 	"holdfast/identity/policy"
 )
 
-// settle takes over the settings of a bucket that its passes need.
+// importInitialSettings imports the bucket settings that must be in place while objects are copied.
 func (r *run) settle(ctx context.Context, m *Moved, last bool) error {
 	m.Settings, m.Notes = nil, nil
 	return r.takeOver(ctx, m, slices.DeleteFunc(settings(), func(s setting) bool { return s.last }), last)
 }
 
-// conclude takes over the settings that are for the time after the last pass. Before its end, replication rules would miss what is still copied, a
-// quota could refuse it, and lifecycle rules would delete what the next pass brings back.
+// importFinalSettings imports the settings that must wait until after the final pass. If they were
+// applied earlier, replication rules would miss objects copied later, a quota could reject them,
+// and lifecycle rules would delete objects that the next pass restores.
 func (r *run) conclude(ctx context.Context, m *Moved) error {
 	lost, notes := m.Settings, m.Notes
 	m.Settings, m.Notes = nil, nil
@@ -29,11 +30,13 @@ func (r *run) conclude(ctx context.Context, m *Moved) error {
 	if err == nil {
 		err = m.lose(ctx, quotaName, r.takeQuota(ctx, m.Bucket))
 	}
-	m.Settings, m.Notes = union(lost, m.Settings), union(notes, m.Notes) // it may be done again
+	// deduplicate, because this step may be repeated
+	m.Settings, m.Notes = union(lost, m.Settings), union(notes, m.Notes)
 	return err
 }
 
-// lose notes a setting that is not possible here, with the reason. It returns an error that may pass.
+// recordLostSetting records a permanent error as a setting that could not be imported. A transient
+// error is returned instead.
 func (m *Moved) lose(ctx context.Context, name string, err error) error {
 	if err == nil || errors.Is(err, client.ErrAway) || ctx.Err() != nil {
 		return err
@@ -42,7 +45,8 @@ func (m *Moved) lose(ctx context.Context, name string, err error) error {
 	return nil
 }
 
-// takeOver gives a bucket settings that it has at the source. It notes those that are not possible here.
+// importSettings copies the given settings from the source and records those that cannot be
+// applied.
 func (r *run) takeOver(ctx context.Context, m *Moved, all []setting, last bool) error {
 	found := make([]fitted, len(all))
 	for n := range all {
@@ -50,7 +54,8 @@ func (r *run) takeOver(ctx context.Context, m *Moved, all []setting, last bool) 
 		if found[n], err = r.from.setting(ctx, m.Bucket, s); err != nil && s.vital {
 			return fmt.Errorf("read the setting %s at the source: %w", s.name, err)
 		}
-		if err == nil && found[n].none && slices.Contains(m.Taken, s.name) { // before others are set: it may forbid them
+		// remove it first, because it may forbid other settings
+		if err == nil && found[n].none && slices.Contains(m.Taken, s.name) {
 			err = r.unset(ctx, m, s)
 		}
 		if err := m.lose(ctx, s.name, err); err != nil {
@@ -68,7 +73,8 @@ func (r *run) takeOver(ctx context.Context, m *Moved, all []setting, last bool) 
 	return nil
 }
 
-// set gives a bucket a setting of the source. Replication rules are set again although they are here: only then, what was copied since is replicated.
+// applySetting applies a source setting to the local bucket. Replication rules are reapplied even
+// if unchanged, because that triggers replication of the objects copied since.
 func (r *run) set(ctx context.Context, m *Moved, s *setting, text []byte, last bool) error {
 	before := m.Taken
 	m.Taken = union(before, []string{s.name})
@@ -80,7 +86,7 @@ func (r *run) set(ctx context.Context, m *Moved, s *setting, text []byte, last b
 		err = r.identify(ctx, m.Bucket, text, last)
 	}
 	if err == nil && !s.last && len(m.Taken) > len(before) {
-		r.note(ctx, m) // first: whoever goes on when this node has died removes the setting with the source
+		r.note(ctx, m) // save first, so that after a crash the next leader knows that the setting was imported
 	}
 	if err == nil {
 		_, err = r.here.Document(ctx, http.MethodPut, m.Bucket, "", url.Values{s.name: {""}}, text)
@@ -91,11 +97,11 @@ func (r *run) set(ctx context.Context, m *Moved, s *setting, text []byte, last b
 	return err
 }
 
-// unset takes a setting back that came from the source, which has it no more.
+// removeSetting removes a previously imported setting that the source no longer has.
 func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
 	method, header, body := http.MethodDelete, http.Header{}, []byte(nil)
 	switch s.name {
-	case "versioning", "object-lock": // these stay for good
+	case "versioning", "object-lock": // these cannot be removed
 		return nil
 	case "acl":
 		method = http.MethodPut
@@ -115,7 +121,7 @@ func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
 	return res.Body.Close()
 }
 
-// has reports whether a bucket here has a setting already.
+// settingMatches reports whether the local bucket's setting is equivalent to text.
 func (r *run) has(ctx context.Context, bucket string, s *setting, text []byte) bool {
 	here, err := r.here.Document(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	if err != nil {
@@ -128,16 +134,17 @@ func (r *run) has(ctx context.Context, bucket string, s *setting, text []byte) b
 	return err == nil && strings.TrimSpace(want) == strings.TrimSpace(string(here))
 }
 
-// hasAny reports whether a bucket here has a setting, whatever it says.
+// hasSetting reports whether the setting is configured on the local bucket, with any value.
 func (r *run) hasAny(ctx context.Context, bucket string, s *setting) bool {
 	text, err := r.here.Document(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	return err == nil && !s.absent(text, nil)
 }
 
-// onlyHere is what a difference says of a setting that the source does not have.
+// localOnlySuffix marks a difference in which a setting exists only in this cluster.
 const onlyHere = ": the source has none"
 
-// differences lists the settings of a bucket that are not the same on both sides. Those that come with the switch are left out before it.
+// diffSettings lists the bucket settings that differ between this cluster and the source. Settings
+// that are imported during the switch are compared only if switched is true.
 func (r *run) differences(ctx context.Context, bucket string, switched bool) (all []string, err error) {
 	for _, s := range settings() {
 		if s.last && !switched {
@@ -172,16 +179,17 @@ func (r *run) differences(ctx context.Context, bucket string, switched bool) (al
 	return all, err
 }
 
-// NamesTarget reports whether a difference is about rules that name targets, which each cluster defines for itself.
+// IsTargetDifference reports whether a difference concerns rules that refer to targets, which are
+// defined separately in each cluster.
 func NamesTarget(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == "notification" || name == "replication"
 }
 
-// OnlyHere reports whether a difference is a setting that the source does not have.
+// IsLocalOnly reports whether a difference is a setting that exists only in this cluster.
 func OnlyHere(difference string) bool { return strings.HasSuffix(difference, onlyHere) }
 
-// IsQuota reports whether a difference is about a quota, which operators set.
+// IsQuotaDifference reports whether a difference concerns the bucket quota, which operators manage.
 func IsQuota(difference string) bool {
 	name, _, _ := strings.Cut(difference, ":")
 	return name == quotaName

@@ -6,104 +6,110 @@ import (
 	"holdfast/internal/kind"
 )
 
-// Source is another store.
+// Source is a remote store to import from.
 type Source struct {
 	Name      string    `json:"name"`
 	URL       string    `json:"url"`
 	Region    string    `json:"region,omitempty"`
-	CA        string    `json:"ca,omitempty"` // certificates in PEM form; "": those of the system
+	CA        string    `json:"ca,omitempty"` // PEM certificates; empty selects the system roots
 	AccessKey string    `json:"access_key"`
 	Added     time.Time `json:"added"`
-	Sealed    []byte    `json:"sealed,omitempty"` // the secret key
+	Sealed    []byte    `json:"sealed,omitempty"` // encrypted secret key
 }
 
-// The states of a job.
+// Job states.
 const (
-	Copying   = "copying"   // a pass is under way, or the next one is due soon
-	Stopped   = "stopped"   // by an operator
-	Switching = "switching" // the last pass is under way
-	Switched  = "switched"  // clients may write here
+	Copying   = "copying"   // a pass is running or due soon
+	Stopped   = "stopped"   // paused by an operator
+	Switching = "switching" // the final pass is running
+	Switched  = "switched"  // the buckets are open for writes
 )
 
-// Job is the import of buckets from a source, as operators want it.
+// Job describes the import of buckets from a source, as requested by operators.
 type Job struct {
 	Source   string    `json:"source"`
 	State    string    `json:"state"`
 	Buckets  []string  `json:"buckets"`
-	Skipped  []string  `json:"skipped,omitempty"` // buckets that an operator has left out
-	All      bool      `json:"all,omitempty"`     // all buckets of the source are wanted
-	Missed   []string  `json:"missed,omitempty"`  // buckets that the source had besides these when a comparison was asked for
-	Parallel int       `json:"parallel"`          // keys that are copied at the same time
-	Rate     int64     `json:"rate,omitempty"`    // bytes per second at most; 0: no limit
-	Force    bool      `json:"force,omitempty"`   // switch although some keys cannot be copied
-	Started  time.Time `json:"started"`           // first
-	Asked    time.Time `json:"asked,omitzero"`    // for the switch
-	Verify   time.Time `json:"verify,omitzero"`   // when a comparison of everything was asked for
-	Switched time.Time `json:"switched,omitzero"` // when clients could write here; before that state, when the last pass had ended
+	Skipped  []string  `json:"skipped,omitempty"` // buckets excluded by an operator
+	All      bool      `json:"all,omitempty"`     // import all buckets of the source
+	Missed   []string  `json:"missed,omitempty"`  // other buckets found at the source when verification was requested
+	Parallel int       `json:"parallel"`          // number of keys copied concurrently
+	Rate     int64     `json:"rate,omitempty"`    // limit in bytes per second; 0 means unlimited
+	Force    bool      `json:"force,omitempty"`   // switch even if some keys cannot be copied
+	Started  time.Time `json:"started"`           // when the job was first started
+	Asked    time.Time `json:"asked,omitzero"`    // when the switch was requested
+	Verify   time.Time `json:"verify,omitzero"`   // when a full verification was requested
+	// when the switch completed; while Switching, when the final pass ended
+	Switched time.Time `json:"switched,omitzero"`
 }
 
-// opening reports whether the last pass has ended, and clients can write to some of the buckets already.
+// isOpeningBuckets reports whether the final pass has ended and the buckets are being opened for
+// writes.
 func (j *Job) opening() bool { return j.State == Switching && !j.Switched.IsZero() }
 
-// over reports whether it is too late to change what is imported.
+// isPastFinalPass reports whether the final pass has ended, after which the import can no longer be
+// changed.
 func (j *Job) over() bool { return j.State == Switched || j.opening() }
 
-// Moved is a bucket on its way. The node that runs the job writes it.
+// BucketState holds the import progress of one bucket. It is written by the node that runs the job.
 type Moved struct {
 	Source   string   `json:"source"`
 	Bucket   string   `json:"bucket"`
-	Waiting  string   `json:"waiting,omitempty"`  // why nothing is copied now
-	Settings []string `json:"settings,omitempty"` // those that could not be taken over, with reasons
-	Notes    []string `json:"notes,omitempty"`    // settings that read otherwise here
-	Taken    []string `json:"taken,omitempty"`    // settings that came from the source: they go when the source has them no more
+	Waiting  string   `json:"waiting,omitempty"`  // why copying is currently blocked
+	Settings []string `json:"settings,omitempty"` // settings that could not be imported, with reasons
+	Notes    []string `json:"notes,omitempty"`    // settings that were rewritten
+	Taken    []string `json:"taken,omitempty"`    // imported settings; removed when the source drops them
 	Now      Pass     `json:"now"`
-	Last     *Pass    `json:"last,omitempty"` // the last one that ended
-	Versions int64    `json:"versions"`       // copied by all passes
+	Last     *Pass    `json:"last,omitempty"` // last completed pass
+	Versions int64    `json:"versions"`       // total copied by all passes
 	Bytes    int64    `json:"bytes"`
-	Verified *Pass    `json:"verified,omitempty"` // the last comparison of everything that ended
-	Differs  []string `json:"differs,omitempty"`  // settings that this comparison has found to be others here
-	Left     *Left    `json:"left,omitempty"`     // since the switch
-	// Total is what the source had at the beginning, if it could be counted quickly.
+	Verified *Pass    `json:"verified,omitempty"` // last completed full verification
+	Differs  []string `json:"differs,omitempty"`  // settings that differed in that verification
+	Left     *Left    `json:"left,omitempty"`     // data still to be copied after the switch
+	// Total is the size of the source bucket when the import started. The count is incomplete if it
+	// timed out.
 	Total *PlannedBucket `json:"total,omitempty"`
 }
 
-// Pass is one walk over a bucket.
+// Pass holds the progress of one scan of a bucket.
 type Pass struct {
-	Number   int       `json:"number"`
-	Whole    bool      `json:"whole,omitempty"` // metadata, tags and locks are compared as well
-	Began    time.Time `json:"began,omitzero"`
-	Asked    time.Time `json:"asked,omitzero"` // that of the job: the last pass is for one switch, and the clocks of nodes differ
+	Number int       `json:"number"`
+	Whole  bool      `json:"whole,omitempty"` // also compares metadata, tags and locks
+	Began  time.Time `json:"began,omitzero"`
+	// copy of Job.Asked; ties a final pass to its switch despite clock skew
+	Asked    time.Time `json:"asked,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
-	After    string    `json:"after,omitempty"` // all keys up to this one are done
-	Keys     int64     `json:"keys"`            // that were compared
-	Seen     int64     `json:"seen"`            // versions of these at the source
-	Versions int64     `json:"versions"`        // copied
+	After    string    `json:"after,omitempty"` // all keys up to and including this one are done
+	Keys     int64     `json:"keys"`            // keys compared
+	Seen     int64     `json:"seen"`            // source versions of those keys
+	Versions int64     `json:"versions"`        // versions copied
 	Bytes    int64     `json:"bytes"`
-	Removed  int64     `json:"removed"`  // versions that are not at the source any more
-	Customer int64     `json:"customer"` // versions under SSE-C, whose data only clients can bring
-	Renamed  int64     `json:"renamed"`  // versions with another ID than at the source
-	Settled  int64     `json:"settled"`  // versions whose tags or locks were changed to those of the source
-	Missing  int64     `json:"missing"`  // versions that are not here, after the switch
-	Failed   int64     `json:"failed"`   // keys
+	Removed  int64     `json:"removed"`  // versions deleted because the source no longer has them
+	Customer int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
+	Renamed  int64     `json:"renamed"`  // versions whose local ID differs from the source's
+	Settled  int64     `json:"settled"`  // versions whose tags or locks were updated from the source
+	Missing  int64     `json:"missing"`  // versions found missing locally after the switch
+	Failed   int64     `json:"failed"`   // keys that failed
 	Failures []Failure `json:"failures,omitempty"`
 }
 
-// Left are the versions that clients can read here while their data is still at the source.
+// Remaining counts the stubs of a bucket: versions that are visible locally while their data is
+// still at the source.
 type Left struct {
-	Versions int64     `json:"versions"` // being copied
+	Versions int64     `json:"versions"` // being copied in the background
 	Bytes    int64     `json:"bytes"`
-	Customer int64     `json:"customer"` // under SSE-C: copied when a client reads them
+	Customer int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
 	Counted  time.Time `json:"counted"`
-	Failures []Failure `json:"failures,omitempty"` // some of those that could not be copied
+	Failures []Failure `json:"failures,omitempty"` // a sample of the failed copies
 }
 
-// Failure is a key that was not copied.
+// Failure describes a key that could not be copied.
 type Failure struct {
 	Key    string `json:"key"`
 	Reason string `json:"reason"`
 }
 
-// add counts a key.
+// addResult adds the result for one key to the totals of the pass.
 func (p *Pass) add(h *history, out *copied) {
 	p.Keys++
 	p.Seen += int64(len(h.versions))
@@ -127,11 +133,12 @@ func (p *Pass) add(h *history, out *copied) {
 	}
 }
 
-// Setting is the name of the document by which a bucket says that it is being imported: its value is the source's name. Until the
-// switch, clients cannot write to it.
+// Setting is the name of the bucket document that marks a bucket as being imported. Its value is
+// the name of the source. Clients cannot write to the bucket until the switch.
 const Setting = "import"
 
-// Refusal is the answer to a write before the switch. SDKs repeat the request, so that those that come during a switch succeed.
+// WriteBlockedError returns the error for a client write before the switch. SDKs retry this error,
+// so writes that arrive during the switch eventually succeed.
 func Refusal(source string) error {
 	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has ended.", source)
 }

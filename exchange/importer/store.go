@@ -8,14 +8,14 @@ import (
 	"holdfast/meta/documents"
 )
 
-// The collections of the system group.
+// Names of the document collections in the system group.
 const (
 	sourceCollection = "import-sources"
 	jobCollection    = "imports"
 	movedCollection  = "import-buckets"
 )
 
-// job reads one job; kind.NotFound without.
+// loadJob returns the job for a source, or a kind.NotFound error.
 func (i *Importer) job(ctx context.Context, source string) (*Job, error) {
 	all, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {
@@ -33,7 +33,7 @@ func noJob(source string) error {
 	return kind.New(kind.NotFound, "Nothing is imported from %q. Start with: holdfast admin import start %s", source, shell.Word(source, "SOURCE"))
 }
 
-// change changes a job.
+// modifyJob applies modify to an existing job and stores the result.
 func (i *Importer) change(ctx context.Context, source string, decide func(*Job) error) (*Job, error) {
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {
@@ -43,7 +43,7 @@ func (i *Importer) change(ctx context.Context, source string, decide func(*Job) 
 	})
 }
 
-// note stores how far a bucket is.
+// saveBucketState persists the import progress of a bucket.
 func (i *Importer) note(ctx context.Context, m *Moved) error {
 	return documents.Put(ctx, i.cfg.Metadata, movedCollection, m.Source+"/"+m.Bucket, m)
 }

@@ -19,8 +19,9 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestClientKeepsWriting: a client writes and deletes all the time while 1,040 objects move, which are more than a page, and changes nothing but the address.
-// No version is lost, and all are in order.
+// TestImportWithConcurrentWrites imports 1,040 objects, more than one listing page, while a client
+// continuously writes and deletes. The client changes only its endpoint. No version may be lost or
+// reordered.
 func TestClientKeepsWriting(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -41,7 +42,7 @@ func TestClientKeepsWriting(t *testing.T) {
 		})
 	}
 	filling.Wait()
-	var writing sync.Mutex // no write is on its way when the address changes
+	var writing sync.Mutex // ensures that no write is in flight when the endpoint changes
 	at := from
 	stop, client := make(chan struct{}), sync.WaitGroup{}
 	var longest time.Duration
@@ -73,7 +74,7 @@ func TestClientKeepsWriting(t *testing.T) {
 	must(t, err)
 	await(t, i, "a pass", func(s *importer.Status) bool { return len(s.Moved) == 4 && passed(1)(s) })
 	writing.Lock()
-	at = to // it is refused until the switch
+	at = to // writes are rejected until the switch
 	writing.Unlock()
 	switchOver(t, i)
 	await(t, i, "no data left", func(s *importer.Status) bool {
@@ -97,14 +98,15 @@ func TestClientKeepsWriting(t *testing.T) {
 	must(t, i.Finish(ctx, "old", false))
 }
 
-// TestReadsWhileDataIsAtSource: after the switch large objects can be read, changed and deleted before their data is here.
+// TestReadsWhileDataIsAtSource checks that after the switch, large objects can be read, copied and
+// deleted before their data has been imported.
 func TestReadsWhileDataIsAtSource(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	from, to, i := begin(t)
 	ctx := t.Context()
 	await(t, i, "a pass", passed(1))
-	var held atomic.Bool // whole reads of large objects; from the start, or a pass may copy them all
+	var held atomic.Bool // blocks full reads of large objects; set early so that no pass copies them
 	held.Store(true)
 	from.in(func(w http.ResponseWriter, r *http.Request) {
 		if held.Load() && r.Method == http.MethodGet && r.URL.Query().Has("partNumber") {

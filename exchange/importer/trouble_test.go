@@ -15,7 +15,7 @@ import (
 	"holdfast/object"
 )
 
-// in puts something before the API of a store; nil takes it away.
+// intercept routes the store's requests through handler. A nil handler restores the default.
 func (s *store) in(front func(w http.ResponseWriter, r *http.Request)) {
 	if front == nil {
 		s.Handler.Store(nil)
@@ -25,7 +25,8 @@ func (s *store) in(front func(w http.ResponseWriter, r *http.Request)) {
 	s.Handler.Store(&h)
 }
 
-// TestImportContinuesElsewhere: the node that runs the import stops in the middle, and the one that leads next goes on.
+// TestImportResumesOnNewLeader checks that the next leader resumes an import that was interrupted
+// midway.
 func TestImportContinuesElsewhere(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -50,7 +51,8 @@ func TestImportContinuesElsewhere(t *testing.T) {
 	same(t, from, to, nothing)
 }
 
-// TestImportWaitsForSource: while the source does not answer, the import says so, and then it goes on.
+// TestImportWaitsForSource checks that the import reports an unreachable source and resumes when it
+// recovers.
 func TestImportWaitsForSource(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -79,7 +81,8 @@ func TestImportWaitsForSource(t *testing.T) {
 	}
 }
 
-// TestDamagedObjectHoldsNothingUp: a source that cannot read one of its objects answers as if it were busy. The others are copied.
+// TestCorruptObjectDoesNotBlockOthers checks that the remaining objects are copied when the source
+// returns 503 for one unreadable object.
 func TestDamagedObjectHoldsNothingUp(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
@@ -105,7 +108,8 @@ func TestDamagedObjectHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// TestImportRefusesLies: of a source that sends other data than it says nothing becomes visible. The rest is copied.
+// TestImportRejectsMismatchedData checks that objects whose data does not match the listed size or
+// ETag never become visible, and that the rest are copied.
 func TestImportRefusesLies(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "lies", minio.MakeBucketOptions{}))
@@ -157,8 +161,8 @@ func TestImportRefusesLies(t *testing.T) {
 	await(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
-// TestPassSparesWhatClientsWrite: a pass that began before the end of an import finds objects that only this side has. They are the
-// clients' by then.
+// TestStalePassPreservesClientWrites checks that a pass that started before the import ended does
+// not delete objects that clients have written since.
 func TestPassSparesWhatClientsWrite(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
@@ -195,7 +199,8 @@ func TestPassSparesWhatClientsWrite(t *testing.T) {
 	}
 }
 
-// TestMissingVersionIsCopiedInItsPlace: versions can only be added behind the newest one, so those above it are copied again.
+// TestMissingVersionIsRestoredInOrder checks that the versions newer than a missing one are copied
+// again, because versions can only be appended.
 func TestMissingVersionIsCopiedInItsPlace(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

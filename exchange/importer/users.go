@@ -17,7 +17,7 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// Users keeps users, groups, policies and access keys; *access.Store does.
+// Users stores users, groups, policies and access keys. It is implemented by *access.Store.
 type Users interface {
 	First() access.Account
 	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
@@ -34,21 +34,24 @@ type Users interface {
 	Strangers(ctx context.Context, key *access.Importer, sealed []byte, named []policy.Named) ([]string, error)
 }
 
-// ImportedUsers says what was taken over from a source.
+// ImportedUsers summarizes the result of ImportUsers.
 type ImportedUsers struct {
-	Accounts   int      `json:"accounts,omitempty"` // these three from Holdfast alone
+	Accounts   int      `json:"accounts,omitempty"` // accounts, roles and providers come only from Holdfast sources
 	Roles      int      `json:"roles,omitempty"`
 	Providers  int      `json:"identity_providers,omitempty"`
 	Policies   int      `json:"policies"`
 	Users      int      `json:"users"`
 	Groups     int      `json:"groups"`
 	AccessKeys int      `json:"access_keys"`
-	Kept       int      `json:"kept"` // that were here already, and stay as they are
+	Kept       int      `json:"kept"` // entities that already existed and were left unchanged
 	Notes      []string `json:"notes"`
 }
 
-// ImportUsers takes users, groups, policies and access keys over from a Holdfast or a MinIO. For root, see the methods for each; "" if nobody said.
-// Existing users and policies stay, and nobody gets more rights than at the source.
+// ImportUsers imports users, groups, policies and access keys from a Holdfast or MinIO source.
+// Existing users and policies are kept, and no user gets more permissions than at the source.
+//
+// If root is not empty, it names the local user that receives the access keys of the source's root.
+// For MinIO, it must be the name of the source's root user.
 func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*ImportedUsers, error) {
 	if i.cfg.Users == nil {
 		return nil, errors.New("importer: there are no users")
@@ -78,7 +81,8 @@ func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*Impor
 	return u.out, errors.Join(u.addPolicies(ctx), u.addUsers(ctx), u.addGroups(ctx), u.addServices(ctx))
 }
 
-// checkRoot refuses a name for the root that the source has for somebody with fewer rights.
+// validateRootName rejects a root name that belongs to a regular user or service account at the
+// source.
 func (e *export) checkRoot(root string) error {
 	_, user := e.users[root]
 	_, mapped := e.ofUser[root]
@@ -89,14 +93,14 @@ func (e *export) checkRoot(root string) error {
 	return nil
 }
 
-// userImport adds what an export has to an account.
+// userImport imports a MinIO export into an account.
 type userImport struct {
 	to       Users
 	account  string
-	root     string // the source's, "" if nobody said
+	root     string // name of the source's root user; empty if not specified
 	from     *export
-	users    map[string]bool   // names that exist both here and at the source
-	policies map[string]string // ARNs of the policies that are the same on both sides, by name
+	users    map[string]bool   // users that are the same on both sides
+	policies map[string]string // ARNs of policies that are the same on both sides, by name
 	out      *ImportedUsers
 }
 
@@ -104,7 +108,9 @@ func (u *userImport) note(format string, args ...any) {
 	u.out.Notes = append(u.out.Notes, fmt.Sprintf(format, args...))
 }
 
-// done counts something new. What is there already is counted as kept, and a refusal becomes a note: the rest goes on.
+// recordResult records the result of creating an entity. On success it increments count. An
+// existing entity is counted as kept, and an IAM rejection becomes a note so that the import
+// continues. Other errors are returned.
 func (u *userImport) done(count *int, what string, err error) error {
 	refused, ok := access.AsError(err)
 	switch {
@@ -126,7 +132,8 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 	for _, name := range sorted(u.from.policies) {
 		original := string(u.from.policies[name])
 		here, err := u.to.PolicyByName(ctx, u.account, name)
-		if err != nil || here.Account != "aws" { // every MinIO and every cluster has those of "aws"
+		// policies of the "aws" account are built into both MinIO and Holdfast
+		if err != nil || here.Account != "aws" {
 			doc := translate(u.from.policies[name], false)
 			if doc.text != "" {
 				_, err = u.to.CreatePolicy(ctx, access.Managed{Account: u.account, Name: name, Description: "imported"}, doc.text)
@@ -142,7 +149,7 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 			for _, text := range doc.notes() {
 				u.note("policy %s: %s", name, text)
 			}
-			if doc.text == "" || err != nil { // it was refused
+			if doc.text == "" || err != nil { // the policy is empty or was rejected
 				continue
 			}
 		}
@@ -158,7 +165,8 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 	return nil
 }
 
-// addUser makes a user, and reports whether the one here is the source's.
+// addUser creates a user if necessary and reports whether the local user corresponds to the
+// source's.
 func (u *userImport) addUser(ctx context.Context, name string) (bool, error) {
 	_, err := u.to.Create(ctx, access.Entity{Kind: access.User, Account: u.account, Name: name})
 	made := err == nil
@@ -247,7 +255,8 @@ func (u *userImport) addGroups(ctx context.Context) error {
 	return nil
 }
 
-// attach gives an entity policies by their names, if they are those of the source.
+// attachPolicies attaches the named policies to a user or group, skipping those that differ from
+// the source's.
 func (u *userImport) attach(ctx context.Context, k access.Kind, name, policies string) error {
 	for _, p := range policyNames(policies) {
 		what := fmt.Sprintf("policy %s of %s %s", p, k, name)
@@ -263,11 +272,13 @@ func (u *userImport) attach(ctx context.Context, k access.Kind, name, policies s
 	return nil
 }
 
-// rootPolicy is what the service accounts of the source's root may do here: use all buckets, and administer nothing.
+// rootPolicy is the policy for the service accounts of the source's root. It allows access to all
+// buckets but no administration.
 const rootPolicy = "readwrite"
 
-// addServices makes access keys of service accounts. Their session policies go on limiting them. Those of the source's root
-// are keys of a user here, because a key of the root here could do more.
+// addServiceAccounts imports service accounts as access keys, preserving their session policies.
+// Those of the source's root are assigned to a regular user, because a root key in this cluster
+// would have more permissions.
 func (u *userImport) addServices(ctx context.Context) error {
 	ofRoot, err := u.to.Keys(ctx, u.account, "")
 	if err != nil {
@@ -275,7 +286,8 @@ func (u *userImport) addServices(ctx context.Context) error {
 	}
 	for _, name := range sorted(u.from.services) {
 		x := u.from.services[name]
-		if slices.ContainsFunc(ofRoot, func(k *access.Key) bool { return k.AccessKey == name }) { // 0.2.0 imported it so
+		// release 0.2.0 imported them as root keys
+		if slices.ContainsFunc(ofRoot, func(k *access.Key) bool { return k.AccessKey == name }) {
 			u.note("the access key %s is a key of the root here, and may do everything: delete it as the root, and repeat", name)
 			continue
 		}
@@ -306,12 +318,14 @@ func (u *userImport) addServices(ctx context.Context) error {
 
 func (u *userImport) addService(ctx context.Context, name string, x *exportedService) error {
 	given := &access.GivenKey{AccessKey: name, SecretKey: x.SecretKey, Off: x.Status == "off" || x.Status == "disabled"}
-	if u.from.users[x.Parent].Status == "disabled" { // which takes the rights of the service accounts, too
+	// MinIO also denies access to the service accounts of a disabled user
+	if u.from.users[x.Parent].Status == "disabled" {
 		given.Off = true
 		u.note("the access key %s is inactive, because its user %s is disabled at the source", name, x.Parent)
 	}
 	if len(x.SessionPolicy) > 0 && string(x.SessionPolicy) != "null" {
-		given.Policy = cmp.Or(translate(x.SessionPolicy, false).text, string(x.SessionPolicy)) // without one it could do all that its user can
+		// never drop the policy, or the key would get all of its user's permissions
+		given.Policy = cmp.Or(translate(x.SessionPolicy, false).text, string(x.SessionPolicy))
 	}
 	var expires time.Time
 	if x.Expiration != nil && x.Expiration.Unix() > 0 {
@@ -321,7 +335,8 @@ func (u *userImport) addService(ctx context.Context, name string, x *exportedSer
 	return u.done(&u.out.AccessKeys, "access key "+name, err)
 }
 
-// addRoot makes the user who gets the service accounts of the source's root, once.
+// addRootKeyUser creates the user that receives the service accounts of the source's root. Later
+// calls do nothing.
 func (u *userImport) addRoot(ctx context.Context) error {
 	if _, done := u.users[u.root]; done {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// exported is what a MinIO with some users answers, file by file.
+// sampleExport returns the files of a sample MinIO IAM export.
 func exported() map[string]string {
 	return map[string]string{
 		"policies.json": `{"readwrite":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]},
@@ -32,7 +32,7 @@ func exported() map[string]string {
 	}
 }
 
-// exports has the store answer with these users, as a MinIO does.
+// serveExport makes the store serve files from MinIO's export-iam endpoint.
 func (s *store) exports(t *testing.T, files map[string]string) {
 	s.in(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/minio/admin/v3/export-iam" {
@@ -55,7 +55,7 @@ func (s *store) exports(t *testing.T, files map[string]string) {
 	})
 }
 
-// as is a client of the store with other credentials.
+// clientAs returns a client for the store that uses the given credentials.
 func (s *store) as(t *testing.T, access, key string) *minio.Client {
 	t.Helper()
 	c, err := minio.New(s.HTTP.Listener.Addr().String(), &minio.Options{Creds: credentials.NewStaticV4(access, key, ""), Secure: true, Transport: s.HTTP.Client().Transport, MaxRetries: 1, Region: "us-east-1"})
@@ -63,7 +63,8 @@ func (s *store) as(t *testing.T, access, key string) *minio.Client {
 	return c
 }
 
-// TestUsersKeepTheirKeys: users and service accounts sign in as before, and may do what they could. What cannot be taken over is listed.
+// TestUsersKeepTheirKeys checks that users and service accounts keep their credentials and
+// permissions, and that anything not imported is reported.
 func TestUsersKeepTheirKeys(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	from.exports(t, exported())
@@ -105,7 +106,8 @@ func TestUsersKeepTheirKeys(t *testing.T) {
 	}
 }
 
-// TestQuotaComesAlong: with the switch, because a bucket may hold more than its quota by then.
+// TestQuotaIsImportedAtSwitch checks that the quota is applied only at the switch, because a bucket
+// may already exceed it.
 func TestQuotaComesAlong(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -128,7 +130,8 @@ func TestQuotaComesAlong(t *testing.T) {
 	}
 }
 
-// TestRulesWithoutTargetsAreListed: a notification whose target is not defined here does not hold up the switch, and is not forgotten.
+// TestRulesWithoutTargetsAreListed checks that a notification rule with an undefined target is
+// reported and does not block the switch.
 func TestRulesWithoutTargetsAreListed(t *testing.T) {
 	from, _, i := begin(t, "plain")
 	from.in(func(w http.ResponseWriter, r *http.Request) {
@@ -149,8 +152,8 @@ func TestRulesWithoutTargetsAreListed(t *testing.T) {
 	}
 }
 
-// TestPoliciesOfMinIOKeepTheirRights: users list buckets and read versions as before, and policies with an Id come along, also those
-// of buckets.
+// TestMinIOPoliciesKeepTheirPermissions checks that users can still list buckets and read versions,
+// and that user and bucket policies with an ID element are imported.
 func TestPoliciesOfMinIOKeepTheirRights(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	ctx := t.Context()

@@ -11,11 +11,12 @@ import (
 	"holdfast/object"
 )
 
-// sameTime is how much times may differ: some stores list seconds, and of versions of one second the later ones get a later time here.
+// timeTolerance is the allowed difference between modification times. Some stores list times in
+// whole seconds, and versions within the same second get distinct times locally.
 const sameTime = time.Second
 
-// compare holds the versions that both sides have against each other. Tags and locks can change at the source without a new
-// version: until the switch they are changed here as well.
+// verifyKey compares the versions of a key that exist on both sides. Tags and locks can change at
+// the source without creating a version, so until the switch it also updates them locally.
 func (c *copier) compare(ctx context.Context, h history, held []object.VersionEntry, out *copied) error {
 	last := -1
 	for i := range h.versions {
@@ -51,7 +52,7 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	if err != nil {
 		return err
 	}
-	// Only clients see the metadata of what their key encrypts.
+	// The metadata of an SSE-C object cannot be read without the client's key.
 	same := a.Origin.Customer || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
 		return fmt.Errorf("version %s has other metadata here: %w", v.Name, errDiffers)
@@ -65,7 +66,8 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 			u.Retention = &object.Retention{}
 		}
 	}
-	if a.LegalHold != here.LegalHold || a.HoldReleased && !here.HoldReleased { // clients see a hold that was lifted
+	// clients can distinguish a released hold from one that was never set
+	if a.LegalHold != here.LegalHold || a.HoldReleased && !here.HoldReleased {
 		u.LegalHold = &a.LegalHold
 	}
 	switch {
@@ -79,7 +81,8 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	return err
 }
 
-// errDiffers: after the switch clients may have changed it.
+// errMismatch indicates that a version differs from the source. After the switch, a client may have
+// changed it.
 var errDiffers = errors.New("it differs from the source")
 
 func sameRetention(a, b *object.Retention) bool {

@@ -14,8 +14,9 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestVerifyFindsChangedTags: tags and locks change without a new version. Before the switch they are corrected here, and afterwards only
-// counted, as are deletions by clients.
+// TestVerifyFindsChangedTags covers tags and locks, which change without a new version. Before the
+// switch, verification corrects them. Afterward it only counts them, along with versions deleted by
+// clients.
 func TestVerifyFindsChangedTags(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -49,7 +50,8 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 	}
 }
 
-// TestSwitchFindsChangedTags: with compare, what changed since the last comparison is here when clients can write.
+// TestSwitchFindsChangedTags checks that a switch with compare imports changes made since the last
+// verification.
 func TestSwitchFindsChangedTags(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -58,7 +60,8 @@ func TestSwitchFindsChangedTags(t *testing.T) {
 	set, err := tags.NewTags(map[string]string{"late": "1"}, true)
 	must(t, err)
 	must(t, from.PutObjectTagging(t.Context(), "kept", "again", set, minio.PutObjectTaggingOptions{}))
-	for _, status := range []minio.LegalHoldStatus{minio.LegalHoldEnabled, minio.LegalHoldDisabled} { // clients see that there was one
+	// a released hold is visible to clients
+	for _, status := range []minio.LegalHoldStatus{minio.LegalHoldEnabled, minio.LegalHoldDisabled} {
 		must(t, from.PutObjectLegalHold(t.Context(), "kept", "checked", minio.PutObjectLegalHoldOptions{Status: &status}))
 	}
 	_, err = i.Switch(t.Context(), "old", false, true)
@@ -67,13 +70,14 @@ func TestSwitchFindsChangedTags(t *testing.T) {
 	same(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 }
 
-// TestSwitchWaitsForWhatDiffers: a later pass that compares less does not say that all is well.
+// TestMismatchBlocksSwitch checks that a later, less thorough pass does not hide a mismatch found
+// by verification.
 func TestSwitchWaitsForWhatDiffers(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	from, _, i := begin(t, "kept")
 	await(t, i, "a pass", passed(1))
-	from.in(func(w http.ResponseWriter, r *http.Request) { // one version has other metadata now
+	from.in(func(w http.ResponseWriter, r *http.Request) { // change the metadata of one version
 		if r.Method == http.MethodHead && r.URL.Path == "/kept/checked" {
 			w.Header().Set("X-Amz-Meta-Late", "1")
 		}
@@ -97,7 +101,8 @@ func TestSwitchWaitsForWhatDiffers(t *testing.T) {
 	await(t, i, "the forced switch", func(s *importer.Status) bool { return s.State == importer.Switched })
 }
 
-// TestWaitingSwitchCompares: it was asked for without a comparison, and waits for a key. With one, tags that changed meanwhile are here as well.
+// TestBlockedSwitchCanAddVerification requests a switch again, with compare, while it is blocked on
+// a key. Tags that changed in the meantime must be imported.
 func TestWaitingSwitchCompares(t *testing.T) {
 	from, to, i := small(t, func(_, _ *store) {})
 	ctx := t.Context()
@@ -128,7 +133,8 @@ func versionOf(t *testing.T, s *store, bucket, key string) string {
 	return info.VersionID
 }
 
-// TestNewBucketStartsAtOnce: a bucket that joins an import does not wait for the rest between two passes.
+// TestAddedBucketStartsImmediately checks that a bucket added to an import does not wait for the
+// pass interval.
 func TestNewBucketStartsAtOnce(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	for _, name := range []string{"first", "second"} {
@@ -146,7 +152,8 @@ func TestNewBucketStartsAtOnce(t *testing.T) {
 	}
 }
 
-// TestVerifyEndsWithoutTheBucket: after the switch, clients may delete an imported bucket here, and operators the one at the source.
+// TestVerifyFinishesForDeletedBucket checks that verification finishes if a bucket was deleted on
+// either side after the switch.
 func TestVerifyEndsWithoutTheBucket(t *testing.T) {
 	from, to, i := small(t, func(_, _ *store) {})
 	arrived(t, i, "aaa", "bbb", "ccc")
@@ -163,7 +170,8 @@ func TestVerifyEndsWithoutTheBucket(t *testing.T) {
 	}
 }
 
-// TestLaterBucketsAreMissed: the import of all buckets does not end without those that were made at the source since its start.
+// TestNewSourceBucketsBlockSwitch checks that an import of all buckets cannot switch until buckets
+// created since its start are imported or skipped.
 func TestLaterBucketsAreMissed(t *testing.T) {
 	from, _, i := small(t, func(_, _ *store) {})
 	arrived(t, i, "aaa", "bbb", "ccc")

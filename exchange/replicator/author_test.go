@@ -68,8 +68,8 @@ func (s *site) putRulesAs(t *testing.T, author sigv4.Credentials) {
 	must(t, err)
 }
 
-// wantFailed waits until the newest version of key has failed for the reason, and checks that the
-// destination does not have that version.
+// wantFailed waits until the newest version of key has failed with the given reason, and checks
+// that the destination does not have that version.
 func (s *site) wantFailed(t *testing.T, destination *site, key, reason string) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -205,7 +205,7 @@ func TestDeletedAuthorIsRecordedAsTargetError(t *testing.T) {
 	must(t, a.Who.Delete(t.Context(), a.Who.First().ID, access.User, "author", true))
 	a.put(t, "k", "x", minio.PutObjectOptions{})
 	a.wantFailed(t, b, "k", authorDeleted)
-	a.sent(t) // the acknowledgement also stores the target's state
+	a.sent(t) // the acknowledgment also stores the target's state
 	status, err := a.Engine.EventsStatus(t.Context())
 	must(t, err)
 	if !slices.ContainsFunc(status.Targets, func(s *metapb.TargetState) bool { return strings.Contains(s.Error, "was deleted") }) {

@@ -22,7 +22,8 @@ const headerReplica = "X-Holdfast-Replica"
 
 var root = sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}
 
-// receiver is a cluster with a bucket under object lock, and the credentials of a source for it.
+// receiver is a destination cluster with an object lock bucket and the credentials of a replication
+// source for it.
 type receiver struct {
 	*storetest.Store
 	t      *testing.T
@@ -37,7 +38,7 @@ func newReceiver(t *testing.T) *receiver {
 	return s
 }
 
-// request is one that c signs.
+// signedRequest returns a request signed with c.
 func (s *receiver) request(c sigv4.Credentials, method, target, body string, header ...string) *http.Request {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, s.HTTP.URL+target, strings.NewReader(body))
@@ -49,7 +50,7 @@ func (s *receiver) request(c sigv4.Credentials, method, target, body string, hea
 	return r
 }
 
-// send returns the status and the body of an answer.
+// send sends a request and returns the response status and body.
 func (s *receiver) send(r *http.Request) (int, string) {
 	s.t.Helper()
 	res, err := s.HTTP.Client().Do(r)
@@ -60,12 +61,13 @@ func (s *receiver) send(r *http.Request) (int, string) {
 	return res.StatusCode, string(text)
 }
 
-// replica describes a version of one byte, with an ID of its own and more fields.
+// replicaDescriptor returns the descriptor of a one-byte version with ID n and additional JSON
+// fields.
 func replica(n int, fields string) string {
 	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%032x","modified_ms":%d,"etag":"e","size":1%s}`, n, time.Now().UnixMilli(), fields))
 }
 
-// deliver sends a replica as the source does.
+// putReplica writes a replica with the source's credentials.
 func (s *receiver) deliver(key string, n int, fields string) {
 	s.t.Helper()
 	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replica(n, fields))); status != http.StatusOK {
@@ -80,7 +82,8 @@ func (s *receiver) stat(key, version string) object.Info {
 	return i
 }
 
-// TestOnlySourcesDeliver: users cannot write replicas, whatever they are allowed, and sources can do nothing else.
+// TestOnlySourcesCanWriteReplicas checks that users cannot write replicas regardless of their
+// permissions, and that sources can do nothing else.
 func TestOnlySourcesDeliver(t *testing.T) {
 	s := newReceiver(t)
 	put := []string{headerReplica, replica(1, "")}
@@ -133,7 +136,8 @@ func TestOnlySourcesDeliver(t *testing.T) {
 	}
 }
 
-// TestRefusedKeysAreTold: both operators learn what to do about a cluster that replicates with the key of a user.
+// TestReplicationWithUserKeyIsReported checks that the operators of both clusters are told how to
+// fix replication that uses a user's key.
 func TestRefusedKeysAreTold(t *testing.T) {
 	s := newReceiver(t)
 	_, text := s.send(s.request(root, http.MethodPut, "/other/k", "x", headerReplica, replica(1, "")))
@@ -150,7 +154,8 @@ func TestRefusedKeysAreTold(t *testing.T) {
 	}
 }
 
-// TestReplicasKeepRetention: whatever time a replica claims to be of, it removes no locked version.
+// TestReplicasKeepRetention checks that a replica cannot remove or unlock a locked version,
+// whatever its timestamp.
 func TestReplicasKeepRetention(t *testing.T) {
 	s := newReceiver(t)
 	off := metapb.Versioning_SUSPENDED
@@ -161,7 +166,7 @@ func TestReplicasKeepRetention(t *testing.T) {
 	until := time.Now().Add(10 * time.Minute)
 	info, err := s.PutObject(t.Context(), "bucket", "k", strings.NewReader("x"), 1, minio.PutObjectOptions{Mode: minio.Compliance, RetainUntilDate: until, LegalHold: minio.LegalHoldEnabled, SendContentMd5: true})
 	must(t, err)
-	future := fmt.Sprint(until.Add(4 * time.Minute).UnixMilli()) // later dates are held back
+	future := fmt.Sprint(until.Add(4 * time.Minute).UnixMilli()) // later dates would be deferred
 	marker := func(n int, more string) {
 		text := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%032x","delete_marker":true,"modified_ms":%s%s}`, n, future, more))
 		if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
@@ -170,7 +175,7 @@ func TestReplicasKeepRetention(t *testing.T) {
 	}
 	marker(1, "")
 	marker(2, `,"null":true`)
-	// The same version, unlocked by the source.
+	// Send the same version again without its locks.
 	text := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"id":"%s","modified_ms":1,"changed_ms":%s,"etag":"e","size":1,"tags":"a=b"}`, info.VersionID, future))
 	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/k", "", headerReplica, text)); status != http.StatusOK {
 		t.Errorf("%d %s", status, text)
@@ -180,7 +185,8 @@ func TestReplicasKeepRetention(t *testing.T) {
 	}
 }
 
-// TestReplicasAreUploads: what holds for uploads to the bucket holds for replicas.
+// TestReplicasFollowUploadRules checks that replicas are subject to the same bucket defaults and
+// validation as uploads.
 func TestReplicasAreUploads(t *testing.T) {
 	s := newReceiver(t)
 	must(t, s.SetBucketEncryption(t.Context(), "bucket", sse.NewConfigurationSSES3()))

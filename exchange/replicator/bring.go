@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// partsAtOnce bounds the parts of a request: their sizes are in a header.
+	// maxPartsPerRequest limits the number of parts per request, because their sizes are sent in a
+	// header.
 	partsAtOnce = 500
-	// bytesAtOnce is how many bytes a request has at most, unless a single part is larger: a proxy may end requests that take long.
+	// maxBytesPerRequest limits the size of a request, because proxies may abort long requests. A
+	// single larger part is still sent in one request.
 	bytesAtOnce = 1 << 30
 )
 
-// bring makes a version in a bucket of the other store what it is here.
+// replicateVersion copies a version to a bucket of the destination store.
 func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, version, event string) error {
 	if i.Sealed {
 		return &never{"SrcObjectNotEligible", "only the client has its key (SSE-C)"}
@@ -61,7 +63,8 @@ func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, 
 	return err
 }
 
-// bringChanges sends tags and locks of a version, and never its data. A store that does not have the version goes without it.
+// replicateMetadata sends the tags and locks of a version without its data. It has no effect if the
+// destination does not have the version.
 func (p *Peer) bringChanges(ctx context.Context, to string, same bool, i *object.Info, event string) error {
 	if !same {
 		if err := p.newest(ctx, i); err != nil {
@@ -70,18 +73,22 @@ func (p *Peer) bringChanges(ctx context.Context, to string, same bool, i *object
 		_, err := p.tagCopy(ctx, to, i)
 		return err
 	}
-	// No release makes a version of a description that says a size and comes without data. Of an empty object it would, and it refuses null versions.
+	// Make sure that the offer cannot create the version. No release creates a version from a
+	// descriptor with a nonzero size and no data, but it would for an empty object. Use the
+	// internal ID, because null version IDs are rejected.
 	known := *i
 	known.VersionID, known.Size = i.Identity.String(), max(1, i.Size)
-	if event == eventExisting { // the change may be from there, and of two at the same time the stricter lock wins: it would lock the version there as it is here
+	// The change may have come from the destination. On equal timestamps the stricter lock wins, so
+	// backdate the change to avoid imposing the local lock there.
+	if event == eventExisting {
 		known.Changed = known.Changed.Add(-time.Millisecond)
 	}
 	_, err := p.offer(ctx, to, &known, 0)
 	return err
 }
 
-// bringParts sends the parts of an object from the first one that the other side lacks, some with each request. What has arrived is not sent
-// again after a failure.
+// replicateParts sends the parts of an object in batches, starting with the first part that the
+// destination is missing. Parts that it already has are not resent after a failure.
 func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading, version string, missing int) error {
 	for missing > 0 {
 		if missing > len(whole.PartList) {
@@ -110,13 +117,14 @@ func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading,
 	return nil
 }
 
-// bringSome sends parts that make up a range of the object. It returns the first part that the other side lacks then, 0 if it has the version.
+// sendPartRange sends the parts that make up the byte range r. It returns the first part that the
+// destination is still missing, or 0 if the version is complete.
 func (p *Peer) bringSome(ctx context.Context, to string, whole *object.Reading, version string, parts []object.PartInfo, r *object.Range) (missing int, err error) {
 	text, err := object.ReplicaText(&whole.Info, len(whole.PartList), parts)
 	if err != nil {
 		return 0, err
 	}
-	if r.Last < r.First { // nothing but empty parts
+	if r.Last < r.First { // all parts are empty
 		return p.describe(ctx, to, whole.Key, text)
 	}
 	rd, err := p.engine.Get(ctx, object.GetRequest{Bucket: whole.Bucket, Key: whole.Key, VersionID: version, Range: r})
@@ -131,7 +139,8 @@ func (p *Peer) bringSome(ctx context.Context, to string, whole *object.Reading, 
 	return p.lacks(to, answer)
 }
 
-// offer describes a version to another Holdfast. If that needs data for it, missing is the first part that it lacks.
+// offerVersion sends the descriptor of a version to a Holdfast destination. It returns the first
+// part that the destination needs, or 0 if it needs no data.
 func (p *Peer) offer(ctx context.Context, to string, i *object.Info, parts int) (missing int, err error) {
 	text, err := object.ReplicaText(i, parts, nil)
 	if err != nil {
@@ -140,7 +149,7 @@ func (p *Peer) offer(ctx context.Context, to string, i *object.Info, parts int) 
 	return p.describe(ctx, to, i.Key, text)
 }
 
-// upload sends data that is open. It returns the header of the answer.
+// streamUpload streams the data of rd to the destination and returns the response headers.
 func (p *Peer) upload(ctx context.Context, bucket, key string, query url.Values, h http.Header, rd *object.Reading) (http.Header, error) {
 	r, w := io.Pipe()
 	read := make(chan error, 1)
@@ -151,7 +160,7 @@ func (p *Peer) upload(ctx context.Context, bucket, key string, query url.Values,
 	}()
 	res, err := p.store.Send(ctx, bucket, key, query, h, r, rd.Length)
 	r.Close()
-	if here := <-read; kind.Is(here, kind.Damaged) { // rd is closed next
+	if here := <-read; kind.Is(here, kind.Damaged) { // wait for the reader, because the caller closes rd next
 		err = &never{"SrcObjectDamaged", here.Error()}
 	}
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// sendNewest has a site send the newest version of a key, as an event of its outbox does. The engine may be another one than the site's.
+// sendNewest delivers an event for the newest version of a key, reading through the given engine
+// instead of the site's own.
 func sendNewest(t *testing.T, engine replicator.Engine, from, to *site, key, event string) {
 	t.Helper()
 	page, err := from.Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "bucket", Prefix: key, Limit: 1})
@@ -49,7 +50,7 @@ func (s *site) tagged(t *testing.T, key, want string) {
 	}
 }
 
-// large is an engine whose objects are said to be so large that they go in parts.
+// inflatedSizeEngine reports sizes large enough to require a multipart upload.
 type large struct{ replicator.Engine }
 
 func (l large) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
@@ -58,7 +59,7 @@ func (l large) Stat(ctx context.Context, bucket, key, version string) (object.In
 	return i, err
 }
 
-// TestOtherStoresGetNewTags of large objects, too, and of those that were there before the rules.
+// TestGenericStoreReceivesTagUpdates covers large objects and objects that predate the rules.
 func TestOtherStoresGetNewTags(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, nil)
@@ -76,7 +77,8 @@ func TestOtherStoresGetNewTags(t *testing.T) {
 	a.status(t, "old", "COMPLETED", minio.StatObjectOptions{})
 }
 
-// TestMissingTagsStayAFailure when the bucket is looked through again and the object is found there.
+// TestUnsupportedTagsStayFailedAfterRescan checks that a version stays FAILED when a rescan finds
+// it at the destination without its tags.
 func TestMissingTagsStayAFailure(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, func(w http.ResponseWriter, r *http.Request) bool {
@@ -86,11 +88,12 @@ func TestMissingTagsStayAFailure(t *testing.T) {
 	a.status(t, "tagged", "FAILED", minio.StatObjectOptions{})
 	sendNewest(t, a.Engine, a, b, "tagged", object.ReplicaExisting)
 	a.status(t, "tagged", "FAILED", minio.StatObjectOptions{})
-	must(t, a.RemoveObjectTagging(t.Context(), "bucket", "tagged", minio.RemoveObjectTaggingOptions{})) // the store has what is left
+	// without tags, the copy is complete
+	must(t, a.RemoveObjectTagging(t.Context(), "bucket", "tagged", minio.RemoveObjectTaggingOptions{}))
 	a.status(t, "tagged", "COMPLETED", minio.StatObjectOptions{})
 }
 
-// rules puts two, each with its target, and whether that gets delete markers.
+// putTwoRules sets two replication rules, each with a target and a delete marker setting.
 func (s *site) rules(t *testing.T, one, oneMarkers, two, twoMarkers string) {
 	t.Helper()
 	rule := func(priority, target, markers string) string {
@@ -102,7 +105,8 @@ func (s *site) rules(t *testing.T, one, oneMarkers, two, twoMarkers string) {
 	must(t, err)
 }
 
-// TestWhatOneTargetDoesNotGetWaitsForTheOther: lifecycle rules may remove it as soon as it does not wait.
+// TestVersionStaysPendingForSecondTarget checks that a version skipped by one target stays pending
+// for the other. Otherwise lifecycle rules could delete it too early.
 func TestWhatOneTargetDoesNotGetWaitsForTheOther(t *testing.T) {
 	a, b := pair(t, false)
 	a.rules(t, "other", "Disabled", "dead", "Enabled")
@@ -116,7 +120,8 @@ func TestWhatOneTargetDoesNotGetWaitsForTheOther(t *testing.T) {
 	}
 }
 
-// TestNothingWaitsForDeletedRules: when there are others, lifecycle rules would spare it for ever.
+// TestDeletingRulesClearsPendingStatus checks that no version stays pending after its rules are
+// deleted. Otherwise, under new rules, lifecycle would never expire it.
 func TestNothingWaitsForDeletedRules(t *testing.T) {
 	a, b := pair(t, false)
 	a.rules(t, "dead", "Enabled", "dead", "Enabled")
@@ -127,7 +132,7 @@ func TestNothingWaitsForDeletedRules(t *testing.T) {
 	a.status(t, "k", "", minio.StatObjectOptions{})
 }
 
-// TestNullVersionsThatStayOutAreNoSuccess: each site has had an object of the key before it had versioning.
+// TestConflictingNullVersionFails covers a key that both sites wrote before versioning was enabled.
 func TestNullVersionsThatStayOutAreNoSuccess(t *testing.T) {
 	a, b := pair(t, false)
 	for _, s := range []*site{a, b} {
@@ -163,7 +168,8 @@ func TestNullVersionsThatStayOutAreNoSuccess(t *testing.T) {
 	}
 }
 
-// TestNewRulesTakeOverWhatWaits: nothing else would ever send it, and lifecycle rules spare what waits. What is not for the new rules stays here.
+// TestNewRulesSendPendingVersions checks that new rules send the versions left pending by earlier
+// rules, which would otherwise never be sent or expire. Other existing versions are not replicated.
 func TestNewRulesTakeOverWhatWaits(t *testing.T) {
 	a, b := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -187,14 +193,16 @@ func TestNewRulesTakeOverWhatWaits(t *testing.T) {
 	}
 }
 
-// TestRemovedTargetsAreWaitedFor: what is announced to them is dropped, and was announced again without end.
+// TestScanPausesForRemovedTarget checks that events dropped for a removed target do not cause
+// endless rescans.
 func TestRemovedTargetsAreWaitedFor(t *testing.T) {
 	a, _ := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
 	a.scanned(t)
 	a.rules(t, "gone", "Enabled", "gone", "Enabled")
 	a.put(t, "k", "x", minio.PutObjectOptions{})
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) { // until the scanner has seen that the event was dropped
+	// wait until the scanner has noticed the dropped event
+	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		all, err := a.scanner.Scans(t.Context())
 		must(t, err)
 		if all[0].Arrived.IsZero() {
@@ -204,7 +212,7 @@ func TestRemovedTargetsAreWaitedFor(t *testing.T) {
 			t.Fatal("nobody looks for what was dropped")
 		}
 	}
-	time.Sleep(100 * time.Millisecond) // the scanner looks ten times
+	time.Sleep(100 * time.Millisecond) // ten scanner polls
 	if n := a.dropped.Load(); n != 1 {
 		t.Errorf("%d events were dropped", n)
 	}
@@ -212,7 +220,8 @@ func TestRemovedTargetsAreWaitedFor(t *testing.T) {
 	a.scanned(t)
 }
 
-// TestNewTagsDoNotGoToAnOlderVersion: the other store has one, because the tags of the newest did not match the rules at first.
+// TestTagUpdateSkipsOlderRemoteVersion covers a destination that holds an older version because the
+// newest one did not match the rule's tag filter at first.
 func TestNewTagsDoNotGoToAnOlderVersion(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, nil)

@@ -7,17 +7,17 @@ import (
 	"holdfast/object"
 )
 
-// counts is what a Peer has done with the versions of a bucket.
+// bucketStats holds a Peer's replication counters for one bucket.
 type counts struct {
 	versions, bytes, failed uint64
-	denialLogged            map[string]time.Time // by reason
-	recent                  [60]struct {         // failures by minute
-		minute int64 // since the Peer was made
+	denialLogged            map[string]time.Time // time of the last log message, by reason
+	recent                  [60]struct {         // ring buffer of failures per minute
+		minute int64 // minutes since the Peer was created
 		n      uint64
 	}
 }
 
-// count returns the counts of a bucket. mu is held.
+// statsFor returns the counters of a bucket, creating them if necessary. p.mu must be held.
 func (p *Peer) count(bucket string) *counts {
 	c := p.counts[bucket]
 	if c == nil {
@@ -29,7 +29,8 @@ func (p *Peer) count(bucket string) *counts {
 
 func (p *Peer) minute() int64 { return int64(time.Since(p.made) / time.Minute) }
 
-// noteArrived counts a version that the store has now, unless err is why not. Changes of tags and locks are no versions.
+// recordReplicated counts a replicated version if err is nil. Updates to tags and locks are not
+// counted.
 func (p *Peer) noteArrived(i *object.Info, event string, err error) {
 	if err != nil || event != eventPut && event != eventExisting && !i.DeleteMarker {
 		return
@@ -41,7 +42,7 @@ func (p *Peer) noteArrived(i *object.Info, event string, err error) {
 	c.bytes += uint64(max(0, i.Size))
 }
 
-// countFailed counts a version that the store can never take. mu is held.
+// incrementFailures counts a version that failed permanently. p.mu must be held.
 func (p *Peer) countFailed(bucket string) {
 	c, now := p.count(bucket), p.minute()
 	c.failed++
@@ -52,7 +53,7 @@ func (p *Peer) countFailed(bucket string) {
 	at.n++
 }
 
-// Counts is what was replicated since the Peer was made.
+// Counts returns the per-bucket replication counters since the Peer was created.
 func (p *Peer) Counts() (all []telemetry.Replicas) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

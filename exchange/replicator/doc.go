@@ -1,12 +1,15 @@
-// Package replicator brings versions of objects to another store.
+// Package replicator replicates object versions to another S3 store.
 //
-//	event    says that a version of a replicated bucket is new or changed; see api/s3 and cluster/outbox
-//	Peer     the other store; an operator defines it as a target of kind s3
-//	Probe    says whether a bucket there can get versions, and Introduce has another Holdfast take them from this one
-//	Scanner  announces the versions that are there already when a bucket gets new rules, or that were dropped from an outbox
+//	event    reports a new or changed version in a replicated bucket; see api/s3 and cluster/outbox
+//	Peer     the destination store, which an operator defines as a target of kind s3
+//	Probe    checks that a destination bucket can receive replicas
+//	Scanner  enqueues existing versions after a rule change or after an outbox has dropped events
 //
-// An event names a version, not what happened to it. The Peer gets the version as it is when the event is delivered, so an event that comes
-// twice, or late, does no harm. What a bucket's rules say besides the prefix is decided then as well.
+// An event identifies a version but does not describe the change. The Peer sends the state of the
+// version at delivery time, so duplicate or late events are harmless. Rule conditions other than
+// the prefix are also evaluated at delivery time.
 //
-// Another Holdfast gets all versions with their IDs, times, tags and locks (object.Replica). Any other store gets the current version alone.
+// A Holdfast destination receives all versions with their IDs, timestamps, tags and locks (see
+// object.Replica), and requires this cluster to be registered as a source (see RegisterSource). Any
+// other store receives only the current version.
 package replicator

@@ -11,9 +11,9 @@ import (
 // Outboxes are delivered in order, so a waiting version delays the later versions of its bucket.
 const maxFutureWait = time.Hour
 
-// failIfFarFuture turns the error with which another cluster holds back a version from the future
-// into a permanent failure, if the version would wait longer than maxFutureWait. It returns other
-// errors unchanged.
+// failIfFarFuture converts the error with which a destination defers a future-dated version into a
+// permanent failure, if the version would wait longer than maxFutureWait. It returns other errors
+// unchanged.
 func failIfFarFuture(err error, i *object.Info) error {
 	date := i.Exact
 	if i.Changed.After(date) {

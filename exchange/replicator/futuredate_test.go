@@ -18,7 +18,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// postdated is an engine that reports the versions it reads as dated ahead of the clock.
+// postdatedEngine reports the versions that it reads as dated in the future.
 type postdated struct {
 	replicator.Engine
 	ahead time.Duration

@@ -8,11 +8,12 @@ import (
 	"holdfast/object"
 )
 
-// idlePage is how many buckets are listed at a time.
+// bucketPageSize is the number of buckets requested per listing page.
 const idlePage = 1000
 
-// Report lists all scans, and the buckets whose rules replicate nothing: they name no store. Releases that stored rules without following them
-// took such ones.
+// Report returns all scans, plus an Idle entry for each bucket whose rules specify no target and
+// therefore replicate nothing. Such rules were accepted by releases that stored replication rules
+// without executing them.
 func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 	all, err := s.Scans(ctx)
 	for after, more := "", true; more && err == nil; {
@@ -21,7 +22,7 @@ func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 			break
 		}
 		for i := range buckets {
-			b, err := s.cfg.Store.HeadBucket(ctx, buckets[i].Name) // the list leaves the rules out
+			b, err := s.cfg.Store.HeadBucket(ctx, buckets[i].Name) // the listing omits the rules
 			if kind.Is(err, kind.NoSuchBucket) {
 				continue
 			}
@@ -29,7 +30,7 @@ func (s *Scanner) Report(ctx context.Context) ([]Scan, error) {
 				return nil, err
 			}
 			stores, enabled, err := storesOf(&b)
-			if err == nil && (!enabled || len(stores) > 0) { // those that cannot be read replicate nothing either
+			if err == nil && (!enabled || len(stores) > 0) { // unparsable rules are reported as idle too
 				continue
 			}
 			all = append(slices.DeleteFunc(all, func(one Scan) bool { return one.Bucket == b.Name }), Scan{Bucket: b.Name, Began: b.Created, Ended: b.Created, Idle: true})

@@ -11,7 +11,8 @@ import (
 	"holdfast/object"
 )
 
-// TestRulesWithoutAStoreAreNamed: 0.1.0 took any rules and replicated nothing. They read as enabled, so the report says that nothing happens.
+// TestRulesWithoutTargetAreReportedIdle covers rules stored by release 0.1.0, which accepted any
+// rules but replicated nothing. They appear enabled, so the report must flag them.
 func TestRulesWithoutAStoreAreNamed(t *testing.T) {
 	s := storetest.New(t)
 	scanner, err := replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta})

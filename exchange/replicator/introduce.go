@@ -22,10 +22,11 @@ func invalid(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-// Probe asks a store for a bucket that is to get replicas, and says what to do if that could not work.
+// Probe checks that a destination bucket can receive replicas. If it cannot, the error explains how
+// to fix the problem.
 func Probe(ctx context.Context, to *client.Client, bucket string) error {
 	text, err := to.Document(ctx, http.MethodGet, bucket, "", url.Values{"versioning": {""}}, nil)
-	if client.IsCode(err, "AccessDenied") { // the key need not have the right to read settings
+	if client.IsCode(err, "AccessDenied") { // the key may lack permission to read bucket settings
 		_, err = to.Document(ctx, http.MethodHead, bucket, "", nil, nil)
 	}
 	var refused *client.Error
@@ -39,22 +40,25 @@ func Probe(ctx context.Context, to *client.Client, bucket string) error {
 	case err != nil:
 		return invalid("Cannot reach %s from this server: %v", to.Address(), err)
 	}
-	var state struct{ Status versioning.State } // other stores have more in it
+	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if len(text) > 0 && xml.Unmarshal(text, &state) == nil && state.Status != versioning.Enabled {
 		return invalid("The bucket %q at %s has no versioning. Switch it on: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
 	}
 	return nil
 }
 
-// added is what another Holdfast says of a replication source; see api/admin.
+// sourceCredentials is the admin API's response to adding a replication source; see api/admin.
 type added struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
 }
 
-// Introduce has another Holdfast name a cluster as a replication source of a bucket, if the client's credentials are its operator's. It returns
-// those of the source, which can do nothing but replicate, or nil where others stay as they are. known finds the secret key of a source that this
-// cluster has already; "" without.
+// RegisterSource registers this cluster as a replication source for a bucket in another Holdfast
+// cluster, which requires the client to have operator credentials there. It returns the new
+// replication-only credentials, or nil if the client's own credentials should be kept.
+//
+// The lookupSecret function returns the secret key of a source that is already configured in this
+// cluster, or "" if it is unknown.
 func Introduce(ctx context.Context, to *client.Client, cluster, bucket string, known func(accessKey string) (secretKey string)) (*sigv4.Credentials, error) {
 	res, err := to.Ask(ctx, http.MethodGet, "", "", nil, http.Header{"X-Holdfast-Replica": {"?"}}, nil)
 	if err != nil {
@@ -66,7 +70,7 @@ func Introduce(ctx context.Context, to *client.Client, cluster, bucket string, k
 	}
 	q := url.Values{"source": {"cluster-" + cluster}, "buckets": {bucket}}
 	made, err := nameSource(ctx, to, "add", q)
-	if err == nil && made.SecretKey == "" { // it was named before, for another bucket
+	if err == nil && made.SecretKey == "" { // already registered for another bucket
 		if made.SecretKey = known(made.AccessKey); made.SecretKey == "" {
 			if _, err = nameSource(ctx, to, "remove", url.Values{"source": q["source"]}); err == nil {
 				made, err = nameSource(ctx, to, "add", q)

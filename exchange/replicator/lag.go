@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// look compares a scan with the outboxes of its bucket. It returns how many versions wait there, and whether the scan has changed.
+// updateFromOutboxes updates a scan from the state of its bucket's outboxes. It returns the number
+// of queued versions and whether the scan changed.
 func (s *Scan) look(all []*metapb.Outbox, now time.Time) (waiting uint64, changed bool) {
 	oldest, dropped := now, false
 	for _, box := range all {
@@ -25,10 +26,12 @@ func (s *Scan) look(all []*metapb.Outbox, now time.Time) (waiting uint64, change
 		dropped = dropped || box.DroppedMs > s.Began.UnixMilli()
 	}
 	switch {
-	case dropped: // what was dropped is found by looking at everything again
+	case dropped: // rescan the bucket to recover the dropped events
 		since := s.Since
 		if !s.Arrived.IsZero() || since.IsZero() {
-			since = oldest // it was found soon after the first event was dropped, so the oldest one left is about as old
+			// drops are detected quickly, so the oldest remaining event approximates the first
+			// dropped one
+			since = oldest
 		}
 		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Stores: s.Stores, revision: s.revision}
 		return waiting, true
@@ -39,10 +42,10 @@ func (s *Scan) look(all []*metapb.Outbox, now time.Time) (waiting uint64, change
 	return waiting, false
 }
 
-// Scans are those of all buckets that have ever had replication rules.
+// Scans returns the scans of all buckets that have ever had replication rules.
 func (s *Scanner) Scans(ctx context.Context) ([]Scan, error) { return Scans(ctx, s.cfg.Metadata) }
 
-// Scans reads those of all buckets that have ever had replication rules.
+// LoadScans reads the scans of all buckets that have ever had replication rules.
 func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
 	stored, _, err := documents.List(ctx, m, collection, 0)
 	if err != nil {
@@ -58,8 +61,9 @@ func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
 	return all, nil
 }
 
-// Since is from when on each store may lack versions because buckets are still looked through, or what was found has not arrived. The
-// outboxes know the rest.
+// LagStartTimes returns, for each target with an unfinished scan, the time since which it may be
+// missing versions. A scan is unfinished until all of its versions have been delivered. Any other
+// lag is tracked by the outboxes.
 func Since(scans []Scan) map[string]time.Time {
 	all := map[string]time.Time{}
 	for i := range scans {
@@ -78,7 +82,7 @@ func (s *Scanner) noteLags(scans []Scan) {
 	s.lags = Since(scans)
 }
 
-// Lags are how far the stores are behind because of scans that are led by this node.
+// Lags returns the replication lag of each target that is caused by scans running on this node.
 func (s *Scanner) Lags() map[string]time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

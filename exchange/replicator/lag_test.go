@@ -7,22 +7,22 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestLagKnowsWhatWasDropped: while a store cannot be reached for so long that events are dropped, the lag goes on growing, until a bucket
-// was looked through again and everything has arrived.
+// TestLagIncludesDroppedEvents checks that after an outage has caused events to be dropped, the lag
+// keeps growing until the bucket has been rescanned and all versions are delivered.
 func TestLagKnowsWhatWasDropped(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(1_800_000_000+second, 0).UTC() }
 	box := &metapb.Outbox{BucketName: "b", Target: "dr"}
 	s := Scan{Bucket: "b", Stores: []string{"dr"}, Began: at(0), Ended: at(1), Arrived: at(2), Since: at(0)}
 	for _, step := range []struct {
-		now, oldest, dropped int64 // seconds; 0: none
-		ended                int64 // the scan ends then
-		want                 int64 // the store may lack versions since; 0: the outbox knows best
+		now, oldest, dropped int64 // in seconds; 0 means none
+		ended                int64 // when the scan ends
+		want                 int64 // expected start of the lag; 0 if the scan adds none
 	}{
 		{now: 10, want: 0},
-		{now: 20, oldest: 12, want: 0},                // the store is away
-		{now: 100, oldest: 13, dropped: 99, want: 13}, // the outbox is full
+		{now: 20, oldest: 12, want: 0},                // the target is unreachable
+		{now: 100, oldest: 13, dropped: 99, want: 13}, // the outbox overflows
 		{now: 200, oldest: 90, dropped: 199, want: 13},
-		{now: 300, oldest: 0, want: 13}, // it is back, and what was left has arrived
+		{now: 300, oldest: 0, want: 13}, // the target is back and the backlog is delivered
 		{now: 310, oldest: 305, ended: 308, want: 13},
 		{now: 320, oldest: 315, want: 0},
 	} {

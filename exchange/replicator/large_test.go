@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// cutter is a connection that breaks after every so many bytes of objects.
+// breakingReader simulates a connection that breaks after a given number of bytes.
 type cutter struct {
 	io.ReadCloser
 	sent *atomic.Int64
@@ -31,7 +31,8 @@ func (c *cutter) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// TestPartsArriveOverABrokenLink: each request breaks in the middle of a part, and the next one goes on with that part.
+// TestMultipartResumesAfterBrokenConnection breaks each request in the middle of a part and checks
+// that the next request resumes with that part.
 func TestPartsArriveOverABrokenLink(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
@@ -57,17 +58,19 @@ func TestPartsArriveOverABrokenLink(t *testing.T) {
 	}
 }
 
-// byRoot has root sign a request: in other stores replication has the key of a user.
+// signAsRoot re-signs a request as root, because generic stores receive replicas with ordinary user
+// credentials.
 func byRoot(r *http.Request) *http.Request {
 	r.Header.Del("Authorization")
 	sigv4.Sign(r, root, "us-east-1", "s3", time.Now(), r.Header.Get("X-Amz-Content-Sha256"))
 	return r
 }
 
-// TestTargetBecomesAnotherStore: what takes the place of a Holdfast gets whole objects, and no descriptions.
+// TestTargetReplacedByGenericStore checks that a store that replaces a Holdfast destination
+// receives whole objects instead of descriptors.
 func TestTargetBecomesAnotherStore(t *testing.T) {
 	a, b := pair(t, false)
-	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{}) // to a Holdfast
+	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{}) // replicated to Holdfast
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("X-Holdfast-Replica") == "" {
 			b.API.ServeHTTP(w, byRoot(r))
@@ -83,14 +86,14 @@ func TestTargetBecomesAnotherStore(t *testing.T) {
 	}
 }
 
-// TestLargeObjectsReachOtherStores in parts, of which one fails first.
+// TestLargeObjectReachesGenericStore checks a multipart upload in which one part fails once.
 func TestLargeObjectsReachOtherStores(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	a, b := pair(t, false)
 	failed := new(atomic.Bool)
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Holdfast-Replica") != "" { // the question whether this is a Holdfast, which others ignore
+		if r.Header.Get("X-Holdfast-Replica") != "" { // generic stores ignore the protocol probe
 			return
 		}
 		if r.URL.Query().Get("partNumber") == "2" && failed.CompareAndSwap(false, true) {
@@ -100,7 +103,7 @@ func TestLargeObjectsReachOtherStores(t *testing.T) {
 		b.API.ServeHTTP(w, byRoot(r))
 	})
 	b.Handler.Store(&plain)
-	body := bytes.Repeat([]byte("0123456789abcdef"), 65<<16) // a little more than one part
+	body := bytes.Repeat([]byte("0123456789abcdef"), 65<<16) // slightly more than one part
 	_, err := a.PutObject(t.Context(), "bucket", "large", bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{
 		PartSize: 16 << 20, ContentType: "text/x", UserMetadata: map[string]string{"Name": "ä"}, UserTags: map[string]string{"k": "v"}})
 	must(t, err)

@@ -14,7 +14,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// TestRulesDoNotBorrowMasterKeys: who may not decrypt an object cannot have it replicated to where it can be read.
+// TestReplicationRequiresKMSDecryptPermission checks that a user who may not decrypt an object
+// cannot replicate it to a place where it is readable.
 func TestRulesDoNotBorrowMasterKeys(t *testing.T) {
 	a, _ := pair(t, false)
 	must(t, a.Keys.Create(t.Context(), "payroll"))

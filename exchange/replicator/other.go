@@ -18,18 +18,22 @@ import (
 	"holdfast/object"
 )
 
-// headerVersion is the metadata by which a copy in another kind of store says which version it is of.
+// headerVersion is the metadata header that records the source version ID on a copy in a
+// non-Holdfast store.
 const headerVersion = "X-Amz-Meta-Holdfast-Version"
 
-// errNotNewest: the store gets the newest version of a key alone, and this is none.
+// errNotNewest indicates that a version was skipped because the destination receives only the
+// newest version of each key.
 var errNotNewest = errors.New("a newer version is there")
 
-// bringCurrent is for stores that give versions IDs of their own: they get the newest version.
+// replicateCurrent replicates a version to a store that assigns its own version IDs. Such stores
+// receive only the newest version.
 func (p *Peer) bringCurrent(ctx context.Context, to string, i *object.Info, version, event string) error {
 	if err := p.newest(ctx, i); err != nil {
 		return err
 	}
-	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > leastPart) { // or its upload was completed, and the answer got lost
+	// a multipart upload may have completed even though its response was lost
+	if event == eventExisting || !i.DeleteMarker && (event != eventPut || i.Size > leastPart) {
 		if there, err := p.tagCopy(ctx, to, i); there || err != nil {
 			return err
 		}
@@ -59,7 +63,8 @@ func (p *Peer) bringCurrent(ctx context.Context, to string, i *object.Info, vers
 	return err
 }
 
-// newest refuses a version if the key has a newer one, which has an event of its own.
+// checkNewest returns errNotNewest if the key has a newer version, which is replicated by a
+// separate event.
 func (p *Peer) newest(ctx context.Context, i *object.Info) error {
 	newest, err := p.engine.Stat(ctx, i.Bucket, i.Key, "")
 	switch {
@@ -71,7 +76,8 @@ func (p *Peer) newest(ctx context.Context, i *object.Info) error {
 	return nil
 }
 
-// tagCopy gives the store's copy of a version its tags. It reports whether there is one: the store may have another version of the key.
+// syncTagsIfPresent updates the tags on the destination's copy of a version and reports whether
+// that copy exists. The destination may hold a different version of the key.
 func (p *Peer) tagCopy(ctx context.Context, to string, i *object.Info) (there bool, err error) {
 	there, err = p.there(ctx, to, i)
 	if err != nil || !there || i.DeleteMarker || i.Tags == "" && i.Changed.IsZero() {
@@ -81,13 +87,13 @@ func (p *Peer) tagCopy(ctx context.Context, to string, i *object.Info) (there bo
 	switch {
 	case client.IsCode(err, "NoSuchKey", "NotFound"):
 		return false, nil
-	case i.Tags == "" && client.IsCode(err, "NotImplemented"): // a store without tags has none to take away
+	case i.Tags == "" && client.IsCode(err, "NotImplemented"): // a store without tag support has no tags to remove
 		return true, nil
 	}
 	return true, err
 }
 
-// headersOf are those by which another store gets what belongs to an object.
+// objectHeaders returns the headers that carry an object's attributes to a non-Holdfast store.
 func headersOf(i *object.Info) http.Header {
 	h, size := http.Header{}, len(headerVersion)+2*len(i.Identity)
 	for name, v := range i.Headers {
@@ -106,8 +112,12 @@ func headersOf(i *object.Info) http.Header {
 	return h
 }
 
-// there reports whether the store has a version already, or hides the key as a delete marker does. Objects that an import came from have no
-// headerVersion, and 0.2.0 sent none: then the MD5 tells, unless the object is older than the version. That may have other metadata.
+// destinationHasVersion reports whether the destination already has the version or, for a delete
+// marker, no longer shows the key.
+//
+// The originals of imported objects and copies sent by release 0.2.0 lack headerVersion and are
+// compared by size and ETag. Such an object does not count if it is older than the version, because
+// the metadata may differ.
 func (p *Peer) there(ctx context.Context, to string, i *object.Info) (bool, error) {
 	res, err := p.store.Ask(ctx, http.MethodHead, to, i.Key, nil, nil, nil)
 	refused := new(client.Error)
@@ -115,7 +125,7 @@ func (p *Peer) there(ctx context.Context, to string, i *object.Info) (bool, erro
 	case client.IsCode(err, "NotFound", "NoSuchKey"):
 		return i.DeleteMarker, nil
 	case errors.As(err, &refused) && (refused.Status == http.StatusForbidden || refused.Status == http.StatusBadRequest):
-		return false, nil // the key need not have the right to read, and an object under SSE-C, which is no copy, needs that of its client
+		return false, nil // the key may lack read permission (403), or the object uses SSE-C and is not a copy (400)
 	case err != nil:
 		return false, err
 	}
@@ -127,13 +137,16 @@ func (p *Peer) there(ctx context.Context, to string, i *object.Info) (bool, erro
 	return err == nil && i.Exact.Sub(at) < clocksDiffer && res.ContentLength == i.Size && res.Header.Get("Etag") == `"`+i.ETag+`"`, nil
 }
 
-// clocksDiffer is by how much the clocks of two stores may differ: S3 refuses requests with more.
+// maxClockSkew is the largest possible clock difference between two stores. S3 rejects requests
+// with a larger skew.
 const clocksDiffer = 15 * time.Minute
 
-// atOnce is the size in bytes of data that is read once, and kept in memory until it is sent.
+// maxBufferedSize is the size in bytes up to which data is buffered in memory instead of being read
+// twice.
 const atOnce = 1 << 20
 
-// deliver sends data with its MD5, which many stores ask for where a bucket has Object Lock. It returns the header of the answer.
+// uploadWithMD5 uploads data with a Content-MD5 header, which many stores require for buckets with
+// Object Lock. It returns the response headers.
 func (p *Peer) deliver(ctx context.Context, to, key string, query url.Values, h http.Header, get object.GetRequest) (http.Header, error) {
 	rd, err := p.engine.Get(ctx, get)
 	if err != nil {
@@ -171,7 +184,7 @@ func (p *Peer) deliver(ctx context.Context, to, key string, query url.Values, h 
 	return p.upload(ctx, to, key, query, h, rd)
 }
 
-// closed is for answers of which nothing but the status matters.
+// closeResponse closes a response whose body is not needed and returns any error.
 func closed(res *http.Response, err error) error {
 	if err != nil {
 		return err

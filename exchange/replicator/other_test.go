@@ -21,8 +21,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// otherKind makes a site answer as a store that is no Holdfast: it knows no descriptions of versions, and takes the keys of a user. refuse may
-// answer instead.
+// actAsGenericStore makes a site behave like a non-Holdfast store, which ignores version
+// descriptors and accepts user credentials. If intercept returns true, it has handled the request.
 func otherKind(s *site, refuse func(w http.ResponseWriter, r *http.Request) bool) {
 	plain := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if refuse != nil && refuse(w, r) {
@@ -34,14 +34,14 @@ func otherKind(s *site, refuse func(w http.ResponseWriter, r *http.Request) bool
 	s.Handler.Store(&plain)
 }
 
-// refused answers as S3 does.
+// writeS3Error writes an S3 error response and returns true.
 func refused(w http.ResponseWriter, status int, code string) bool {
 	w.WriteHeader(status)
 	_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>as asked</Message></Error>")
 	return true
 }
 
-// versions counts those of a bucket by key, with its delete markers.
+// countVersions returns the number of versions and delete markers per key.
 func (s *site) versions(t *testing.T) map[string]int {
 	t.Helper()
 	all := map[string]int{}
@@ -52,7 +52,7 @@ func (s *site) versions(t *testing.T) map[string]int {
 	return all
 }
 
-// scanned waits until a bucket has been looked through, and all that was found has arrived.
+// waitForScan waits until the bucket has been scanned and all versions found have been delivered.
 func (s *site) scanned(t *testing.T) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -67,7 +67,8 @@ func (s *site) scanned(t *testing.T) {
 	}
 }
 
-// TestOtherStoresGetEachVersionOnce, however often the bucket is looked through, and uploads have the MD5 that stores with Object Lock ask for.
+// TestGenericStoreReceivesEachVersionOnce checks that rescans create no duplicates, and that
+// uploads carry the MD5 that stores with Object Lock require.
 func TestOtherStoresGetEachVersionOnce(t *testing.T) {
 	a, b := pair(t, false)
 	unsure := new(atomic.Int64)
@@ -87,12 +88,13 @@ func TestOtherStoresGetEachVersionOnce(t *testing.T) {
 		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
 	}
 	a.scanned(t)
-	for end := time.Now().Add(patience); b.versions(t)["deleted"] < 2 && time.Now().Before(end); { // keys are not sent in order
+	// different keys are not delivered in order
+	for end := time.Now().Add(patience); b.versions(t)["deleted"] < 2 && time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)
 	}
 	want := b.versions(t)
 	for range 2 {
-		time.Sleep(5 * time.Millisecond) // scans differ by their beginning
+		time.Sleep(5 * time.Millisecond) // scans are distinguished by their start time
 		a.replicate(t)
 		a.scanned(t)
 	}
@@ -104,7 +106,8 @@ func TestOtherStoresGetEachVersionOnce(t *testing.T) {
 	}
 }
 
-// TestWrongSettingsFailNoVersion: what the store refuses for the target's region, name or rights waits until they are right.
+// TestMisconfiguredTargetKeepsVersionsPending checks that errors caused by a wrong region, bucket
+// name or credentials leave versions pending until the problem is fixed.
 func TestWrongSettingsFailNoVersion(t *testing.T) {
 	a, b := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -124,14 +127,15 @@ func TestWrongSettingsFailNoVersion(t *testing.T) {
 		key := fmt.Sprint("k", answer.status)
 		a.put(t, key, "x", minio.PutObjectOptions{})
 		<-tried
-		<-tried // the first attempt was refused
+		<-tried // a second attempt means that the first was rejected
 		a.status(t, key, "PENDING", minio.StatObjectOptions{})
 		wrong.Store(false)
 		a.status(t, key, "COMPLETED", minio.StatObjectOptions{})
 	}
 }
 
-// TestARefusedBucketHasItsReason, although the answer to HEAD has none.
+// TestBucketErrorIncludesCode checks that the error code is reported even though HEAD responses
+// have none.
 func TestARefusedBucketHasItsReason(t *testing.T) {
 	a, b := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -149,7 +153,8 @@ func TestARefusedBucketHasItsReason(t *testing.T) {
 	}
 }
 
-// TestStoresWithoutTags get the object, which is not said to be complete, and nothing waits behind it.
+// TestStoresWithoutTags checks that a store without tag support receives the object, that the
+// version is marked FAILED, and that later versions are not blocked.
 func TestStoresWithoutTags(t *testing.T) {
 	a, b := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -165,7 +170,8 @@ func TestStoresWithoutTags(t *testing.T) {
 	}
 }
 
-// TestOlderVersionsDoNotStayFailed: the store gets the newest version alone, so it lacks none that is older.
+// TestSupersededVersionClearsFailedStatus checks that an older version does not stay FAILED,
+// because a generic store needs only the newest one.
 func TestOlderVersionsDoNotStayFailed(t *testing.T) {
 	a, b := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -183,7 +189,8 @@ func TestOlderVersionsDoNotStayFailed(t *testing.T) {
 	a.status(t, "k", "", minio.StatObjectOptions{VersionID: older})
 }
 
-// TestAVersionWaitsForOtherStores, whatever is announced to one that does not get it: a bucket that is looked through is announced to all.
+// TestVersionStaysPendingAfterUnrelatedEvent checks that an event for a target that does not
+// receive the version leaves it pending. Scans enqueue every version for all targets.
 func TestAVersionWaitsForOtherStores(t *testing.T) {
 	a, _ := pair(t, false)
 	a.status(t, "before", "COMPLETED", minio.StatObjectOptions{})
@@ -205,7 +212,7 @@ func TestAVersionWaitsForOtherStores(t *testing.T) {
 	a.status(t, "k", "PENDING", minio.StatObjectOptions{})
 }
 
-// TestHighestPriorityDecides about deletions, too.
+// TestHighestPriorityRuleWins checks that rule priority also applies to delete markers.
 func TestHighestPriorityDecides(t *testing.T) {
 	a, b := pair(t, false)
 	rule := func(id string, priority int, markers string) string {
@@ -218,14 +225,14 @@ func TestHighestPriorityDecides(t *testing.T) {
 	a.put(t, "kept", "x", minio.PutObjectOptions{})
 	a.status(t, "kept", "COMPLETED", minio.StatObjectOptions{})
 	must(t, a.RemoveObject(t.Context(), "bucket", "kept", minio.RemoveObjectOptions{}))
-	a.put(t, "kept", "y", minio.PutObjectOptions{}) // after the deletion
+	a.put(t, "kept", "y", minio.PutObjectOptions{}) // delivered after the deletion
 	a.status(t, "kept", "COMPLETED", minio.StatObjectOptions{})
 	if n := b.versions(t)["kept"]; n != 2 {
 		t.Errorf("the other site has %d versions and markers", n)
 	}
 }
 
-// leaderless is an engine whose metadata cannot be asked for the newest version of a key.
+// leaderlessEngine fails every lookup of the newest version of a key.
 type leaderless struct{ replicator.Engine }
 
 var errNoLeader = errors.New("the group has no leader")
@@ -237,7 +244,8 @@ func (l leaderless) Stat(ctx context.Context, bucket, key, version string) (obje
 	return l.Engine.Stat(ctx, bucket, key, version)
 }
 
-// TestAVersionIsNotReplacedBecauseNobodyKnows whether there is a newer one.
+// TestNewestVersionLookupFailureIsRetried checks that a version is not treated as superseded when
+// the lookup of the newest version fails.
 func TestAVersionIsNotReplacedBecauseNobodyKnows(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, nil)
@@ -255,7 +263,7 @@ func TestAVersionIsNotReplacedBecauseNobodyKnows(t *testing.T) {
 	}
 }
 
-// later is an engine whose versions are said to be an hour younger.
+// futureEngine reports versions as one hour newer than they are.
 type later struct{ replicator.Engine }
 
 func (l later) Stat(ctx context.Context, bucket, key, version string) (object.Info, error) {
@@ -264,7 +272,8 @@ func (l later) Stat(ctx context.Context, bucket, key, version string) (object.In
 	return i, err
 }
 
-// TestOlderObjectsAreNoCopies although their data is the same: the new version has other metadata.
+// TestOlderObjectWithSameDataIsOverwritten checks that an older object with identical data is not
+// mistaken for a replica, because its metadata may differ.
 func TestOlderObjectsAreNoCopies(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, nil)

@@ -13,16 +13,18 @@ import (
 )
 
 const (
-	// leastPart is the size in bytes of the parts in which larger objects go to a store that is no Holdfast.
+	// minPartSize is the minimum part size in bytes for non-Holdfast stores. Objects larger than
+	// this use a multipart upload.
 	leastPart = 64 << 20
-	// partTries is how often a part is sent before all of the object is sent again later.
+	// maxPartAttempts is the number of attempts per part before the upload is abandoned and the
+	// whole object is retried later.
 	partTries = 5
 	partPause = 3 * time.Second
-	// abortTime is how long it may take to abort an upload after a failure.
+	// abortTimeout is the timeout for aborting a failed upload.
 	abortTime = 10 * time.Second
 )
 
-// uploadParts sends a large object in parts of the same size.
+// uploadMultipart uploads a large object in equal-sized parts and aborts the upload on failure.
 func (p *Peer) uploadParts(ctx context.Context, to string, i *object.Info, version string, h http.Header) error {
 	upload, err := p.store.Begin(ctx, to, i.Key, h)
 	if err != nil {
@@ -39,7 +41,7 @@ func (p *Peer) uploadParts(ctx context.Context, to string, i *object.Info, versi
 	return err
 }
 
-// partSize makes at most object.MaxParts parts.
+// partSize returns a part size that splits an object into at most object.MaxParts parts.
 func partSize(size int64) int64 { return max(leastPart, (size+object.MaxParts-1)/object.MaxParts) }
 
 func (p *Peer) eachPart(ctx context.Context, to string, i *object.Info, version string, upload *client.Upload) error {
@@ -58,12 +60,13 @@ func (p *Peer) eachPart(ctx context.Context, to string, i *object.Info, version 
 	}
 	err := stubborn(ctx, func() error {
 		err := upload.Complete(ctx)
-		if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusOK { // it may work the next time
+		// an error in a 200 response may be transient
+		if refused := new(client.Error); errors.As(err, &refused) && refused.Status == http.StatusOK {
 			return fmt.Errorf("%w: %w", client.ErrAway, err)
 		}
 		return err
 	})
-	if client.IsCode(err, "NoSuchUpload") { // it was completed, and the answer got lost
+	if client.IsCode(err, "NoSuchUpload") { // the upload may have completed even though the response was lost
 		if there, known := p.there(ctx, to, i); there || known != nil {
 			return known
 		}
@@ -71,7 +74,7 @@ func (p *Peer) eachPart(ctx context.Context, to string, i *object.Info, version 
 	return err
 }
 
-// stubborn tries something again while the store cannot be reached.
+// retryWhileUnavailable calls fn up to maxPartAttempts times while the store is unreachable.
 func stubborn(ctx context.Context, do func() error) error {
 	for try := 1; ; try++ {
 		err := do()

@@ -17,7 +17,7 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Engine has the versions; *object.Engine does.
+// Engine provides the versions to replicate. It is implemented by *object.Engine.
 type Engine interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
@@ -28,68 +28,74 @@ type Engine interface {
 }
 
 const (
-	// lanes is how many keys are sent at the same time.
+	// maxConcurrentKeys is the number of keys that are replicated concurrently.
 	lanes = 8
-	// headerReplica is api/s3's.
+	// headerReplica is the header of the replication protocol implemented by api/s3.
 	headerReplica = "X-Holdfast-Replica"
-	// refused is its value in the answers of a Holdfast that knows the credentials as those of a user.
+	// replicaRefused is the headerReplica value that Holdfast returns if the credentials belong to
+	// a user instead of a replication source.
 	refused = "refused"
 )
 
-// Rights say what replication rules may do. They are carried out with the credentials of the target and the keys of this cluster, and those
-// are not of the account and the user who set the rules.
+// Permissions holds the authorization checks for replication. They are needed because rules run
+// with the target's credentials and the cluster's keys, not with the credentials of the user who
+// set them.
 type Rights struct {
-	// Reaches refuses a bucket of the store to the account of a bucket here, by its canonical ID. nil refuses nothing.
+	// CheckDestination returns an error if the source bucket's owner, given by canonical ID, may
+	// not replicate to the destination bucket. If nil, all destinations are allowed.
 	Reaches func(owner, bucket string) error
-	// Decrypts reports whether a principal, by its unique ID, may have a master key of SSE-KMS open data keys.
+	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with an
+	// SSE-KMS master key.
 	Decrypts func(ctx context.Context, principal, key string) (bool, error)
 	// CheckAuthor checks each version before it is sent. nil allows all versions.
 	CheckAuthor AuthorCheck
 }
 
-// An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may replicate
-// the version i to the bucket named destination. After any other error the version is retried.
+// An AuthorCheck returns a *replication.Denial unless the author of the bucket's rules may
+// replicate the version i to the bucket named destination. After any other error the version is
+// retried.
 type AuthorCheck func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error
 
-// Peer is another store. Safe for concurrent use.
+// Peer replicates versions to one destination store. It is safe for concurrent use.
 type Peer struct {
 	engine Engine
-	name   string // of the target
+	name   string // target name
 	store  *client.Client
 	rights Rights
 	log    *slog.Logger
 	made   time.Time
 
 	mu     sync.Mutex
-	known  map[string]spoken  // buckets there
-	counts map[string]*counts // by bucket here
-	logged time.Time          // when a version that the store can never take was logged
-	unsaid uint64             // how many were not
+	known  map[string]spoken  // by destination bucket
+	counts map[string]*counts // by source bucket
+	logged time.Time          // when a permanent failure was last logged
+	unsaid uint64             // failures not logged since then
 	parsed map[string]parsed
 }
 
-// parsed are the rules of a bucket.
+// bucketRules holds the parsed replication configuration of a bucket.
 type parsed struct {
 	bucket *object.BucketInfo
 	config *replication.Config
-	store  string               // target of rules that name none
-	by     string               // user that set the rules for objects under SSE-KMS; "" from 0.2.0
-	events *notification.Config // nil: nobody wants to know how it went
+	store  string               // target for rules that do not specify one
+	by     string               // user who set the rules for SSE-KMS objects; empty if set by release 0.2.0
+	events *notification.Config // nil if the bucket has no event notifications
 	source *metapb.EventSource
 }
 
-// NewPeer makes a Peer. It does not connect yet.
+// NewPeer returns a Peer for the named target. It does not connect to the store.
 func NewPeer(engine Engine, name string, store *client.Client, rights Rights, log *slog.Logger) *Peer {
 	return &Peer{engine: engine, name: name, store: store, rights: rights, log: log, made: time.Now(), counts: map[string]*counts{}, known: map[string]spoken{}, parsed: map[string]parsed{}}
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (p *Peer) Close() { p.store.Close() }
 
-// Test lists the buckets of the store. Another Holdfast also says whether it takes replicas with these credentials.
+// Test checks the connection by listing the store's buckets. For a Holdfast store, it also checks
+// that the credentials may write replicas.
 func (p *Peer) Test(ctx context.Context) error {
 	res, err := p.store.Ask(ctx, http.MethodGet, "", "", nil, http.Header{headerReplica: {"?"}}, nil)
-	if client.IsCode(err, "AccessDenied") { // it knows the key, which need not have the right to list buckets
+	if client.IsCode(err, "AccessDenied") { // the key is valid and does not need permission to list buckets
 		return nil
 	}
 	if err != nil {
@@ -102,7 +108,8 @@ func (p *Peer) Test(ctx context.Context) error {
 	return errors.Join(err, res.Body.Close())
 }
 
-// rules are those of a bucket, if it has any.
+// loadRules returns the replication rules of a bucket, or the zero value if it has none. Results
+// are cached by bucket revision.
 func (p *Peer) rules(ctx context.Context, bucket string) (parsed, error) {
 	b, err := p.engine.HeadBucket(ctx, bucket)
 	if kind.Is(err, kind.NoSuchBucket) {
@@ -124,7 +131,7 @@ func (p *Peer) rules(ctx context.Context, bucket string) (parsed, error) {
 	known := parsed{bucket: &b, config: config, store: string(b.Documents[object.DocumentReplicaStore]), by: string(b.Documents[object.DocumentReplicaBy]),
 		source: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
 	if doc := b.Documents[object.DocumentEvents]; len(doc) > 0 {
-		known.events, _ = notification.Parse(string(doc)) // api/s3 reports one that cannot be read
+		known.events, _ = notification.Parse(string(doc)) // api/s3 reports an invalid configuration
 	}
 	p.parsed[bucket] = known
 	return p.parsed[bucket], nil

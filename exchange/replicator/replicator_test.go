@@ -33,7 +33,7 @@ import (
 	"holdfast/seal/kms"
 )
 
-// patience is for machines that have much else to do.
+// waitTimeout is the maximum wait for a condition. It allows for a busy machine.
 const patience = time.Minute
 
 // site is a cluster that replicates to another one.
@@ -41,12 +41,12 @@ type site struct {
 	*storetest.Store
 	scanner *replicator.Scanner
 	peer    *replicator.Peer
-	hook    chan string  // gets the events of the target "hook"
-	dropped atomic.Int64 // events of the target "gone", which was removed
-	back    atomic.Bool  // it is there again
+	hook    chan string  // receives the events for target "hook"
+	dropped atomic.Int64 // events dropped for the removed target "gone"
+	back    atomic.Bool  // target "gone" has been added again
 }
 
-// stores is what a site knows of the other one.
+// fakeReplicas provides the S3 API with a single replication target named "other".
 type stores struct{ s *site }
 
 func (f stores) Find(_ context.Context, name string) (string, error) {
@@ -64,7 +64,7 @@ func (f stores) Begin(ctx context.Context, bucket string, existing bool) error {
 
 func (f stores) Release(context.Context, string) error { return nil }
 
-// standing are the targets of a site: all but "gone", unless it is back.
+// fakeTargets reports that every target exists, except for "gone" until it is restored.
 type standing struct{ s *site }
 
 func (f standing) Find(_ context.Context, name string) (string, error) {
@@ -74,7 +74,7 @@ func (f standing) Find(_ context.Context, name string) (string, error) {
 	return name, nil
 }
 
-// Term, Leads and Deliver are those of a node that leads all groups.
+// Term, Leads and Deliver simulate a node that leads all groups.
 func (s *site) Term(uint32) uint64 { return 1 }
 func (s *site) Leads(uint32) bool  { return true }
 func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
@@ -111,7 +111,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// pair makes two clusters with a bucket each, which replicate to each other.
+// newSitePair creates two clusters with one bucket each. The first replicates to the second, and
+// vice versa if bidirectional is set.
 func pair(t *testing.T, both bool) (a, b *site) {
 	t.Helper()
 	sites := []*site{{hook: make(chan string, 100)}, {hook: make(chan string, 100)}}
@@ -137,7 +138,7 @@ func pair(t *testing.T, both bool) (a, b *site) {
 		work.Go(func() { s.scanner.Run(ctx) })
 		t.Cleanup(func() { cancel(); work.Wait() })
 	}
-	// Existing objects come along, also if a webhook of the bucket is dead.
+	// Existing objects must be replicated even if another target of the bucket has a large backlog.
 	sites[0].put(t, "before", "x", minio.PutObjectOptions{})
 	page, err := sites[0].Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "bucket", Limit: 1})
 	must(t, err)
@@ -149,7 +150,7 @@ func pair(t *testing.T, both bool) (a, b *site) {
 	return sites[0], sites[1]
 }
 
-// replicate puts rules that replicate everything.
+// enableReplication sets rules that replicate everything.
 func (s *site) replicate(t *testing.T) {
 	t.Helper()
 	s.replicateTo(t, "bucket")
@@ -167,7 +168,7 @@ func (s *site) replicateTo(t *testing.T, bucket string) {
 	must(t, err)
 }
 
-// seen describes all versions, newest first, but for the status of their replication.
+// snapshot describes all versions, newest first, without their replication status.
 func (s *site) seen(t *testing.T) (all []string) {
 	t.Helper()
 	for o := range s.ListObjects(t.Context(), "bucket", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
@@ -190,7 +191,7 @@ func (s *site) seen(t *testing.T) (all []string) {
 	return all
 }
 
-// settle waits until both have the same.
+// waitUntilEqual waits until both sites have identical contents.
 func settle(t *testing.T, a, b *site) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
@@ -211,7 +212,7 @@ func (s *site) put(t *testing.T, key, body string, o minio.PutObjectOptions) str
 	return info.VersionID
 }
 
-// status waits for that of a version's replication.
+// waitForStatus waits until a version has the given replication status.
 func (s *site) status(t *testing.T, key, want string, o minio.StatObjectOptions) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -227,7 +228,8 @@ func (s *site) status(t *testing.T, key, want string, o minio.StatObjectOptions)
 	}
 }
 
-// TestVersionsArriveWhole: with IDs, times, ETags, metadata, tags, locks, parts and delete markers, those that were there before too.
+// TestReplicationPreservesVersions checks that new and existing versions keep their IDs, times,
+// ETags, metadata, tags, locks, parts and delete markers.
 func TestVersionsArriveWhole(t *testing.T) {
 	a, b := pair(t, false)
 	a.put(t, "small", "x", minio.PutObjectOptions{UserMetadata: map[string]string{"Name": "ä b"}, UserTags: map[string]string{"k": "v"}, ContentType: "text/x"})
@@ -254,7 +256,8 @@ func TestVersionsArriveWhole(t *testing.T) {
 	settle(t, a, b)
 }
 
-// TestClientsKeyStaysHere: nobody else can read what it seals, and the status says so.
+// TestSSECObjectIsNotReplicated checks that an SSE-C object fails to replicate and that its status
+// reports why.
 func TestClientsKeyStaysHere(t *testing.T) {
 	a, b := pair(t, false)
 	const rule = `<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:::hook</Queue><Event>s3:Replication:*</Event></QueueConfiguration></NotificationConfiguration>`
@@ -291,7 +294,7 @@ func TestClientsKeyStaysHere(t *testing.T) {
 	}
 }
 
-// mayLack accepts that the newest version of a key is a delete marker, or not there yet.
+// allowMissing fails the test on any error except a missing key or a delete marker.
 func mayLack(t *testing.T, err error) {
 	t.Helper()
 	if status := minio.ToErrorResponse(err).StatusCode; err != nil && status != http.StatusNotFound && status != http.StatusMethodNotAllowed {
@@ -299,7 +302,8 @@ func mayLack(t *testing.T, err error) {
 	}
 }
 
-// TestLockedVersionsNeedObjectLock: a bucket that would not keep the lock does not get the version before it has object lock.
+// TestLockedVersionsNeedObjectLock checks that a locked version stays pending until the destination
+// bucket has object lock enabled.
 func TestLockedVersionsNeedObjectLock(t *testing.T) {
 	a, b := pair(t, false)
 	must(t, b.MakeBucket(t.Context(), "plain", minio.MakeBucketOptions{}))
@@ -321,7 +325,7 @@ func TestLockedVersionsNeedObjectLock(t *testing.T) {
 	b.Handler.Store(&counting)
 	a.put(t, "locked", "x", minio.PutObjectOptions{LegalHold: minio.LegalHoldEnabled, SendContentMd5: true})
 	<-tried
-	<-tried // the first attempt was refused
+	<-tried // a second attempt means that the first was rejected
 	a.status(t, "locked", "PENDING", minio.StatObjectOptions{})
 	_, err := b.Engine.UpdateBucket(t.Context(), "plain", object.BucketChange{ObjectLock: true})
 	must(t, err)
@@ -331,12 +335,13 @@ func TestLockedVersionsNeedObjectLock(t *testing.T) {
 	}
 }
 
-// TestBothSitesEndUpEqual: clients write, delete and tag the same keys on both sides, while the link between them fails.
+// TestBidirectionalReplicationConverges writes, deletes and tags the same keys on both sites over
+// an unreliable link.
 func TestBothSitesEndUpEqual(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	a, b := pair(t, true)
-	for _, s := range []*site{a, b} { // a third of what comes from the other side is lost, before it is done or after
+	for _, s := range []*site{a, b} { // fail a third of the replication requests, before or after processing them
 		n := new(atomic.Int64)
 		flaky := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			lost := n.Add(1) % 6

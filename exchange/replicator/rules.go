@@ -10,13 +10,15 @@ import (
 	"holdfast/seal"
 )
 
-// The names of events behind object.ReplicaEvent.
+// Names of replication events, which start with object.ReplicaEvent.
 const (
 	eventPut      = object.ReplicaEvent + "Put"
 	eventExisting = object.ReplicaExisting
 )
 
-// offerSize is the size in bytes from which the other side is asked first whether it needs the data: the smaller, the likelier it has that.
+// offerThreshold returns the object size in bytes from which a version is offered to the
+// destination before its data is sent. The threshold is lower for events where the destination is
+// more likely to have the data already.
 func offerSize(event string) int64 {
 	switch event {
 	case eventPut:
@@ -27,8 +29,8 @@ func offerSize(event string) int64 {
 	return 0
 }
 
-// deciding are the rules that decide about a version, one for each bucket of a store: of those that are for it, the one with the highest
-// priority.
+// winningRules returns, for each destination bucket, the highest-priority enabled rule that matches
+// a version.
 func deciding(c parsed, i *object.Info) (all []*replication.Rule) {
 	for n := range c.config.Rules {
 		r := &c.config.Rules[n]
@@ -48,15 +50,16 @@ func deciding(c parsed, i *object.Info) (all []*replication.Rule) {
 	return all
 }
 
-// storeOf is the target of a rule.
+// targetOf returns the name of a rule's target.
 func (c *parsed) storeOf(r *replication.Rule) string { return cmp.Or(r.Destination.Store(), c.store) }
 
-// destinations are the rules by which buckets of the other store get a version, one for each bucket.
+// applicableRules returns the rules that replicate a version to this peer, one per destination
+// bucket.
 func (p *Peer) destinations(c parsed, i *object.Info, event string) []*replication.Rule {
 	return slices.DeleteFunc(deciding(c, i), func(r *replication.Rule) bool { return c.storeOf(r) != p.name || !wants(r, i, event) })
 }
 
-// stores are the targets that get a version.
+// targetsFor returns the names of all targets that should receive a version.
 func stores(c parsed, i *object.Info, event string) (all []string) {
 	for _, r := range deciding(c, i) {
 		if name := c.storeOf(r); wants(r, i, event) && !slices.Contains(all, name) {
@@ -66,13 +69,14 @@ func stores(c parsed, i *object.Info, event string) (all []string) {
 	return all
 }
 
-// covers reports whether a rule is for a version.
+// ruleMatches reports whether the filter of a rule matches a version.
 func covers(r *replication.Rule, i *object.Info) bool {
 	tags, err := tagging.ParseHeader(i.Tags)
 	return err == nil && r.Covers(i.Key, i.Size, tags, i.DeleteMarker)
 }
 
-// wants reports whether a rule has a version replicated that it covers. What failed is tried again whenever the bucket is looked through.
+// shouldReplicate reports whether a matching rule replicates a version. Failed versions are retried
+// on every scan of the bucket. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-what-is-isnt-replicated.html
 func wants(r *replication.Rule, i *object.Info, event string) bool {
 	waits := i.Replication == replication.Pending || i.Replication == replication.Failed
@@ -89,8 +93,10 @@ func wants(r *replication.Rule, i *object.Info, event string) bool {
 	return true
 }
 
-// changesAlone reports whether a store gets only the tags and locks of a version, if it has that. A version that came from another site may have
-// been deleted there for good. One that has arrived may have changed since, and the event of that was dropped.
+// isMetadataOnly reports whether only the tags and locks of a version should be sent. This applies
+// to a modified replica, whose original may have been permanently deleted and must not be
+// recreated. It also applies when a scan finds a replicated version that has since changed, because
+// the change event may have been dropped.
 func changesAlone(r *replication.Rule, i *object.Info, event string) bool {
 	arrived := event == eventExisting && i.Replication == replication.Completed && r.ExistingObjects != replication.On
 	return !i.Changed.IsZero() && (i.Replication == replication.Replica || arrived)

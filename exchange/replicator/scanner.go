@@ -19,41 +19,45 @@ import (
 )
 
 const (
-	// collection has a document per bucket whose versions are, or were, looked through.
+	// collection holds one document per bucket that is or has been scanned.
 	collection = "replication-scans"
-	// scanPage is how many versions are announced at a time.
+	// scanPageSize is the number of versions enqueued at a time.
 	scanPage = 1000
-	// maxWaiting is how many events of a bucket may wait when more are announced: an outbox drops what is too much.
+	// maxQueuedEvents is the backlog of a bucket at which its scan pauses, so that the outbox does
+	// not overflow and drop events.
 	maxWaiting = 10_000
-	// keyAtOnce is how many versions of one key are announced at a time: all of them wait in the same outbox.
+	// maxVersionsPerKeyBatch limits how many versions of one key are enqueued at a time, because
+	// they all go to the same outbox.
 	keyAtOnce = 5000
-	// settleTime is how long the rules that a scan is for may take to be stored: that comes after its beginning.
+	// ruleGracePeriod is how long a scan waits for its rules to appear. They are stored after the
+	// scan is created.
 	settleTime = time.Minute
 )
 
-// Scan is the replication of what is in a bucket already.
+// Scan tracks the replication of a bucket's existing versions.
 type Scan struct {
 	Bucket string    `json:"bucket"`
 	Began  time.Time `json:"began"`
 	Ended  time.Time `json:"ended,omitzero"`
-	After  string    `json:"after,omitempty"` // all keys up to this one are announced
-	// Version is the newest announced version of the next key, if that has more than can be announced at once.
+	After  string    `json:"after,omitempty"` // all keys up to and including this one have been enqueued
+	// Version is the newest enqueued version of the next key, if that key has too many versions for
+	// one batch.
 	Version string `json:"version,omitempty"`
-	Seen    int64  `json:"seen"`            // versions that are announced
-	Total   int64  `json:"total"`           // versions in the bucket when it began
-	Bytes   int64  `json:"bytes,omitempty"` // of the versions that are announced
-	// Since is the time from which on the stores may lack versions, and Stores are their targets.
+	Seen    int64  `json:"seen"`            // versions enqueued
+	Total   int64  `json:"total"`           // versions in the bucket when the scan started
+	Bytes   int64  `json:"bytes,omitempty"` // total size of the enqueued versions
+	// Since is the time since which the targets listed in Stores may be missing versions.
 	Since  time.Time `json:"since,omitzero"`
 	Stores []string  `json:"targets,omitempty"`
-	// Arrived is when all versions that were announced had arrived.
+	// Arrived is the time at which all enqueued versions had been delivered.
 	Arrived time.Time `json:"arrived,omitzero"`
-	// Idle: the rules of the bucket name no store, so nothing is replicated.
+	// Idle is true if the bucket's rules specify no target, so nothing is replicated.
 	Idle bool `json:"idle,omitempty"`
 
-	revision uint64 // of the document; 0: not read from there
+	revision uint64 // document revision; 0 if the scan was not loaded from metadata
 }
 
-// Store is what the Scanner needs of the engine; *object.Engine does it.
+// Store is the subset of *object.Engine that the Scanner uses.
 type Store interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	ListBuckets(ctx context.Context, prefix, after string, limit int) ([]object.BucketInfo, bool, error)
@@ -64,32 +68,35 @@ type Store interface {
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 }
 
-// ScannerConfig is what a Scanner is made of.
+// ScannerConfig configures a Scanner.
 type ScannerConfig struct {
 	Store    Store
 	Metadata documents.Group
-	// Groups says whether the system group is led here: then the scans run here. nil: they never do.
+	// Groups reports whether this node leads the system group. Scans run only on the leader. If
+	// Groups is nil, this node never runs scans.
 	Groups interface{ Leads(group uint32) bool }
-	// Targets finds a target by its name, and answers "" if there is none. nil: all are there.
+	// Targets looks up a target by name and returns "" if it does not exist. If Targets is nil, all
+	// targets are assumed to exist.
 	Targets interface {
 		Find(ctx context.Context, name string) (string, error)
 	}
-	// Poll is the time between two looks for scans. Default 5 s.
+	// PollInterval is how often the Scanner checks for work. The default is 5 s.
 	Poll time.Duration
-	// Settle is how old a scan is when it starts: all nodes know the new rules by then. Default 5 s.
+	// StartDelay is the delay before a new scan starts, which lets all nodes learn the new rules.
+	// The default is 5 s.
 	Settle time.Duration
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// Scanner announces what is in buckets already.
+// Scanner enqueues the existing versions of buckets for replication.
 type Scanner struct {
 	cfg  ScannerConfig
 	mu   sync.Mutex
-	lags map[string]time.Time // of the scans that are led here; see Since
+	lags map[string]time.Time // for scans running on this node; see LagStartTimes
 }
 
-// NewScanner makes a Scanner; Run runs it.
+// NewScanner returns a Scanner. Call Run to start it.
 func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Store == nil || cfg.Metadata == nil {
 		return nil, errors.New("replicator: ScannerConfig needs Store and Metadata")
@@ -103,8 +110,9 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	return &Scanner{cfg: cfg}, nil
 }
 
-// Begin has a bucket looked through because it has new rules. Without existing, they are not for the versions that are there already: only
-// those are sent that still wait by earlier rules, or have failed. A bucket that never had rules has none.
+// Begin schedules a scan of a bucket whose replication rules have changed. If existing is false,
+// the rules do not apply to existing versions, and only versions that are pending or failed under
+// earlier rules are sent. In that case a bucket that never had rules needs no scan.
 func (s *Scanner) Begin(ctx context.Context, bucket string, existing bool) error {
 	now := s.cfg.Now().UTC()
 	scan := &Scan{Bucket: bucket, Began: now, Since: now}
@@ -120,7 +128,8 @@ func (s *Scanner) Begin(ctx context.Context, bucket string, existing bool) error
 	return s.save(ctx, scan)
 }
 
-// save stores a scan. One that was read before is a kind.Conflict if the bucket has got another one since, because its rules are new.
+// save stores a scan. For a previously loaded scan, it returns kind.Conflict if a rule change has
+// replaced the scan in the meantime.
 func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 	value, err := json.Marshal(scan)
 	if err != nil {
@@ -133,7 +142,7 @@ func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 	return err
 }
 
-// Run works until ctx ends, as long as the system group is led here.
+// Run processes scans whenever this node leads the system group. It returns when ctx is done.
 func (s *Scanner) Run(ctx context.Context) {
 	tick := time.NewTicker(s.cfg.Poll)
 	defer tick.Stop()
@@ -151,7 +160,7 @@ func (s *Scanner) Run(ctx context.Context) {
 	}
 }
 
-// round takes each scan a page further.
+// runRound advances every scan by one step.
 func (s *Scanner) round(ctx context.Context) error {
 	scans, err := s.Scans(ctx)
 	if err != nil || len(scans) == 0 {
@@ -163,7 +172,8 @@ func (s *Scanner) round(ctx context.Context) error {
 	}
 	var errs []error
 	for i := range scans {
-		if err := s.visit(ctx, &scans[i], events.Outboxes); !kind.Is(err, kind.Conflict) { // the next round takes up the new scan
+		// on conflict, the next round picks up the new scan
+		if err := s.visit(ctx, &scans[i], events.Outboxes); !kind.Is(err, kind.Conflict) {
 			errs = append(errs, err)
 		}
 	}
@@ -171,11 +181,12 @@ func (s *Scanner) round(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// visit takes a scan a page further, if the outboxes have room for that.
+// processScan updates the state of a scan and advances it if the outboxes have capacity.
 func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox) error {
 	b, err := s.cfg.Store.HeadBucket(ctx, scan.Bucket)
 	switch {
-	case kind.Is(err, kind.NoSuchBucket) && s.cfg.Now().Sub(scan.Began) < settleTime: // it may be new
+	// the bucket may have just been created
+	case kind.Is(err, kind.NoSuchBucket) && s.cfg.Now().Sub(scan.Began) < settleTime:
 		return nil
 	case kind.Is(err, kind.NoSuchBucket):
 		_, err = documents.Change(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, IfRevision: scan.revision})
@@ -188,7 +199,8 @@ func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox)
 		return err
 	}
 	changed := !slices.Equal(scan.Stores, stores)
-	if changed && len(scan.Stores) > 0 && scan.After+scan.Version != "" { // it began before the rules that it is for were stored
+	// the scan started before its rules were stored, so restart it
+	if changed && len(scan.Stores) > 0 && scan.After+scan.Version != "" {
 		scan.After, scan.Version, scan.Seen, scan.Bytes, scan.Ended, scan.Arrived = "", "", 0, 0, time.Time{}, time.Time{}
 	}
 	scan.Stores = stores
@@ -204,17 +216,19 @@ func (s *Scanner) visit(ctx context.Context, scan *Scan, boxes []*metapb.Outbox)
 	return s.advance(ctx, scan)
 }
 
-// advance announces versions until enough of them wait.
+// advance enqueues versions until the scan ends or about maxQueuedEvents have been added.
 func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
-	case len(scan.Stores) == 0 && age > settleTime: // new rules take over what still waits by earlier ones; see Begin
+	// keep the record, so that future rules pick up pending versions; see Begin
+	case len(scan.Stores) == 0 && age > settleTime:
 		scan.Ended = s.cfg.Now().UTC()
 		scan.Arrived = scan.Ended
 		return s.save(ctx, scan)
 	case len(scan.Stores) == 0 || age < s.cfg.Settle:
 		return nil
 	}
-	for _, store := range scan.Stores { // what is announced to a target that was removed is dropped, and would be looked for again without end
+	// events for a removed target are dropped, which would trigger endless rescans
+	for _, store := range scan.Stores {
 		if s.cfg.Targets == nil {
 			break
 		}
@@ -233,14 +247,14 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 		if err := s.announce(ctx, scan); err != nil {
 			return err
 		}
-		if scan.Version != "" { // the rest of the key follows when these have arrived
+		if scan.Version != "" { // continue with this key once the batch has been delivered
 			break
 		}
 	}
 	return nil
 }
 
-// announce announces a page.
+// enqueuePage enqueues the next page of versions for every target and saves the scan.
 func (s *Scanner) announce(ctx context.Context, scan *Scan) error {
 	after := scan.After
 	page, more, err := s.next(ctx, scan)
@@ -265,7 +279,8 @@ func (s *Scanner) announce(ctx context.Context, scan *Scan) error {
 	return s.save(ctx, scan)
 }
 
-// next is the rest of the keys of a page, each with all of its versions, oldest first.
+// nextPage returns the next keys after scan.After, each with all of its versions, oldest first, and
+// advances scan.After.
 func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEntry, more bool, err error) {
 	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPage}
 	for {
@@ -274,7 +289,7 @@ func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEnt
 			return nil, false, err
 		}
 		if end := slices.IndexFunc(page.Entries, func(e object.VersionEntry) bool { return e.Key != r.KeyAfter }); r.VersionAfter != "" && end >= 0 {
-			all, more = append(all, page.Entries[:end]...), true // the other keys come next
+			all, more = append(all, page.Entries[:end]...), true // leave the remaining keys for the next call
 			break
 		}
 		all = append(all, page.Entries...)
@@ -283,10 +298,10 @@ func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEnt
 		}
 		last := page.Entries[len(page.Entries)-1]
 		if end := slices.IndexFunc(all, func(e object.VersionEntry) bool { return e.Key == last.Key }); end > 0 {
-			all = all[:end] // the last key may go on with the next page
+			all = all[:end] // the last key may continue on the next page
 			break
 		}
-		r.KeyAfter, r.VersionAfter = last.Key, page.NextVersion // one key with very many versions
+		r.KeyAfter, r.VersionAfter = last.Key, page.NextVersion // a single key spans several pages
 	}
 	if len(all) > 0 {
 		scan.After = all[len(all)-1].Key
@@ -295,8 +310,9 @@ func (s *Scanner) next(ctx context.Context, scan *Scan) (all []object.VersionEnt
 	return all, more, nil
 }
 
-// portion is what of a page can be announced at once: all of it, unless it is one key with very many versions. Of these it is the oldest that are
-// not announced yet.
+// limitBatch returns the part of a page that can be enqueued in one batch. This is the whole page,
+// unless it consists of one key with too many versions. Then it is the oldest versions that have
+// not been enqueued yet.
 func (s *Scan) portion(page []object.VersionEntry) []object.VersionEntry {
 	announced := s.Version
 	s.Version = ""
@@ -311,7 +327,7 @@ func (s *Scan) portion(page []object.VersionEntry) []object.VersionEntry {
 	return page
 }
 
-// storesOf are the targets of a bucket's rules that are enabled, if there are any.
+// enabledTargets returns the targets of a bucket's enabled rules and whether any rule is enabled.
 func storesOf(b *object.BucketInfo) (all []string, enabled bool, err error) {
 	doc := b.Documents[object.DocumentReplication]
 	if len(doc) == 0 {

@@ -14,7 +14,8 @@ import (
 	"holdfast/object"
 )
 
-// shelf is a bucket whose versions are announced to the target "dr". All that is announced arrives at once.
+// fakeStore is a bucket that replicates to the target "dr". Enqueued versions are delivered
+// immediately.
 type shelf struct {
 	Store
 	versions []object.VersionEntry // newest first
@@ -23,7 +24,7 @@ type shelf struct {
 	idle     bool // the bucket has no rules
 }
 
-// add puts versions of a key, whose IDs end with their age: 0 is the newest.
+// addVersions adds versions of a key. Their IDs end in an index, where 0 is the newest.
 func (s *shelf) add(key string, count int) {
 	for n := range count {
 		s.versions = append(s.versions, object.VersionEntry{ListEntry: object.ListEntry{Key: key, Size: 1}, VersionID: fmt.Sprint(key, "-", n)})
@@ -67,7 +68,7 @@ func (s *shelf) Usage(context.Context, string) (object.Usage, error) {
 	return object.Usage{Versions: int64(len(s.versions))}, nil
 }
 
-// scanner begins a scan. Its clock goes on by a minute whenever it is read.
+// startScan returns a Scanner with a new scan. Its clock advances by one minute on every read.
 func (s *shelf) scanner(t *testing.T) *Scanner {
 	t.Helper()
 	now := time.Unix(1_800_000_000, 0)
@@ -81,7 +82,8 @@ func (s *shelf) scanner(t *testing.T) *Scanner {
 	return all
 }
 
-// finish runs rounds until the scan has ended. It returns how many versions were announced at most in one.
+// runToCompletion runs rounds until the scan ends and returns the largest number of versions
+// enqueued in one round.
 func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
 	t.Helper()
 	for range 100 {
@@ -102,7 +104,8 @@ func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
 	return 0
 }
 
-// TestAKeyOfManyVersionsFitsItsOutbox: all of them wait in the same one. What it drops is looked for again, and would be dropped again.
+// TestKeyWithManyVersionsFitsOutbox checks that the versions of one key are enqueued in batches.
+// They share one outbox, and an overflow would cause endless rescans.
 func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
 	slowtest.Integration(t)
 	s := &shelf{}
@@ -128,7 +131,7 @@ func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
 	}
 }
 
-// TestNewRulesAreForAllKeys, also if they are put while the bucket is looked through for earlier ones.
+// TestRuleChangeRestartsScan checks that rules set during a scan are applied to all keys.
 func TestNewRulesAreForAllKeys(t *testing.T) {
 	s := &shelf{}
 	for n := range 3 * scanPage {
@@ -150,7 +153,8 @@ func TestNewRulesAreForAllKeys(t *testing.T) {
 	}
 }
 
-// TestRemovedRulesAreRemembered: versions may still wait by them, and new rules take these over.
+// TestScanRecordOutlivesRemovedRules checks that new rules trigger a scan for versions left pending
+// by rules that were removed.
 func TestRemovedRulesAreRemembered(t *testing.T) {
 	s := &shelf{idle: true}
 	s.add("k", 1)

@@ -25,19 +25,22 @@ import (
 	"holdfast/seal"
 )
 
-// outcome is how the replication of a version went.
+// outcome is the result of replicating a version.
 type outcome struct {
 	status string
 	rule   *replication.Rule
-	code   string // of a failure: AWS's, or that of the other store
+	code   string // failure code defined by AWS or returned by the destination
 	reason string
-	denied error // the *replication.Denial, if that is why the version failed
+	denied error // the *replication.Denial that caused the failure, if any
 }
 
-// SendAll brings the versions of events of a bucket to the other store, those of one key in order and some keys at the same time. It returns
-// how many of the first have arrived. An error means that the store cannot take anything now. A version that it refuses gets the status FAILED.
-// If all events were handled but the author of the rules was denied a version, the error is an
-// outbox.ErrDenied.
+// SendAll replicates the versions referenced by the events of one bucket. Events for the same key
+// are sent in order, and different keys concurrently. It returns the number of leading events that
+// were handled.
+//
+// An error means that the destination cannot accept versions at the moment. A version that it
+// rejects permanently gets the status FAILED instead. If all events were handled but the author of
+// the rules was denied access to a version, the error wraps outbox.ErrDenied.
 func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error) {
 	var (
 		mu     sync.Mutex
@@ -57,7 +60,7 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 	})
 	if len(noted) > 0 {
 		if err := p.engine.NoteReplicated(ctx, events[0].GetSource().GetBucket(), noted); err != nil && !kind.Is(err, kind.NoSuchBucket) {
-			return 0, err // all comes again, and the other side recognises it
+			return 0, err // all events are redelivered, and the destination ignores duplicates
 		}
 	}
 	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
@@ -69,8 +72,8 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 	return n, err
 }
 
-// send brings the version of an event to the other store. It returns the new status of the version, if that is still to be stored.
-// It stores the result in out.
+// replicateEvent replicates the version referenced by an event and stores the result in out. It
+// returns a status update if the caller needs to persist one.
 func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object.UpdateRequest, error) {
 	bucket, version := e.GetSource().GetBucket(), "null"
 	if len(e.VersionId) > 0 {
@@ -80,14 +83,14 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object
 	if err != nil {
 		return nil, err
 	}
-	if rules.config == nil { // the version waits for nobody any more
+	if rules.config == nil { // the rules were removed, so the version is no longer pending
 		rules.config = new(replication.Config)
 	}
 	i, err := p.engine.Stat(ctx, bucket, e.Key, version)
 	switch {
 	case i.DeleteMarker:
 	case kind.Is(err, kind.NoSuchVersion), kind.Is(err, kind.NoSuchKey), kind.Is(err, kind.NoSuchBucket):
-		return nil, nil // it is gone, and deletions of versions are not replicated
+		return nil, nil // the version was deleted, and version deletions are not replicated
 	case err != nil:
 		return nil, err
 	}
@@ -95,7 +98,7 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object
 	for _, r := range p.destinations(rules, &i, e.Name) {
 		same, err := p.speaks(ctx, r.Destination.Name())
 		if err != nil {
-			return nil, err // it says nothing of the version
+			return nil, err // this error is not specific to the version
 		}
 		err = p.permit(ctx, &rules, &i, r.Destination.Name())
 		switch {
@@ -133,12 +136,12 @@ func (p *Peer) send(ctx context.Context, e *metapb.Event, out *outcome) (*object
 	return p.settle(ctx, &rules, &i, e, version, out)
 }
 
-// alreadyReplicated reports whether an event only repeats a replication that has completed.
+// alreadyReplicated reports whether an event merely repeats a completed replication.
 func alreadyReplicated(i *object.Info, event string) bool {
 	return i.Replication == replication.Completed && (event == eventExisting || event == eventPut || i.DeleteMarker)
 }
 
-// permit refuses what the rules may not do.
+// authorize returns an error if the rules are not permitted to replicate the version to destBucket.
 func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to string) error {
 	if p.rights.Reaches != nil {
 		if err := p.rights.Reaches(rules.source.BucketOwner, to); err != nil {
@@ -160,7 +163,9 @@ func (p *Peer) permit(ctx context.Context, rules *parsed, i *object.Info, to str
 	return err
 }
 
-// settle stores the status of a version if there are events about it, and returns it otherwise: many are stored together.
+// recordOutcome determines the new replication status of a version. If the change triggers event
+// notifications, it is stored immediately. Otherwise the update is returned so that the caller can
+// batch it.
 func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *metapb.Event, version string, out *outcome) (*object.UpdateRequest, error) {
 	all := stores(*rules, i, e.Name)
 	gets := slices.Contains(all, p.name)
@@ -172,11 +177,11 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 	switch {
 	case i.Replication == replication.Replica, i.DeleteMarker && i.Replication == "":
 		return nil, nil
-	case !gets && len(all) > 0: // it waits for others, which have events of their own
+	case !gets && len(all) > 0: // pending for other targets, which have their own events
 		return nil, nil
-	case out.status == "" && waits && gets && len(all) > 1: // other stores get it, and this one does not need it
+	case out.status == "" && waits && gets && len(all) > 1: // only other targets need this version
 		out.status = replication.Completed
-	case out.status == "" && waits: // no store gets it
+	case out.status == "" && waits: // no target needs it, so clear the status
 	case out.status == "", i.Replication == out.status && (out.status == replication.Completed || len(all) == 1 && i.ReplicationError == reason):
 		return nil, nil
 	}
@@ -195,10 +200,11 @@ func (p *Peer) settle(ctx context.Context, rules *parsed, i *object.Info, e *met
 	return nil, err
 }
 
-// maxReason bounds the reason of a failure, in bytes.
+// maxReasonLength is the maximum length of a failure reason in bytes.
 const maxReason = 200
 
-// headerText is a text as a header can have it.
+// sanitizeHeaderValue replaces characters that are not printable ASCII and truncates text to
+// maxReasonLength.
 func headerText(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -209,7 +215,8 @@ func headerText(text string) string {
 	return text[:min(len(text), maxReason)]
 }
 
-// outgoing names who wants to know that a version has a new status.
+// statusNotification returns the notification for a change of replication status, or nil if no rule
+// subscribes to it.
 func (r *parsed) outgoing(e *metapb.Event, out *outcome) *metapb.Outgoing {
 	event := notification.ReplicationCompleted
 	if out.status == replication.Failed {
@@ -228,12 +235,13 @@ func (r *parsed) outgoing(e *metapb.Event, out *outcome) *metapb.Outgoing {
 	return o
 }
 
-// never is why a version cannot be replicated at all.
+// permanentError reports that a version can never be replicated.
 type never struct{ code, reason string }
 
 func (n *never) Error() string { return n.reason }
 
-// failure is the code of an error that concerns one version and will not pass; "": it may pass.
+// failureCode returns the failure code for a permanent error that is specific to one version, or ""
+// if the error may be transient. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-failure-codes.html
 func failure(err error) string {
 	if n := new(never); errors.As(err, &n) {
@@ -248,11 +256,13 @@ func failure(err error) string {
 	return ""
 }
 
-// passing reports whether a refusal concerns the store, its bucket or the connection, and not the one object.
+// isRetryable reports whether an error response concerns the store, the bucket or the connection
+// rather than a single object.
 func passing(e *client.Error) bool {
 	switch e.Code {
 	case "IncompleteBody", "RequestTimeout", "OperationAborted", "InvalidBucketState",
-		"AuthorizationHeaderMalformed", "ExpiredToken", "InvalidToken", "IllegalLocationConstraintException": // the target's settings are wrong
+		// the target is misconfigured
+		"AuthorizationHeaderMalformed", "ExpiredToken", "InvalidToken", "IllegalLocationConstraintException":
 		return true
 	}
 	switch e.Status {
@@ -264,10 +274,11 @@ func passing(e *client.Error) bool {
 	return e.Status < http.StatusBadRequest || e.Status >= http.StatusInternalServerError
 }
 
-// logEvery is the time between two lines about versions that cannot be replicated: there may be as many as there are objects under SSE-C.
+// logInterval is the minimum interval between log messages about permanent failures. Every SSE-C
+// object causes one, so they can be numerous.
 const logEvery = time.Minute
 
-// noteFailure counts a version that the store can never take.
+// recordFailure counts a permanent failure and logs it, at most once per logInterval.
 func (p *Peer) noteFailure(bucket string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,7 +291,7 @@ func (p *Peer) noteFailure(bucket string, err error) {
 	p.logged, p.unsaid = time.Now(), 0
 }
 
-// logDenial logs a denial at most once per logEvery for each bucket and reason, so that other
+// logDenial logs a denial at most once per logInterval for each bucket and reason, so that other
 // failures cannot hide it. There are only a few distinct reasons.
 func (p *Peer) logDenial(bucket string, d *replication.Denial) {
 	p.mu.Lock()
@@ -291,7 +302,7 @@ func (p *Peer) logDenial(bucket string, d *replication.Denial) {
 	}
 }
 
-// Failed is how many versions the store can never take, as far as this Peer has met them.
+// FailureCount returns the number of permanent failures since the Peer was created.
 func (p *Peer) Failed() (n uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

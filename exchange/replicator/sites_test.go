@@ -9,7 +9,7 @@ import (
 	"holdfast/object"
 )
 
-// sent waits until nothing is left to be sent to the other site.
+// waitForEmptyOutbox waits until no events are queued for the other site.
 func (s *site) sent(t *testing.T) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -30,7 +30,8 @@ func (s *site) sent(t *testing.T) {
 	}
 }
 
-// TestDeletedVersionsStayDeleted: their replicas are at the other site, and somebody changes the tags there.
+// TestDeletedVersionsStayDeleted checks that tagging a replica does not recreate its deleted
+// original.
 func TestDeletedVersionsStayDeleted(t *testing.T) {
 	a, b := pair(t, true)
 	bodies := map[string]string{"small": "x", "empty": ""}
@@ -52,7 +53,8 @@ func TestDeletedVersionsStayDeleted(t *testing.T) {
 	}
 }
 
-// changes puts rules that replicate changes of replicas, and nothing that was there before.
+// enableReplicaModifications sets rules that replicate changes to replicas but not existing
+// objects.
 func (s *site) changes(t *testing.T) {
 	t.Helper()
 	_, err := s.Engine.UpdateBucket(t.Context(), "bucket", object.BucketChange{Documents: map[string][]byte{object.DocumentReplication: []byte(
@@ -61,7 +63,8 @@ func (s *site) changes(t *testing.T) {
 	must(t, err)
 }
 
-// TestLostChangesAreFound when the bucket is looked through: an outbox has dropped the events of tags and legal holds.
+// TestRescanRecoversLostChanges checks that a scan replicates tag and legal hold changes whose
+// events were lost.
 func TestLostChangesAreFound(t *testing.T) {
 	a, b := pair(t, true)
 	a.put(t, "held", "x", minio.PutObjectOptions{})
@@ -70,7 +73,7 @@ func TestLostChangesAreFound(t *testing.T) {
 	a.status(t, "tagged", "COMPLETED", minio.StatObjectOptions{})
 	a.scanned(t)
 	b.scanned(t)
-	for _, s := range []*site{a, b} { // nobody hears of what changes without rules
+	for _, s := range []*site{a, b} { // changes made without rules produce no events
 		must(t, s.RemoveBucketReplication(t.Context(), "bucket"))
 	}
 	on := minio.LegalHoldEnabled
@@ -91,12 +94,14 @@ func TestLostChangesAreFound(t *testing.T) {
 	}
 }
 
-// TestARescanLocksNothing: the bucket of the other site has a default retention, and a version there has tags that came from here.
+// TestRescanDoesNotPropagateDefaultRetention covers a destination with a default retention and a
+// replica whose tags came from the source. A rescan must not lock the original.
 func TestARescanLocksNothing(t *testing.T) {
 	a, b := pair(t, true)
 	days, mode, unit := uint(10), minio.Governance, minio.Days
 	must(t, b.SetObjectLockConfig(t.Context(), "bucket", &mode, &days, &unit))
-	must(t, a.RemoveBucketReplication(t.Context(), "bucket")) // so that the tags come with their version: later ones bring its locks, and there are none
+	// send the tags with the version; a later update would also clear the replica's retention
+	must(t, a.RemoveBucketReplication(t.Context(), "bucket"))
 	a.put(t, "k", "x", minio.PutObjectOptions{})
 	a.tag(t, "k", "new")
 	a.replicate(t)
@@ -104,7 +109,7 @@ func TestARescanLocksNothing(t *testing.T) {
 	a.sent(t)
 	b.tagged(t, "k", "new")
 	for _, s := range []*site{b, a} {
-		time.Sleep(5 * time.Millisecond) // scans differ by their beginning
+		time.Sleep(5 * time.Millisecond) // scans are distinguished by their start time
 		s.replicate(t)
 		s.scanned(t)
 	}

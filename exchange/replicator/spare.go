@@ -16,8 +16,9 @@ import (
 	"holdfast/object"
 )
 
-// spare refuses to replace or delete an object of the store whose data is still needed here: a version of the key was imported from there, and
-// its data is not copied yet. Only a null version can be lost so, and not in a bucket with versioning.
+// protectImportSource returns an error if a write would destroy data that this cluster still needs.
+// This happens when a version of the key was imported from the destination and its data has not
+// been copied yet. Only null versions in buckets without versioning are at risk.
 func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
 	null, err := p.engine.Stat(ctx, i.Bucket, i.Key, client.NullVersion)
 	if null.DeleteMarker || kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) {
@@ -31,7 +32,7 @@ func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
 		return err
 	}
 	text, err := p.store.Document(ctx, http.MethodGet, to, "", url.Values{"versioning": {""}}, nil)
-	var state struct{ Status versioning.State } // other stores have more in it
+	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if err == nil && xml.Unmarshal(text, &state) == nil && state.Status == versioning.Enabled {
 		return nil
 	}
@@ -41,11 +42,12 @@ func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
 	case err == nil:
 		res.Body.Close()
 		if res.Header.Get("Etag") != `"`+away.ETag+`"` || res.Header.Get(headerVersion) == null.Identity.String() {
-			return nil // it is another object, or a copy of the one here
+			return nil // a different object, or a replica of the local one
 		}
 	case !errors.As(err, &refused) || errors.Is(err, client.ErrAway):
 		return err
-	case refused.Status == http.StatusNotFound || refused.Status == http.StatusMethodNotAllowed: // there is none, or a delete marker
+	// no such object, or a delete marker
+	case refused.Status == http.StatusNotFound || refused.Status == http.StatusMethodNotAllowed:
 		return nil
 	}
 	return fmt.Errorf("%w: %s has no versioning there, and has the only copy of data that was not imported yet. This write would destroy it. Switch versioning on: mc version enable ALIAS/%s",

@@ -21,7 +21,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestTheOnlyCopyIsSpared: the data of imported versions is still at the store to which the bucket is replicated back.
+// TestReplicationPreservesUnimportedData replicates a bucket back to its import source, which still
+// holds the only copy of some data.
 func TestTheOnlyCopyIsSpared(t *testing.T) {
 	a, b := pair(t, false)
 	otherKind(b, nil)

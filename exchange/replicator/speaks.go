@@ -12,16 +12,17 @@ import (
 	"holdfast/exchange/client"
 )
 
-// speaksFor is how long it is believed that a store is a Holdfast, or is none.
+// protocolCacheTTL is how long the result of protocol detection is cached.
 const speaksFor = time.Minute
 
-// spoken is what was found out about a bucket of another store.
+// protocolInfo is the cached result of protocol detection for a destination bucket.
 type spoken struct {
-	same bool // another Holdfast has it
+	same bool // the bucket is served by Holdfast
 	at   time.Time
 }
 
-// speaks reports whether a bucket of the other store takes replicas, which only Holdfast does.
+// supportsReplicaProtocol reports whether a destination bucket accepts replicas with their version
+// IDs, which only Holdfast does.
 func (p *Peer) speaks(ctx context.Context, bucket string) (bool, error) {
 	p.mu.Lock()
 	known := p.known[bucket]
@@ -30,7 +31,8 @@ func (p *Peer) speaks(ctx context.Context, bucket string) (bool, error) {
 		return known.same, nil
 	}
 	res, err := p.store.Ask(ctx, http.MethodHead, bucket, "", nil, http.Header{headerReplica: {"?"}}, nil)
-	if refused := new(client.Error); errors.As(err, &refused) && refused.Code == "" { // the answer to HEAD has no reason
+	// HEAD responses carry no error details, so retry with GET
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Code == "" {
 		if _, why := p.store.Document(ctx, http.MethodGet, bucket, "", url.Values{"max-keys": {"0"}}, nil); why != nil {
 			err = why
 		}
@@ -46,7 +48,8 @@ func (p *Peer) speaks(ctx context.Context, bucket string) (bool, error) {
 	return same, nil
 }
 
-// describe sends the description of a version to another Holdfast, and returns as lacks does.
+// sendDescriptor sends a version descriptor to a Holdfast destination. It returns the first missing
+// part, or 0 if the version is complete.
 func (p *Peer) describe(ctx context.Context, bucket, key, text string) (missing int, err error) {
 	res, err := p.store.Ask(ctx, http.MethodPut, bucket, key, nil, http.Header{headerReplica: {text}}, nil)
 	if err != nil {
@@ -56,8 +59,10 @@ func (p *Peer) describe(ctx context.Context, bucket, key, text string) (missing 
 	return p.lacks(bucket, res.Header)
 }
 
-// lacks is the first part that another Holdfast needs, 0 if it has the version. An answer without that is of another store, which has taken
-// the place of the Holdfast: the version is sent again, as such stores take it.
+// parseMissingPart returns the first part that a Holdfast destination still needs, or 0 if the
+// version is complete. A response without the header means that the destination has been replaced
+// by a different kind of store. The cached protocol is then discarded, so that the retry uses plain
+// S3.
 func (p *Peer) lacks(bucket string, answer http.Header) (missing int, err error) {
 	switch text := answer.Get(headerReplica); text {
 	case "done":

@@ -11,36 +11,38 @@ import (
 )
 
 const (
-	// tallyTime bounds one call of Tally. The next one goes on behind it.
+	// tallyTimeLimit limits the duration of one Tally call. The next call resumes where it stopped.
 	tallyTime = 15 * time.Second
-	// tallyReaders is how many records are read at the same time.
+	// tallyConcurrency is the number of versions that are read concurrently.
 	tallyReaders = 32
-	// tallyExamples bounds the versions that are named.
+	// maxTallyExamples is the maximum number of failed versions that are listed.
 	tallyExamples = 20
 )
 
-// Tally counts the versions of a bucket by what replication has done with them.
+// Tally counts the versions of a bucket by replication status.
 type Tally struct {
-	Bucket    string      `json:"bucket"`
-	Total     int64       `json:"total"`     // versions in the bucket, with delete markers
-	Versions  int64       `json:"versions"`  // of these, counted by this call
-	Arrived   int64       `json:"arrived"`   // the other stores have them, or they came from there
-	Waiting   int64       `json:"waiting"`   // they are on their way
-	Failed    int64       `json:"failed"`    // the other stores cannot take them
-	Customer  int64       `json:"sse_c"`     // under SSE-C: only clients have the keys, so they are never replicated
-	Uncovered int64       `json:"uncovered"` // objects that no rule is for, or that are older than the rules
-	Examples  []TallyItem `json:"examples"`  // some of those that failed
+	Bucket   string `json:"bucket"`
+	Total    int64  `json:"total"`    // all versions in the bucket, including delete markers
+	Versions int64  `json:"versions"` // versions counted by this call
+	Arrived  int64  `json:"arrived"`  // replicated to or received from another store
+	Waiting  int64  `json:"waiting"`  // pending
+	Failed   int64  `json:"failed"`   // failed permanently
+	// SSE-C versions, which are never replicated because only clients have the keys
+	Customer  int64       `json:"sse_c"`
+	Uncovered int64       `json:"uncovered"` // objects that match no rule or predate the rules
+	Examples  []TallyItem `json:"examples"`  // a sample of the failed versions
 	After     string      `json:"after,omitempty"`
 }
 
-// TallyItem is a version that cannot be replicated.
+// TallyItem describes a version that failed to replicate.
 type TallyItem struct {
 	Key       string `json:"key"`
 	VersionID string `json:"version_id"`
 	Reason    string `json:"reason"`
 }
 
-// Tally counts the versions of the keys behind a given one for a while. Its After is where the next call goes on; "" if it is whole.
+// Tally counts the versions of the keys that sort after the given key, for up to tallyTimeLimit.
+// The After field of the result is the key to resume from, or "" if the count is complete.
 func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, error) {
 	u, err := s.cfg.Store.Usage(ctx, bucket)
 	if err != nil {
@@ -66,7 +68,7 @@ func (s *Scanner) Tally(ctx context.Context, bucket, after string) (*Tally, erro
 	}
 }
 
-// count reads the records of some versions.
+// tallyPage reads the replication status of each version in page and adds it to t.
 func (s *Scanner) count(ctx context.Context, t *Tally, page []object.VersionEntry) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -76,7 +78,7 @@ func (s *Scanner) count(ctx context.Context, t *Tally, page []object.VersionEntr
 		all.Go(func() {
 			for at := n; at < len(page) && ctx.Err() == nil; at += tallyReaders {
 				i, err := s.cfg.Store.Stat(ctx, t.Bucket, page[at].Key, page[at].VersionID)
-				if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) { // it was deleted meanwhile
+				if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) { // deleted since it was listed
 					continue
 				}
 				if err != nil && !i.DeleteMarker {
@@ -109,7 +111,7 @@ func (t *Tally) add(e *object.VersionEntry, i *object.Info) {
 			t.Examples = append(t.Examples, TallyItem{e.Key, e.VersionID, i.ReplicationError})
 		}
 	default:
-		if !e.DeleteMarker { // one that came from another site has no status
+		if !e.DeleteMarker { // delete markers received from another site have no status
 			t.Uncovered++
 		}
 	}

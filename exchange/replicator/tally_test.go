@@ -9,7 +9,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// TestTallySaysWhatIsMissing: what only clients can read is counted and named. What has arrived is counted on both sides.
+// TestTallyCountsByStatus checks that SSE-C objects are counted and listed as failures, and that
+// replicated versions are counted on both sides.
 func TestTallySaysWhatIsMissing(t *testing.T) {
 	a, b := pair(t, false)
 	sse, err := encrypt.NewSSEC(bytes.Repeat([]byte("k"), 32))
@@ -22,7 +23,7 @@ func TestTallySaysWhatIsMissing(t *testing.T) {
 	for {
 		got, err := a.scanner.Tally(t.Context(), "bucket", "")
 		must(t, err)
-		if got.Waiting > 0 { // it is not noted yet that they have arrived
+		if got.Waiting > 0 { // the delivery has not been recorded yet
 			continue
 		}
 		if got.Total != 4 || got.Versions != 4 || got.Arrived != 3 || got.Failed != 1 || got.Customer != 1 || got.Uncovered != 0 || got.After != "" ||
@@ -32,7 +33,8 @@ func TestTallySaysWhatIsMissing(t *testing.T) {
 		break
 	}
 	b.put(t, "own", "x", minio.PutObjectOptions{})
-	if got, err := b.scanner.Tally(t.Context(), "bucket", ""); err != nil || got.Versions != 4 || got.Arrived != 3 || got.Uncovered != 1 { // with a delete marker
+	// includes a delete marker
+	if got, err := b.scanner.Tally(t.Context(), "bucket", ""); err != nil || got.Versions != 4 || got.Arrived != 3 || got.Uncovered != 1 {
 		t.Errorf("the other site: %+v, %v", got, err)
 	}
 	if got, err := a.scanner.Tally(t.Context(), "bucket", "before"); err != nil || got.Versions != 3 {

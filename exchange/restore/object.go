@@ -22,20 +22,22 @@ var (
 	errMeantime = errors.New("somebody else has changed it in the meantime: run the command again")
 )
 
-// deed is what makes an object what it was.
+// action is the step needed to restore an object.
 type deed int
 
 const (
 	nothing deed = iota
-	compare      // it may be the same: the data is
-	bring        // a version back
-	uncover      // it, by removing the delete markers above it
-	hide         // it was not there
-	unknown      // versioning was off
-	expired      // the version may have been deleted since
+	compare      // the data is the same; restore only if the metadata differs
+	bring        // copy the old version
+	uncover      // remove the delete markers above the old version
+	hide         // the object did not exist, so add a delete marker
+	unknown      // versioning was not enabled
+	expired      // the old version may have expired
 )
 
-// decide compares the newest of an object's versions with the one of a moment: versions[at], where there is one.
+// chooseAction compares the newest version of an object with the one that was current at the
+// restore time. It returns the index of that version, or -1 if there is none, and the action to
+// take.
 func (r *run) decide(versions []client.Version) (at int, what deed) {
 	now := &versions[0]
 	at = slices.IndexFunc(versions, func(v client.Version) bool { return !v.Modified.Truncate(time.Second).After(r.cfg.To) })
@@ -47,7 +49,8 @@ func (r *run) decide(versions []client.Version) (at int, what deed) {
 	switch {
 	case at == 0:
 		return at, nothing
-	case slices.ContainsFunc(later, func(v client.Version) bool { return v.ID == client.NullVersion }): // it may have replaced the one that is sought
+	// a null version may have overwritten the wanted one
+	case slices.ContainsFunc(later, func(v client.Version) bool { return v.ID == client.NullVersion }):
 		return at, unknown
 	case at < 0 && r.expires > 0 && oldest.Add(r.expires).Before(r.cfg.Now()):
 		return at, expired
@@ -63,8 +66,9 @@ func (r *run) decide(versions []client.Version) (at int, what deed) {
 
 const aMayBeOlder = "a lifecycle rule may have deleted its version of that time, and the one before was used"
 
-// mayBeOlder reports whether a version between versions[at] and the next one may have been deleted by a rule that spares some: had the
-// rule concerned versions[at], that would be gone, too.
+// mayHaveExpiredGap reports whether a lifecycle rule with a tag or size filter may have deleted a
+// version between versions[at] and its successor. A rule without such a filter would have deleted
+// versions[at] as well.
 func (r *run) mayBeOlder(versions []client.Version, at int) bool {
 	return at > 0 && r.spares > 0 && versions[at-1].Modified.Add(r.spares).Before(r.cfg.Now())
 }
@@ -87,11 +91,11 @@ func (r *run) object(ctx context.Context, versions []client.Version) {
 	}
 	if !errors.Is(err, client.ErrAway) {
 		r.stuck.Store(0)
-	} else if r.stuck.Add(1) >= maxStuck { // all others would take as long
+	} else if r.stuck.Add(1) >= maxStuck { // stop, because every other object would time out too
 		r.stop(err)
 	}
 	switch {
-	case ctx.Err() != nil: // it is not known what became of it
+	case ctx.Err() != nil: // the outcome is unknown
 	case err != nil:
 		r.failed(now.Key, err)
 	case what == bring || what == uncover:
@@ -118,7 +122,8 @@ func (r *run) object(ctx context.Context, versions []client.Version) {
 	}
 }
 
-// back makes the last of some versions the newest again, if the newest differs from it.
+// restoreVersion makes the last (oldest) of versions current again, unless it equals the newest. It
+// returns the action taken.
 func (r *run) back(ctx context.Context, versions []client.Version, what deed) (deed, error) {
 	now, then := &versions[0], &versions[len(versions)-1]
 	source, err := r.describe(ctx, then.Key, then.ID, what == compare)
@@ -127,14 +132,15 @@ func (r *run) back(ctx context.Context, versions []client.Version, what deed) (d
 		switch {
 		case err == nil && maps.EqualFunc(source.header, current.header, slices.Equal):
 			return nothing, nil
-		case err != nil && !errors.Is(err, errSealed): // with a key of somebody else, it is another one
+		case err != nil && !errors.Is(err, errSealed): // a version with an unknown SSE-C key is necessarily different
 			return what, err
 		}
 	}
 	if err == nil && !r.cfg.DryRun {
 		err = r.bring(ctx, now, then, source)
 	}
-	// What cannot be copied without its key, or at all, comes back by itself when nothing but its deletion lies above it.
+	// A version that cannot be copied, because of a missing key or its size, can still be restored
+	// if all newer versions are delete markers.
 	later := versions[:len(versions)-1]
 	if !errors.Is(err, errSealed) && !client.IsCode(err, "EntityTooLarge") || slices.ContainsFunc(later, func(v client.Version) bool { return !v.Marker }) {
 		return bring, err
@@ -145,10 +151,10 @@ func (r *run) back(ctx context.Context, versions []client.Version, what deed) (d
 	return uncover, r.undelete(ctx, later)
 }
 
-// described is what HeadObject says of a version.
+// versionInfo holds the result of HeadObject for a version.
 type described struct {
-	header   http.Header // what makes two versions with the same data different
-	kept     http.Header // what a copy has to ask for
+	header   http.Header // attributes that distinguish versions with the same data
+	kept     http.Header // attributes that a copy must request explicitly
 	version  string
 	customer *seal.CustomerKey
 }
@@ -158,16 +164,18 @@ const (
 	metadata  = "X-Amz-Meta-"
 )
 
-// belongs are the headers that tell versions with the same data apart, besides metadata. How the server itself encrypts or places an object
-// is not among them: a copy may have to differ there.
+// comparedHeaders lists the headers, other than user metadata, that distinguish versions with the
+// same data. Server-side encryption and storage class are excluded, because a copy may have to
+// differ in them.
 var belongs = []string{
 	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires", headerSSE + "-Customer-Key-Md5",
 }
 
-// asked are the headers that a copy does not take over by itself.
+// uncopiedHeaders lists the headers that CopyObject does not preserve automatically.
 var asked = []string{"X-Amz-Storage-Class", headerSSE, headerSSE + "-Aws-Kms-Key-Id", headerSSE + "-Bucket-Key-Enabled"}
 
-// describe asks without a key first, and then with one after the other.
+// describeVersion reads the attributes of a version, optionally including its tags. It tries
+// without an SSE-C key first and then with each configured key.
 func (r *run) describe(ctx context.Context, key, version string, tags bool) (*described, error) {
 	d, err := r.head(ctx, key, version, nil)
 	var refused *client.Error
@@ -216,7 +224,7 @@ func (r *run) head(ctx context.Context, key, version string, k *seal.CustomerKey
 			}
 		}
 		if d.kept.Get(headerSSE) == "aws:kms" && d.kept.Get(headerSSE+"-Bucket-Key-Enabled") == "" {
-			d.kept.Set(headerSSE+"-Bucket-Key-Enabled", "false") // else that of the bucket counts
+			d.kept.Set(headerSSE+"-Bucket-Key-Enabled", "false") // otherwise the bucket default would apply
 		}
 		d.version = res.Header.Get("X-Amz-Version-Id")
 		d.header["Etag"] = []string{strings.Trim(res.Header.Get("Etag"), `"`)}
@@ -224,7 +232,7 @@ func (r *run) head(ctx context.Context, key, version string, k *seal.CustomerKey
 	})
 }
 
-// forward sets the three headers of a client's key. nil has none.
+// setCustomerKeyHeaders sets the three SSE-C headers for k. It does nothing if k is nil.
 func forward(c *client.Client, k *seal.CustomerKey, h http.Header, prefix string) error {
 	if k == nil {
 		return nil
@@ -239,7 +247,8 @@ func forward(c *client.Client, k *seal.CustomerKey, h http.Header, prefix string
 	})
 }
 
-// bring makes a version the newest, if the newest is still the one that was listed.
+// copyVersion makes an old version current by copying it, provided that the object has not changed
+// since it was listed.
 func (r *run) bring(ctx context.Context, now, then *client.Version, source *described) error {
 	made := ""
 	err := r.ask(ctx, func(c *client.Client) (err error) {
@@ -260,7 +269,9 @@ func (r *run) bring(ctx context.Context, now, then *client.Version, source *desc
 	if !overtaken(err) && (err != nil || made != "") {
 		return r.made(made, err)
 	}
-	// Somebody was faster, or the first try was made and its answer got lost. An answer that began before the end of a long copy has no ID.
+	// Check the current version. Either another client changed the object, or an earlier attempt
+	// succeeded and its response was lost, or the response to a long copy started before the
+	// version ID was known.
 	current, headErr := r.head(ctx, now.Key, "", source.customer)
 	if err == nil && headErr == nil {
 		return r.made(current.version, nil)
@@ -273,7 +284,8 @@ func (r *run) bring(ctx context.Context, now, then *client.Version, source *desc
 	return nil
 }
 
-// hide deletes an object without taking its data, if it is still the one that was listed.
+// addDeleteMarker deletes an object while keeping its versions, provided that it has not changed
+// since it was listed.
 func (r *run) hide(ctx context.Context, now *client.Version) error {
 	marker, err := r.remove(ctx, now.Key, nil, http.Header{"If-Match": {`"` + now.ETag + `"`}})
 	if !overtaken(err) {
@@ -286,9 +298,9 @@ func (r *run) hide(ctx context.Context, now *client.Version) error {
 	return nil
 }
 
-// undelete removes delete markers.
+// removeDeleteMarkers permanently deletes the given delete markers.
 func (r *run) undelete(ctx context.Context, markers []client.Version) error {
-	for _, m := range slices.Backward(markers) { // the newest last: until then the object stays deleted
+	for _, m := range slices.Backward(markers) { // newest last, so that the object stays deleted until the end
 		removed, err := r.remove(ctx, m.Key, url.Values{"versionId": {m.ID}}, nil)
 		if err = r.made(removed, err); err != nil {
 			return err
@@ -308,7 +320,7 @@ func (r *run) remove(ctx context.Context, key string, query url.Values, h http.H
 	})
 }
 
-// overtaken reports whether a condition did not hold.
+// isPreconditionFailure reports whether a conditional request failed because the object changed.
 func overtaken(err error) bool {
 	var refused *client.Error
 	return errors.As(err, &refused) && (refused.Status == http.StatusPreconditionFailed || refused.Status == http.StatusNotFound || refused.Status == http.StatusConflict)

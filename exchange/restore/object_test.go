@@ -9,13 +9,13 @@ import (
 
 func TestAMomentIsFoundAmongVersions(t *testing.T) {
 	to := time.Unix(1000, 0)
-	// v makes a version; the time is in seconds after the moment.
+	// v returns a version written the given number of seconds after the restore time.
 	v := func(id, etag string, after float64) client.Version {
 		return client.Version{ID: id, ETag: etag, Marker: etag == "", Modified: to.Add(time.Duration(after * float64(time.Second)))}
 	}
 	for name, c := range map[string]struct {
 		versions []client.Version
-		then     string // its ID
+		then     string // ID of the expected version
 		what     deed
 		expires  time.Duration
 	}{
@@ -48,7 +48,8 @@ func TestAMomentIsFoundAmongVersions(t *testing.T) {
 	}
 }
 
-// TestARuleThatSparesSomeVersionsIsNoticed: such a rule can have deleted the version of the moment, and not the one before.
+// TestFilteredLifecycleRuleIsDetected covers rules with a tag or size filter, which can delete the
+// wanted version while keeping an earlier one.
 func TestARuleThatSparesSomeVersionsIsNoticed(t *testing.T) {
 	now := time.Unix(100*24*3600, 0)
 	versions := []client.Version{{ID: "b", Modified: now.Add(-50 * 24 * time.Hour)}, {ID: "a", Modified: now.Add(-90 * 24 * time.Hour)}}

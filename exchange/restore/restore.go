@@ -1,5 +1,6 @@
-// Package restore brings the objects of a bucket back to how they were at a moment, through the S3 API. It deletes nothing: an object
-// that has changed gets a new version that shares the data of the old one, and one that was not there yet gets a delete marker.
+// Package restore performs a point-in-time restore of a bucket through the S3 API. It never deletes
+// data: a changed object gets a new version that shares the data of the old one, and an object that
+// did not exist yet gets a delete marker.
 package restore
 
 import (
@@ -20,53 +21,57 @@ import (
 )
 
 const (
-	// patience is for how long nodes are asked again that do not answer.
+	// retryTimeout is how long a request is retried while no node responds.
 	patience = 2 * time.Minute
-	// maxPause bounds the time between two tries.
+	// maxBackoff is the maximum delay between retries.
 	maxPause = 10 * time.Second
-	// maxStuck is how many objects in a row may wait in vain.
+	// maxConsecutiveTimeouts is the number of objects in a row that may time out before the restore
+	// is aborted.
 	maxStuck = 3
-	// maxProblems bounds the objects that are named with what went wrong. All are counted.
+	// maxProblems is the maximum number of objects listed with a failure reason or note. All of
+	// them are counted.
 	maxProblems = 100
 )
 
-// Config says what is brought back, and how.
+// Config configures a restore.
 type Config struct {
-	// Nodes are of one cluster: if one does not answer, the next is asked. Required.
+	// Nodes holds clients for the nodes of one cluster. If a node does not respond, the next is
+	// tried. Required.
 	Nodes []*client.Client
-	// Bucket must have versioning on. Prefix is how the keys begin.
+	// Bucket must have versioning enabled. Only keys that start with Prefix are restored.
 	Bucket, Prefix string
-	// To is the moment. Stores tell times in whole seconds, so all of its second counts.
+	// To is the time to restore to. Stores report times in whole seconds, so the entire second is
+	// included.
 	To time.Time
-	// KeepNew leaves objects that were not there yet.
+	// KeepNew keeps objects that did not exist at that time.
 	KeepNew bool
-	// DryRun only counts.
+	// DryRun reports what would change without modifying anything.
 	DryRun bool
-	// Customer are the keys for objects under SSE-C.
+	// CustomerKeys holds the keys to try for SSE-C objects.
 	Customer []*seal.CustomerKey
-	// Parallel is how many objects are looked at in the same time. Required.
+	// Parallel is the number of objects processed concurrently. Required.
 	Parallel int
-	// Now is the time. Required.
+	// Now returns the current time. Required.
 	Now func() time.Time
-	// Progress is called after each object, from many goroutines. May be nil.
+	// Progress, if not nil, is called after each object, from multiple goroutines.
 	Progress func(Report)
 }
 
-// Report counts objects by what became of them.
+// Report counts the objects of a restore by outcome.
 type Report struct {
-	Objects   int64     `json:"objects"`        // that were looked at, deleted ones included
-	Unchanged int64     `json:"unchanged"`      // they are as they were
-	Restored  int64     `json:"restored"`       // they have the content of then again
-	Bytes     int64     `json:"restored_bytes"` // of these
-	Deleted   int64     `json:"deleted"`        // no version of that time is left, and they got a delete marker
-	Kept      int64     `json:"kept"`           // likewise, and they stay
+	Objects   int64     `json:"objects"`        // objects examined, including deleted ones
+	Unchanged int64     `json:"unchanged"`      // already in the wanted state
+	Restored  int64     `json:"restored"`       // restored to their earlier content
+	Bytes     int64     `json:"restored_bytes"` // total size of the restored objects
+	Deleted   int64     `json:"deleted"`        // had no version at that time and got a delete marker
+	Kept      int64     `json:"kept"`           // had no version at that time but were kept
 	Failed    int64     `json:"failed"`
-	Problems  []Problem `json:"problems"` // the first of those that failed
-	Noted     int64     `json:"noted"`    // of those restored or deleted: there is something to know
-	Notes     []Problem `json:"notes"`    // the first of these
+	Problems  []Problem `json:"problems"` // the first maxProblems failures
+	Noted     int64     `json:"noted"`    // restored or deleted with a caveat
+	Notes     []Problem `json:"notes"`    // the first maxProblems caveats
 }
 
-// remark notes something about an object that was restored or deleted.
+// addNote records a caveat about an object that was restored or deleted.
 func (n *Report) remark(key, what string) {
 	n.Noted++
 	if len(n.Notes) < maxProblems {
@@ -74,7 +79,7 @@ func (n *Report) remark(key, what string) {
 	}
 }
 
-// Problem is an object that is not as it was, or not quite.
+// Problem describes an object that was not restored, or was restored with a caveat.
 type Problem struct {
 	Key    string `json:"key"`
 	Reason string `json:"reason"`
@@ -82,17 +87,18 @@ type Problem struct {
 
 type run struct {
 	cfg     Config
-	expires time.Duration // after that, lifecycle rules delete old versions; 0: never
-	spares  time.Duration // likewise, but only rules for some versions of an object: those with a tag, or of a size
+	expires time.Duration // shortest lifecycle expiration of noncurrent versions; 0 if none
+	spares  time.Duration // the same, for rules with a tag or size filter
 	stop    context.CancelCauseFunc
-	node    atomic.Int64 // the one that answered last
-	stuck   atomic.Int64 // objects in a row for which no node answered
+	node    atomic.Int64 // selects the node that last responded
+	stuck   atomic.Int64 // objects in a row for which no node responded
 
 	mu     sync.Mutex
 	report Report
 }
 
-// Run brings a bucket back. What it did before an error is done, and running it again goes on.
+// Run restores a bucket. Changes made before an error remain in effect, and running it again
+// completes the restore.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.To = cfg.To.Truncate(time.Second)
 	ctx, stop := context.WithCancelCause(ctx)
@@ -121,7 +127,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	return r.report, err
 }
 
-// Count returns how many objects Run will look at.
+// Count returns the number of objects that Run would examine.
 func Count(ctx context.Context, cfg Config) (n int64, err error) {
 	r := &run{cfg: cfg}
 	return n, r.list(ctx, func([]client.Version) error {
@@ -133,7 +139,8 @@ func Count(ctx context.Context, cfg Config) (n int64, err error) {
 	})
 }
 
-// list calls use for each object. If a node stops in the middle, another one goes on.
+// walkObjects calls fn with the versions of each object. If a node fails during the listing, it
+// continues on another node.
 func (r *run) list(ctx context.Context, use func([]client.Version) error) (err error) {
 	after := ""
 	for before, first := "", true; first || errors.Is(err, client.ErrAway) && after != before; first = false {
@@ -148,7 +155,8 @@ func (r *run) list(ctx context.Context, use func([]client.Version) error) (err e
 	return err
 }
 
-// check refuses a bucket where a new version would take the place of the present one.
+// checkBucket verifies that versioning is enabled, because otherwise a restore would overwrite
+// current versions. It then loads the lifecycle rules.
 func (r *run) check(ctx context.Context) error {
 	var v struct{ Status string }
 	err := r.ask(ctx, func(c *client.Client) error {
@@ -171,7 +179,8 @@ func (r *run) check(ctx context.Context) error {
 
 var errSuspended = errors.New("versioning of the bucket is suspended: what is restored would replace objects for good. Enable versioning first")
 
-// readRules finds the shortest times after which lifecycle rules delete old versions.
+// loadLifecycleRules determines the shortest periods after which lifecycle rules delete noncurrent
+// versions.
 func (r *run) readRules(ctx context.Context) error {
 	err := r.ask(ctx, func(c *client.Client) error {
 		text, err := c.Document(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"lifecycle": {""}}, nil)
@@ -217,9 +226,10 @@ func (r *run) takeRules(text []byte) error {
 	return nil
 }
 
-// ask asks one node after the other until one answers, but not for ever.
+// withFailover calls fn with one node after another until a node responds or retryTimeout has
+// elapsed.
 func (r *run) ask(ctx context.Context, what func(*client.Client) error) error {
-	var until time.Time // from the first failure on
+	var until time.Time // deadline, set at the first failure
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, maxPause) {
 		n := r.node.Load()
 		err := what(r.cfg.Nodes[int(n)%len(r.cfg.Nodes)])
@@ -236,7 +246,8 @@ func (r *run) ask(ctx context.Context, what func(*client.Client) error) error {
 	}
 }
 
-// made ends the run if a change made no version of its own: then it has replaced one.
+// checkNewVersion aborts the restore if a write did not create a new version, which means that
+// versioning was suspended and an object was overwritten.
 func (r *run) made(version string, err error) error {
 	if err == nil && (version == "" || version == client.NullVersion) {
 		r.stop(errSuspended)
@@ -245,7 +256,7 @@ func (r *run) made(version string, err error) error {
 	return err
 }
 
-// note counts an object.
+// recordObject counts an object, applies update to the report and reports progress.
 func (r *run) note(count func(*Report)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,31 +8,32 @@ import (
 	"holdfast/internal/loopback"
 )
 
-// schemes are those of the addresses of a kind; the last one has TLS.
+// schemes maps each target kind to its plaintext and TLS URL schemes, in that order.
 var schemes = map[string][]string{
 	Webhook: {"http", "https"}, Kafka: {"kafka", "kafkas"}, NATS: {"nats", "tls"}, AMQP: {"amqp", "amqps"}, Redis: {"redis", "rediss"}, S3: {"http", "https"},
 }
 
-// address is the parsed address of a target. Connections are made by it and by nothing else: two readers of one text may disagree about TLS.
+// address is the parsed address of a target. Senders must connect using this value instead of
+// parsing the URL again, because two parsers could disagree about whether to use TLS.
 type address struct {
-	url     *url.URL // of Kafka with the first broker alone
-	brokers []string // of Kafka
-	secure  bool     // with TLS
+	url     *url.URL // for Kafka, contains only the first broker
+	brokers []string // Kafka only
+	secure  bool     // use TLS
 }
 
-// parse reads the address, and writes it as it was read.
+// parseURL parses t.URL and rewrites it in normalized form.
 func (t *Target) parse() error {
 	known := schemes[t.Kind]
 	if known == nil {
 		return invalid("The kind of a target is %s, %s, %s, %s, %s or %s, not %q.", Webhook, Kafka, NATS, AMQP, Redis, S3, t.Kind)
 	}
 	text, more := strings.TrimSpace(t.URL), ""
-	if t.Kind == Kafka { // several brokers are no URL
+	if t.Kind == Kafka { // a list of brokers is not a valid URL
 		text, more, _ = strings.Cut(text, ",")
 	}
-	u, err := url.Parse(text) // it has the scheme in lower case
+	u, err := url.Parse(text) // converts the scheme to lower case
 	switch {
-	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme): // the error would quote the address
+	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme): // omit err, which would quote the address
 		return invalid("The address of a target of kind %s begins with %s:// or, for TLS, %s://, and has a host.", t.Kind, known[0], known[1])
 	case u.User != nil || strings.Contains(more, "@"):
 		return invalid("The address of a target has no user and password. Give them in a file, with --target-credentials.")
@@ -53,12 +54,14 @@ func (t *Target) parse() error {
 	return nil
 }
 
-// exposed reports whether objects would go to a store in clear text, and over a network.
+// isInsecureRemote reports whether the target is an S3 store that is reached over the network
+// without TLS.
 func (t *Target) exposed() bool {
 	return t.Kind == S3 && t.at != nil && !t.at.secure && !loopback.Host(t.at.url.Hostname())
 }
 
-// refuseHTTP refuses to send objects to a new address without TLS, unless the operator allows that. Addresses that are in use stay.
+// requireTLS rejects an S3 target that would send objects over the network unencrypted, unless
+// AllowHTTP is set or the address is already in use.
 func (t *Targets) refuseHTTP(target Target) error {
 	if err := target.parse(); err != nil {
 		return err
@@ -77,7 +80,7 @@ func (t *Targets) refuseHTTP(target Target) error {
 		"If nobody can listen on the way, an operator can define the store with \"holdfast admin replication target add\" and --allow-http.")
 }
 
-// Shown is the address without its query, in which some receivers expect a token.
+// RedactedURL returns the address without its query string, which may contain a token.
 func (t *Target) Shown() string {
 	address, _, _ := strings.Cut(t.URL, "?")
 	return address

@@ -16,16 +16,16 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// typed is how people write the scheme of an address with TLS.
+// schemeSpellings returns the TLS scheme of a kind in lower, upper and title case.
 func typed(kind string) []string {
 	secure := schemes[kind][1]
 	return []string{secure, strings.ToUpper(secure), strings.ToUpper(secure[:1]) + secure[1:]}
 }
 
-// TestCapitalsKeepTLS: an address with TLS begins with a handshake that trusts the target's CA, however its scheme is written, and also if an earlier
-// version has stored it so.
+// TestUpperCaseSchemeUsesTLS checks that a TLS address performs a handshake with the target's CA
+// regardless of the scheme's case, even if an earlier release stored it unnormalized.
 func TestCapitalsKeepTLS(t *testing.T) {
-	ts := httptest.NewUnstartedServer(http.NotFoundHandler()) // for its certificate
+	ts := httptest.NewUnstartedServer(http.NotFoundHandler()) // used only for its certificate
 	ts.StartTLS()
 	defer ts.Close()
 	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ts.Certificate().Raw}))
@@ -44,7 +44,7 @@ func TestCapitalsKeepTLS(t *testing.T) {
 						return
 					}
 					defer c.Close()
-					if kind == NATS { // whose servers speak first
+					if kind == NATS { // a NATS server sends INFO before the handshake
 						_, _ = c.Write([]byte("INFO {\"tls_required\":true,\"max_payload\":1000}\r\n"))
 					}
 					trusted <- tls.Server(c, ts.TLS).Handshake() == nil

@@ -17,20 +17,21 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// maxGrants bounds the accounts that may use a target, and the buckets of each.
+// maxGrants is the maximum number of accounts per target, and of buckets per grant.
 const maxGrants = 1000
 
-// Accounts finds accounts; *access.Store does.
+// Accounts looks up accounts. It is implemented by *access.Store.
 type Accounts interface {
-	// Account finds an account by its ID or its canonical ID.
+	// Account returns the account with the given ID or canonical ID.
 	Account(id string) (access.Account, bool)
 	FindAccount(ctx context.Context, name string) (access.Account, error)
 }
 
-// Grant lets an account name a target in the rules of its buckets.
+// Grant allows an account to use a target in the rules of its buckets.
 type Grant struct {
-	Account string `json:"account"` // twelve digits
-	// Buckets of the other store that it may replicate to; none: all. Receivers of events have no buckets.
+	Account string `json:"account"` // 12-digit account ID
+	// Buckets lists the allowed destination buckets. If it is empty, all are allowed. It does not
+	// apply to event targets.
 	Buckets []string `json:"buckets,omitempty"`
 }
 
@@ -42,8 +43,9 @@ func covered(all []Grant, account, bucket string) bool {
 	return slices.ContainsFunc(all, func(g Grant) bool { return g.covers(account, bucket) })
 }
 
-// Permit refuses an account a target that is not for it, or a bucket there. Rules are carried out with the credentials of the target, which are
-// not those of the account. bucket is "" for events.
+// Permit returns an error unless the account may use the target and the destination bucket. This
+// check is needed because rules run with the target's credentials instead of the account's. For
+// event targets, bucket is empty.
 func (t *Targets) Permit(ctx context.Context, name, account, bucket string) error {
 	if err := t.read(ctx, refreshEvery); err != nil {
 		return err
@@ -72,8 +74,9 @@ func denial(target, account, bucket string) string {
 	return "Account " + account + " may not use the target " + target + " for this. An operator can allow it with: " + command
 }
 
-// permitOwner is Permit for what the rules of a bucket send. owner is a canonical ID. Nothing is asked of a target of 0.2.0: those that it is for
-// are found by their rules. What is refused waits.
+// checkOwnerAccess is like Permit but runs at delivery time and takes the bucket owner's canonical
+// ID. Denied events stay queued. Targets stored by release 0.2.0 are not checked, because their
+// grants are inferred from existing rules.
 func (t *Targets) permitOwner(target *Target, owner, bucket string) error {
 	if len(target.Allow) == 0 {
 		return nil
@@ -85,8 +88,8 @@ func (t *Targets) permitOwner(target *Target, owner, bucket string) error {
 	return nil
 }
 
-// grants are those of a target. One that release 0.2.0 has stored names nobody: it is for the first account, and for those whose buckets
-// have rules with it already.
+// effectiveGrants returns the grants of a target. A target stored by release 0.2.0 has none and is
+// implicitly granted to the first account and to all accounts whose buckets already use it.
 func (t *Targets) grants(ctx context.Context, target *Target) ([]Grant, error) {
 	if len(target.Allow) > 0 {
 		return target.Allow, nil
@@ -114,7 +117,8 @@ func (t *Targets) grants(ctx context.Context, target *Target) ([]Grant, error) {
 	return all, err
 }
 
-// uses reports whether the rules of a bucket name a target, and the buckets there that they name.
+// targetUsage reports whether a bucket's rules use a target, and returns the destination buckets
+// that they refer to.
 func uses(b *object.BucketInfo, target *Target) (to []string, used bool) {
 	if target.Kind != S3 {
 		config, err := notification.Parse(string(b.Documents[object.DocumentEvents]))
@@ -131,7 +135,7 @@ func uses(b *object.BucketInfo, target *Target) (to []string, used bool) {
 	}
 	for i := range config.Rules {
 		d := &config.Rules[i].Destination
-		if !config.Rules[i].Enabled { // anybody can store those
+		if !config.Rules[i].Enabled { // storing a disabled rule requires no grant
 			continue
 		}
 		if cmp.Or(d.Store(), string(b.Documents[object.DocumentReplicaStore])) == target.Name {
@@ -141,7 +145,8 @@ func uses(b *object.BucketInfo, target *Target) (to []string, used bool) {
 	return to, len(to) > 0
 }
 
-// Allow lets an account use a target: for some buckets of the other store more than before, or for all.
+// Allow grants an account access to a target. The given destination buckets are added to its grant.
+// If there are none, all buckets are allowed.
 func (t *Targets) Allow(ctx context.Context, name, account string, buckets []string) (*Status, error) {
 	return t.regrant(ctx, name, account, func(old []string) *Grant {
 		if len(buckets) > 0 {
@@ -152,12 +157,14 @@ func (t *Targets) Allow(ctx context.Context, name, account string, buckets []str
 	})
 }
 
-// Deny ends that. Rules of the account stay, and what they would send waits.
+// Deny revokes an account's access to a target. The account's rules are kept, and their events stay
+// queued.
 func (t *Targets) Deny(ctx context.Context, name, account string) (*Status, error) {
 	return t.regrant(ctx, name, account, func([]string) *Grant { return nil })
 }
 
-// regrant changes what an account may do with a target. change gets the buckets that it has by name, and answers the new grant; nil is none.
+// updateGrant replaces an account's grant for a target. The change function receives the currently
+// granted buckets and returns the new grant, or nil to revoke it.
 func (t *Targets) regrant(ctx context.Context, name, account string, change func(old []string) *Grant) (*Status, error) {
 	if err := t.read(ctx, 0); err != nil {
 		return nil, err

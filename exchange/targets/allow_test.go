@@ -17,12 +17,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// rules hands what api/s3 asks of targets on, and begins nothing.
+// noScanTargets adapts Targets for api/s3 without starting replication scans.
 type rules struct{ *Targets }
 
 func (*rules) Begin(context.Context, string, bool) error { return nil }
 
-// tenants is a store with targets, and accounts whose buckets have rules.
+// tenants is a test store with targets and several accounts.
 type tenants struct {
 	*storetest.Store
 	t   *testing.T
@@ -48,7 +48,7 @@ func newTenants(t *testing.T) *tenants {
 	return s
 }
 
-// account makes an account with a versioned bucket of its name.
+// createAccount creates an account and a versioned bucket with the same name.
 func (s *tenants) account(name string) sigv4.Credentials {
 	s.t.Helper()
 	_, key, err := s.Who.CreateAccount(s.t.Context(), access.NewAccount{Name: name})
@@ -60,7 +60,7 @@ func (s *tenants) account(name string) sigv4.Credentials {
 	return key
 }
 
-// user makes one of the account research.
+// createUser creates a user in the account "research".
 func (s *tenants) user(name, statement string) sigv4.Credentials {
 	s.t.Helper()
 	a, err := s.Who.FindAccount(s.t.Context(), "research")
@@ -77,7 +77,7 @@ func (s *tenants) user(name, statement string) sigv4.Credentials {
 	return key
 }
 
-// ask puts a setting of the bucket that is named as the account of c, and wants a status.
+// putSetting sends a PUT to the bucket named after c's account and checks the response status.
 func (s *tenants) ask(c sigv4.Credentials, query, body string, want int) string {
 	s.t.Helper()
 	return s.call(http.MethodPut, c, query, body, want)
@@ -114,7 +114,8 @@ func replicateTo(bucket, status string) string {
 
 const notifyHook = `<NotificationConfiguration><QueueConfiguration><Queue>arn:aws:sqs:us-east-1::hook</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`
 
-// TestRulesDoNotBorrowTargets: an account uses the targets that are for it, and of a store the buckets that are.
+// TestRulesRequireGrant checks that an account can use only the targets and destination buckets
+// granted to it.
 func TestRulesDoNotBorrowTargets(t *testing.T) {
 	s := newTenants(t)
 	research := s.account("research")
@@ -134,7 +135,7 @@ func TestRulesDoNotBorrowTargets(t *testing.T) {
 	s.ask(research, "?notification", notifyHook, http.StatusOK)
 	s.ask(s.account("other"), "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden)
 
-	// Nor does a user of the account write to buckets there that would not be open to it here.
+	// A user cannot replicate to a destination bucket that the user's policies do not cover.
 	own := s.user("ann", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]}`)
 	if _, err := s.all.Allow(t.Context(), "dr", "research", nil); err != nil {
 		t.Fatal(err)
@@ -144,13 +145,13 @@ func TestRulesDoNotBorrowTargets(t *testing.T) {
 		t.Error(text)
 	}
 
-	// Nor does he copy what he may not read.
+	// A user cannot replicate objects without permission to read them.
 	blind := s.user("bob", `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::copies/*"]}`)
 	if text := s.ask(blind, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "s3:GetObjectVersion") {
 		t.Error(text)
 	}
 
-	// Nor where a denial is about some objects only, here or there.
+	// The same applies if only some source or destination objects are denied.
 	for _, secret := range []string{"research/secret/*", "copies/secret/*"} {
 		partly := s.user("c"+secret[:1], `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::research","arn:aws:s3:::research/*","arn:aws:s3:::copies/*"]},{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::`+secret+`"}`)
 		if text := s.ask(partly, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden); !strings.Contains(text, "secret") {
@@ -158,7 +159,7 @@ func TestRulesDoNotBorrowTargets(t *testing.T) {
 		}
 	}
 
-	// Events for a target that the account may not use any more wait.
+	// Events stay queued after the account's grant is revoked.
 	b, err := s.Engine.HeadBucket(t.Context(), "research")
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +180,8 @@ func isBucket(err error) bool {
 	return err != nil && strings.Contains(err.Error(), outbox.ErrBucket.Error())
 }
 
-// TestTargetsOf020KeepTheirAccounts: those that have rules with the target, and no others.
+// TestLegacyTargetKeepsExistingAccounts checks that a target stored by release 0.2.0 remains
+// available only to the accounts that already use it.
 func TestTargetsOf020KeepTheirAccounts(t *testing.T) {
 	s := newTenants(t)
 	research, other := s.account("research"), s.account("other")
@@ -187,7 +189,8 @@ func TestTargetsOf020KeepTheirAccounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
-	s.ask(other, "?replication", replicateTo("copies", "Disabled"), http.StatusOK) // which asks for no right, and gives none
+	// a disabled rule neither requires nor confers a grant
+	s.ask(other, "?replication", replicateTo("copies", "Disabled"), http.StatusOK)
 	s.all.mu.Lock()
 	old := s.all.all["dr"].Target
 	s.all.mu.Unlock()
@@ -202,7 +205,7 @@ func TestTargetsOf020KeepTheirAccounts(t *testing.T) {
 	s.ask(research, "?replication", replicateTo("copies", "Enabled"), http.StatusOK)
 	s.ask(research, "?replication", replicateTo("of-others", "Enabled"), http.StatusForbidden)
 	s.ask(other, "?replication", replicateTo("copies", "Enabled"), http.StatusForbidden)
-	// Another account does not take it from them, nor does a new key.
+	// Granting another account or changing the key preserves the inferred grants.
 	if _, err := s.all.Allow(t.Context(), "dr", "other", []string{"of-other"}); err != nil {
 		t.Fatal(err)
 	}

@@ -15,19 +15,20 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// amqpSender publishes events to an exchange. They have arrived when the broker confirms them.
+// amqpSender publishes events to an AMQP exchange. An event counts as delivered when the broker
+// confirms it.
 type amqpSender struct {
 	url, exchange, key string
 	config             amqp.Config
 
-	socket atomic.Pointer[net.Conn] // of conn
+	socket atomic.Pointer[net.Conn] // underlying socket of conn
 
-	mu       sync.Mutex // one page at a time: a channel is not for concurrent use
+	mu       sync.Mutex // serializes batches, because a channel is not safe for concurrent use
 	conn     *amqp.Connection
 	channel  *amqp.Channel
 	returned chan amqp.Return
-	refused  chan *amqp.Error // why the broker closed the channel
-	blocked  chan error       // why it takes no messages now
+	refused  chan *amqp.Error // receives the reason when the broker closes the channel
+	blocked  chan error       // receives the reason when the broker blocks publishers
 }
 
 func newAMQP(t *Target, c *Credentials) (sender, error) {
@@ -48,7 +49,7 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 	}
 	user, password := c.User, c.Password
 	if user == "" {
-		user, password = "guest", "guest" // the default of RabbitMQ, for connections from its own machine
+		user, password = "guest", "guest" // RabbitMQ's default for local connections
 	}
 	a.config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}
 	if u := t.at.url; strings.Trim(u.Path, "/") != "" {
@@ -57,8 +58,8 @@ func newAMQP(t *Target, c *Credentials) (sender, error) {
 	return a, nil
 }
 
-// limit cuts the connection when time is up, until stop is called. A broker that is short of memory reads nothing, and the library waits for it
-// without a limit, also in Close.
+// startWatchdog closes the socket after sendTimeout unless stop is called first. A broker that is
+// low on memory stops reading, and the library would block indefinitely, even in Close.
 func (a *amqpSender) limit() (stop func() bool) {
 	return time.AfterFunc(sendTimeout, func() {
 		if conn := a.socket.Load(); conn != nil {
@@ -67,7 +68,7 @@ func (a *amqpSender) limit() (stop func() bool) {
 	}).Stop
 }
 
-// connect opens a channel with confirmations, if there is none that works. mu is held.
+// connect opens a channel in confirm mode unless one is already open. a.mu must be held.
 func (a *amqpSender) connect() error {
 	if a.channel != nil && !a.channel.IsClosed() {
 		return nil
@@ -93,8 +94,8 @@ func (a *amqpSender) connect() error {
 	return nil
 }
 
-// cutBlocked ends a connection, whose broker then confirms nothing, as soon as it says that it is short of memory or disk space. It returns when the
-// connection has ended.
+// closeWhenBlocked closes conn as soon as the broker reports that it is low on memory or disk
+// space, because it then stops confirming messages. It returns when the connection is closed.
 func cutBlocked(news <-chan amqp.Blocking, conn net.Conn, why chan<- error) {
 	for b := range news {
 		if !b.Active {
@@ -102,13 +103,14 @@ func cutBlocked(news <-chan amqp.Blocking, conn net.Conn, why chan<- error) {
 		}
 		select {
 		case why <- fmt.Errorf("the broker takes no messages now: %s", b.Reason):
-		default: // it was said before
+		default: // already reported
 		}
 		conn.Close()
 	}
 }
 
-// why is what the broker says about a failure, or else err. mu is held.
+// failureCause returns the broker's reason for a failure, or err if it gave none. a.mu must be
+// held.
 func (a *amqpSender) why(err error) error {
 	select {
 	case err := <-a.blocked:
@@ -125,7 +127,8 @@ func (a *amqpSender) why(err error) error {
 	return err
 }
 
-// pageMessages is more than an outbox hands over at once: the library stops where nobody takes returned messages.
+// returnBufferSize exceeds the largest outbox batch, because the library blocks when the buffer for
+// returned messages is full.
 const pageMessages = 1024
 
 func (a *amqpSender) hangUp() {
@@ -153,7 +156,7 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 	pending := make([]*amqp.DeferredConfirmation, len(all))
 	for i := range all {
 		var err error
-		// Mandatory: a message that no queue gets comes back, instead of being lost.
+		// Set the mandatory flag, so that an unroutable message is returned instead of being lost.
 		pending[i], err = a.channel.PublishWithDeferredConfirmWithContext(ctx, a.exchange, a.key, true, false,
 			amqp.Publishing{ContentType: "application/json", DeliveryMode: amqp.Persistent, Body: all[i].body})
 		if err != nil {
@@ -166,12 +169,12 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 		ok, err := one.WaitContext(ctx)
 		if err != nil || !ok {
 			err = a.why(cmp.Or(err, errors.New("the broker did not confirm a message")))
-			a.hangUp() // what is still under way must not arrive behind what is sent again
+			a.hangUp() // messages still in flight must not arrive after the retry
 			return i, err
 		}
 	}
 	select {
-	case r := <-a.returned: // before its confirmation
+	case r := <-a.returned: // a return always precedes the confirmation
 		a.hangUp()
 		return 0, fmt.Errorf("no queue takes the messages: %s", strings.ToLower(r.ReplyText))
 	default:

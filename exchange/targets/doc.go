@@ -1,14 +1,16 @@
-// Package targets sends events to the receivers that the operator has defined.
+// Package targets delivers events to operator-defined receivers.
 //
-//	Target     a receiver: its kind, address and format; credentials are stored sealed
-//	message    one event in the target's format, with the key that orders it
-//	sender     a connection to a target, one per node
+//	Target     a receiver: its kind, address, format and encrypted credentials
+//	message    one event in the target's format, with its ordering key
+//	sender     a node's connection to a target
 //
-// Targets are documents of the system group. Each node reads them again after a few seconds, and when it meets a name that it does not
-// know. A bucket's notification configuration names a target by ARN.
+// Targets are stored as documents in the system group. Each node reloads them every few seconds,
+// and whenever it encounters an unknown name. A bucket's notification configuration refers to a
+// target by ARN.
 //
-// A new kind of receiver needs a constant (target.go), the schemes of its addresses (address.go), and a sender that openReceiver makes
-// (sender.go).
+// To add a kind of receiver, define a constant (target.go), its URL schemes (address.go), and a
+// sender that openReceiver creates (sender.go).
 //
-// Neither errors nor status contain credentials, nor the query of an address, where some receivers expect a token.
+// Errors and status output never contain credentials or the query string of an address, which may
+// hold a token.
 package targets

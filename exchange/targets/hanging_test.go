@@ -24,7 +24,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// freezer passes connections to a server on, until it is frozen: then all stay open, and nobody reads or answers.
+// freezingProxy forwards connections to a server. Once frozen, it keeps them open but forwards
+// nothing.
 type freezer struct {
 	listener net.Listener
 	frozen   atomic.Bool
@@ -63,7 +64,7 @@ func (f *freezer) pass(from, to net.Conn) {
 	defer from.Close()
 	stop := make(chan struct{})
 	defer close(stop)
-	go func() { // who waits for more does not wait for ever
+	go func() { // unblock the pending read on cleanup
 		select {
 		case <-f.thaw:
 			from.Close()
@@ -82,7 +83,8 @@ func (f *freezer) pass(from, to net.Conn) {
 	}
 }
 
-// TestHangingReceiversHoldNobodyUp: what was sent to them has not arrived, deliveries end, and so does the end of the connection.
+// TestHungReceiverTimesOut checks that delivery to a hung receiver fails in bounded time, and that
+// closing the connection does not block.
 func TestHangingReceiversHoldNobodyUp(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T) receiver{Webhook: webhookReceiver, Redis: redisReceiver, NATS: natsReceiver, AMQP: amqpReceiver} {
 		t.Run(kind, func(t *testing.T) {
@@ -100,7 +102,7 @@ func TestHangingReceiversHoldNobodyUp(t *testing.T) {
 	}
 }
 
-// TestKafkaThatGoesAwayIsGivenUp after it was sent a record.
+// TestKafkaBrokerFailureTimesOut covers a broker that fails after it has received a record.
 func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
 	if os.Getenv("HOLDFAST_TEST_KAFKA") != "" {
 		t.Skip("the broker is not ours to stop")
@@ -114,12 +116,13 @@ func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
 	hangs(t, &Target{Name: "x", Kind: Kafka, URL: "kafka://" + strings.Join(cluster.ListenAddrs(), ","), Topic: "events"}, func() {
 		cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
-			return nil, errors.New("the broker goes away"), true // after it has the record
+			return nil, errors.New("the broker goes away"), true // after receiving the record
 		})
 	})
 }
 
-// hangs delivers an event, has the receiver hang, and delivers more.
+// checkHungDelivery delivers one event, calls hang, and checks that the next delivery fails instead
+// of blocking.
 func hangs(t *testing.T, target *Target, hang func()) {
 	t.Helper()
 	if err := target.check(); err != nil {
@@ -148,7 +151,8 @@ func hangs(t *testing.T, target *Target, hang func()) {
 	}
 }
 
-// TestNATSThatRefusesSaysWhy: the server answers nothing to a publication that it refuses, but names the reason beside it.
+// TestNATSReportsPermissionViolation checks that the server's asynchronous error is returned for a
+// denied publish, which gets no reply.
 func TestNATSThatRefusesSaysWhy(t *testing.T) {
 	t.Parallel()
 	port, dir := freePort(t), t.TempDir()
@@ -174,7 +178,7 @@ func TestNATSThatRefusesSaysWhy(t *testing.T) {
 	}
 }
 
-// TestATopicThatIsMadeAgainGetsEvents: Kafka gives it another ID.
+// TestRecreatedKafkaTopicReceivesEvents covers a topic whose ID changes because it was recreated.
 func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
 	t.Parallel()
 	port := freePort(t)
@@ -193,7 +197,7 @@ func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
 	defer s.close()
 	for again := range 2 {
 		cluster := startKafka(t, number)
-		for try := 0; ; try++ { // of which the first notices
+		for try := 0; ; try++ { // the first attempt detects the change
 			n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)})
 			if n == 1 && err == nil {
 				break
@@ -209,7 +213,8 @@ func TestATopicThatIsMadeAgainGetsEvents(t *testing.T) {
 	}
 }
 
-// startKafka listens on a port that may just have been closed. Programs that other tests start at that moment can hold it for some milliseconds.
+// startKafka starts a fake broker on a port that may have just been closed. It retries, because
+// processes forked by other tests can hold the port for a few milliseconds.
 func startKafka(t *testing.T, port int) *kfake.Cluster {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
@@ -223,7 +228,8 @@ func startKafka(t *testing.T, port int) *kfake.Cluster {
 	}
 }
 
-// TestRabbitMQSaysWhy it takes no messages.
+// TestRabbitMQReportsRejectionReason checks that the error includes the broker's reason for
+// rejecting messages.
 func TestRabbitMQSaysWhy(t *testing.T) {
 	t.Parallel()
 	port, eval := runRabbitMQ(t)

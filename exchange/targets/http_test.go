@@ -15,7 +15,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestStoresNeedTLS: objects go over a network without TLS only if an operator says so, or has said so before there was a question.
+// TestS3TargetRequiresTLS checks that objects are sent over the network without TLS only if an
+// operator allows it or the target predates the check.
 func TestStoresNeedTLS(t *testing.T) {
 	here := storetest.New(t)
 	var log strings.Builder
@@ -29,7 +30,8 @@ func TestStoresNeedTLS(t *testing.T) {
 		_, err := all.Add(t.Context(), Target{Name: name, Kind: S3, URL: address, AllowHTTP: allow}, keys)
 		return err
 	}
-	// The address 0.0.0.0 is not a loopback address, and leads to this test's own server: with a broken guard nobody else is called.
+	// 0.0.0.0 is not a loopback address but reaches this test's own server, so no other host is
+	// contacted even if the check is broken.
 	own := httptest.NewServer(http.NotFoundHandler())
 	defer own.Close()
 	_, port, err := net.SplitHostPort(own.Listener.Addr().String())
@@ -66,7 +68,7 @@ func TestStoresNeedTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := add("old", "http"+exposed, false); err != nil { // with a new key
+	if err := add("old", "http"+exposed, false); err != nil { // rotates the key
 		t.Errorf("a target of an earlier version: %v", err)
 	}
 	if !strings.Contains(log.String(), "without TLS") || !strings.Contains(log.String(), "target=old") {

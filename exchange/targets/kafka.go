@@ -8,18 +8,20 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
-// kafka produces events to a topic. Those of one key go to one partition, in order.
+// kafkaSender produces events to a Kafka topic. Events for the same key go to the same partition,
+// in order.
 type kafka struct {
 	options []kgo.Opt
 	topic   string
 
 	mu     sync.Mutex
-	client *kafkaClient // nil: the next message makes one
+	client *kafkaClient // created on demand
 	closed bool
-	ending sync.WaitGroup // clients that failed
+	ending sync.WaitGroup // failed clients that are being closed
 }
 
-// kafkaClient is used until something fails. It would know a topic that was deleted and made again only by the ID of the old one, for ever.
+// kafkaClient is a shared client that is replaced after any failure. Otherwise it would keep using
+// the old ID of a topic that has been deleted and recreated.
 type kafkaClient struct {
 	*kgo.Client
 	users sync.WaitGroup
@@ -35,9 +37,10 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 		kgo.ClientID("holdfast"),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordDeliveryTimeout(sendTimeout),
-		kgo.AllowIdempotentProduceCancellation(), // else it waits for ever for a broker that went away after it was sent a record
+		// otherwise it waits forever if a broker fails after receiving a record
+		kgo.AllowIdempotentProduceCancellation(),
 		kgo.DialTimeout(dialTimeout),
-		kgo.ProducerLinger(0), // the outbox has collected the events already
+		kgo.ProducerLinger(0), // the outbox has already batched the events
 	}
 	if config != nil {
 		options = append(options, kgo.DialTLSConfig(config))
@@ -51,7 +54,7 @@ func newKafka(t *Target, c *Credentials) (sender, error) {
 	return &kafka{options: options, topic: t.Topic}, nil
 }
 
-// connect is the client, to which the caller is added as a user.
+// acquireClient returns the shared client. The caller must call users.Done when it is finished.
 func (k *kafka) connect() (*kafkaClient, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -69,7 +72,7 @@ func (k *kafka) connect() (*kafkaClient, error) {
 	return k.client, nil
 }
 
-// hangUp closes a client once all have their answers.
+// retireClient stops using c and closes it once its pending requests have finished.
 func (k *kafka) hangUp(c *kafkaClient) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -83,7 +86,8 @@ func (k *kafka) hangUp(c *kafkaClient) {
 	})
 }
 
-// send is for tests. They have a client of their own: a message that runs out of time takes all with it that wait for the same partition.
+// send is used only for test events. It creates a separate client, because a record that times out
+// fails all other records queued for the same partition.
 func (k *kafka) send(ctx context.Context, m *message) error {
 	client, err := kgo.NewClient(k.options...)
 	if err != nil {
@@ -111,7 +115,7 @@ func (k *kafka) sendAll(ctx context.Context, all []message) (int, error) {
 	defer cancel()
 	results := client.ProduceSync(ctx, records...)
 	failed := map[*kgo.Record]error{}
-	for _, r := range results { // by the order in which they ended
+	for _, r := range results { // results are in completion order
 		failed[r.Record] = r.Err
 	}
 	for i, r := range records {

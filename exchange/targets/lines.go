@@ -8,8 +8,9 @@ import (
 	"holdfast/internal/kind"
 )
 
-// SendLines sends lines of JSON to a receiver of events, in order, each as a message. A webhook with a batch gets several in one request, with a
-// newline between them. It returns how many of the first arrived. key is for receivers that keep messages of one key in order.
+// SendLines sends JSON lines to an event target in order, one per message. A webhook with batching
+// receives several newline-separated lines per request. Receivers that preserve per-key order use
+// key as the ordering key. SendLines returns the number of leading lines that were delivered.
 func (t *Targets) SendLines(ctx context.Context, name, key string, lines [][]byte) (int, error) {
 	target, s, err := t.find(ctx, name)
 	if err == outbox.ErrNoTarget { //nolint:errorlint // it comes as it is

@@ -7,7 +7,8 @@ import (
 	"holdfast/internal/slowtest"
 )
 
-// TestMain runs more parallel tests at a time than there are cores: they wait for receivers that hang.
+// TestMain runs more parallel tests than there are cores, because they mostly wait for hung
+// receivers.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", "12"); err != nil {

@@ -11,7 +11,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// TestTargetsWithLargeCAsAreAllKnown: they fill more than one page of an answer, and events for an unknown target are dropped.
+// TestTargetsSpanningSeveralPagesAreLoaded uses large CA certificates to exceed one response page.
+// Events for a target that is not loaded would be dropped.
 func TestTargetsWithLargeCAsAreAllKnown(t *testing.T) {
 	groups := metatest.New(1)
 	for i := range 12 {

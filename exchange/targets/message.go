@@ -11,13 +11,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// message is what a target gets.
+// message is an encoded payload for a target.
 type message struct {
-	key  string // bucket/key: messages of one key stay in order
+	key  string // bucket/key; messages with the same key are delivered in order
 	body []byte
 }
 
-// The records of AWS, version 2.1, in the order of its documentation.
+// eventRecord is an S3 event record in AWS's format, version 2.1. The fields are in the order of
+// the AWS documentation.
 type record struct {
 	EventVersion string      `json:"eventVersion"`
 	EventSource  string      `json:"eventSource"`
@@ -40,7 +41,7 @@ type replicated struct {
 }
 
 type parameters struct {
-	PrincipalID string `json:"principalId,omitempty"` // of MinIO's format, as the region
+	PrincipalID string `json:"principalId,omitempty"` // this field and Region are used only in MinIO's format
 	Region      string `json:"region,omitempty"`
 	SourceIP    string `json:"sourceIPAddress"`
 }
@@ -69,15 +70,15 @@ type described struct {
 	Key         string `json:"key"`
 	Size        *int64 `json:"size,omitempty"`
 	ETag        string `json:"eTag,omitempty"`
-	ContentType string `json:"contentType,omitempty"` // of MinIO's format alone
+	ContentType string `json:"contentType,omitempty"` // MinIO's format only
 	VersionID   string `json:"versionId,omitempty"`
 	Sequencer   string `json:"sequencer"`
 }
 
-// timeFormat is that of AWS: milliseconds, always three digits.
+// timeFormat is AWS's timestamp format, which always has three fractional digits.
 const timeFormat = "2006-01-02T15:04:05.000Z"
 
-// recordOf is an event as AWS describes it.
+// newEventRecord converts an event to AWS's record format.
 func recordOf(e *metapb.Event) record {
 	src := e.GetSource()
 	r := record{
@@ -92,32 +93,34 @@ func recordOf(e *metapb.Event) record {
 	r.S3.SchemaVersion, r.S3.ConfigurationID = "1.0", e.Rule
 	r.S3.Bucket.Name, r.S3.Bucket.OwnerIdentity.PrincipalID, r.S3.Bucket.ARN = src.GetBucket(), src.GetBucketOwner(), "arn:aws:s3:::"+src.GetBucket()
 	o := &r.S3.Object
-	// The order of events of one key is that of their sequencers, as text. It is the same however often an event is sent.
+	// Comparing sequencers as strings gives the order of a key's events. An event keeps its
+	// sequencer when it is redelivered.
 	o.Key, o.Sequencer = strings.ReplaceAll(url.QueryEscape(e.Key), "%2F", "/"), fmt.Sprintf("%016X", e.Sequence)
 	if len(e.VersionId) > 0 {
 		o.VersionID = hex.EncodeToString(e.VersionId)
 	}
-	if e.Etag != "" { // else it is a deletion that left nothing to describe
+	if e.Etag != "" { // a deletion has no size or ETag
 		size := int64(e.Size)
 		o.Size, o.ETag = &size, e.Etag
 	}
 	return r
 }
 
-// minioNotice is MinIO's frame around a record.
+// minioEnvelope is the envelope in which MinIO wraps a record.
 type minioNotice struct {
 	EventName string
 	Key       string
 	Records   []record
 }
 
-// minioAccess is what MinIO appends to a list of Redis.
+// minioRedisEntry is the entry that MinIO appends to a Redis list.
 type minioAccess struct {
 	Event     []record
 	EventTime string
 }
 
-// encode is events for a target. In MinIO's format there is one per message.
+// encodeEvents encodes events in the target's format. MinIO's format allows only one event per
+// message.
 func encode(t *Target, events []*metapb.Event) ([]byte, error) {
 	records := make([]record, len(events))
 	for i, e := range events {
@@ -128,7 +131,7 @@ func encode(t *Target, events []*metapb.Event) ([]byte, error) {
 	}
 	e, r := events[0], &records[0]
 	r.EventVersion, r.EventSource, r.EventName = "2.0", "minio:s3", "s3:"+e.Name
-	r.S3.Object.ContentType, r.S3.Object.Key = e.ContentType, url.QueryEscape(e.Key) // with %2F
+	r.S3.Object.ContentType, r.S3.Object.Key = e.ContentType, url.QueryEscape(e.Key) // MinIO also escapes slashes
 	r.Request.PrincipalID, r.Request.Region = e.GetSource().GetPrincipal(), e.GetSource().GetRegion()
 	if t.Kind == Redis {
 		return json.Marshal([]minioAccess{{records, r.EventTime}})
@@ -136,7 +139,7 @@ func encode(t *Target, events []*metapb.Event) ([]byte, error) {
 	return json.Marshal(minioNotice{EventName: r.EventName, Key: e.GetSource().GetBucket() + "/" + e.Key, Records: records})
 }
 
-// testMessage is what AWS sends to a new target.
+// newTestMessage returns the s3:TestEvent message that AWS sends to a new target.
 func testMessage(src *metapb.EventSource, now time.Time) (message, error) {
 	body, err := json.Marshal(struct {
 		Service, Event, Time, Bucket string

@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// natsSender publishes events to a subject, by JetStream: a stream has them when that answers.
+// natsSender publishes events to a NATS subject. With JetStream, an event counts as delivered when
+// the stream acknowledges it.
 type natsSender struct {
 	url, subject string
 	core         bool
@@ -20,16 +21,18 @@ type natsSender struct {
 	link *natsLink
 }
 
-// natsLink is a connection.
+// natsConn is a connection to a NATS server.
 type natsLink struct {
 	*nats.Conn
 	stream jetstream.JetStream
-	// refused is closed when the server refuses a publication: it does not answer to that, but says so beside it.
+	// denied is closed when the server denies a publish. NATS reports this asynchronously instead
+	// of replying to the request.
 	refused chan struct{}
 	once    sync.Once
 }
 
-// note takes in what the server says beside its answers. Without it, the library writes that to standard error.
+// handleAsyncError handles asynchronous server errors. Without a handler, the library would write
+// them to standard error.
 func (l *natsLink) note(_ *nats.Conn, _ *nats.Subscription, err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		l.once.Do(func() { close(l.refused) })
@@ -43,7 +46,7 @@ func newNATS(t *Target, c *Credentials) (sender, error) {
 	}
 	n := &natsSender{url: t.at.url.String(), subject: t.Topic, core: t.Core,
 		options: []nats.Option{nats.Name("Holdfast"), nats.Timeout(dialTimeout), nats.NoReconnect(), nats.NoEcho(), nats.FlusherTimeout(sendTimeout),
-			nats.PingInterval(sendTimeout), nats.MaxPingsOutstanding(2)}} // the outbox tries again
+			nats.PingInterval(sendTimeout), nats.MaxPingsOutstanding(2)}} // no reconnects, because the outbox retries
 	if config != nil {
 		n.options = append(n.options, nats.Secure(config))
 	}
@@ -56,7 +59,7 @@ func newNATS(t *Target, c *Credentials) (sender, error) {
 	return n, nil
 }
 
-// connect returns a connection that works, as far as is known.
+// connect returns the current connection, or a new one if it has been lost.
 func (n *natsSender) connect() (*natsLink, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -86,7 +89,8 @@ func (n *natsSender) send(ctx context.Context, m *message) error {
 	return err
 }
 
-// sendAll has the next one connect again after a failure: the connection may be dead, and keeps its last error.
+// sendAll publishes messages and closes the connection on failure, because it may be dead and would
+// keep reporting its last error.
 func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err error) {
 	l, err := n.connect()
 	if err != nil {
@@ -118,7 +122,8 @@ func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err 
 	return done, err
 }
 
-// publish sends messages that nobody confirms. A server that refuses them says so before it answers to the flush.
+// publishCore publishes messages without acknowledgments. The server reports any rejection before
+// it responds to the flush.
 func (n *natsSender) publish(ctx context.Context, conn *nats.Conn, all []message) (done int, err error) {
 	for i := range all {
 		if err := conn.Publish(n.subject, all[i].body); err != nil {
@@ -134,7 +139,8 @@ func (n *natsSender) publish(ctx context.Context, conn *nats.Conn, all []message
 	return len(all), nil
 }
 
-// publishTo sends messages one by one: a stream does not keep the order of those that are sent again.
+// publishJetStream publishes messages one at a time, because a stream does not preserve the order
+// of retried messages.
 func (n *natsSender) publishTo(ctx context.Context, stream jetstream.JetStream, all []message) (done int, err error) {
 	for i := range all {
 		if _, err := stream.Publish(ctx, n.subject, all[i].body); err != nil {

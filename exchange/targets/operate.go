@@ -16,20 +16,20 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Status is a target as operators see it.
+// Status describes a target and its delivery state for operators.
 type Status struct {
 	Target
 	ARN         string    `json:"arn"`
 	LastSuccess time.Time `json:"last_success,omitzero"`
-	LastError   string    `json:"last_error,omitempty"` // "" once nothing fails any more
+	LastError   string    `json:"last_error,omitempty"` // empty once deliveries succeed again
 	FailedAt    time.Time `json:"failed_at,omitzero"`
-	Backlog     uint64    `json:"backlog"`         // events that wait
-	Behind      int64     `json:"backlog_seconds"` // age of the oldest of them
-	Dropped     uint64    `json:"dropped"`         // events that were never delivered, in the last days
-	Buckets     []Backlog `json:"buckets"`         // those that wait for the target, or have lost events
+	Backlog     uint64    `json:"backlog"`         // number of queued events
+	Behind      int64     `json:"backlog_seconds"` // age of the oldest queued event
+	Dropped     uint64    `json:"dropped"`         // events dropped in the last few days
+	Buckets     []Backlog `json:"buckets"`         // buckets with queued or dropped events
 }
 
-// Backlog is what a bucket has for a target.
+// Backlog counts a bucket's queued and dropped events for one target.
 type Backlog struct {
 	Bucket  string `json:"bucket"`
 	Events  uint64 `json:"events"`
@@ -49,7 +49,7 @@ func (t *Targets) change(ctx context.Context, d *metapb.DocumentChange) error {
 	return err
 }
 
-// Add stores a target. One of the same name is replaced, and keeps its backlog and its accounts.
+// Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
 func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Status, error) {
 	if err := target.check(); err != nil {
 		return nil, err
@@ -105,7 +105,8 @@ func (t *Targets) status(target Target) *Status {
 	return &Status{Target: target, ARN: arn, Buckets: []Backlog{}}
 }
 
-// Remove forgets a target. Events that wait for it are dropped, which force has to allow.
+// Remove deletes a target. If events are queued for it, force must be set, and the events are
+// dropped.
 func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	all, err := t.Status(ctx)
 	if err != nil {
@@ -124,7 +125,7 @@ func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	return t.cfg.Outboxes.ForgetTarget(ctx, name)
 }
 
-// TestFor sends a test event for an operator.
+// SendTestEvent sends a test event to a target at an operator's request.
 func (t *Targets) TestFor(ctx context.Context, name string) error {
 	err := t.Test(ctx, name, &metapb.EventSource{Bucket: "test", Region: t.cfg.Region})
 	if err == nil || kind.Is(err, kind.NotFound) {
@@ -133,7 +134,7 @@ func (t *Targets) TestFor(ctx context.Context, name string) error {
 	return kind.New(kind.InvalidArgument, "The target %q did not take a test event: %v", name, err)
 }
 
-// Status shows all targets by name.
+// Status returns the status of all targets, sorted by name.
 func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	if err := t.read(ctx, 0); err != nil {
 		return nil, err
@@ -160,18 +161,20 @@ func (t *Targets) Status(ctx context.Context) ([]Status, error) {
 	return all, nil
 }
 
-// stillFails is how long an error is shown although other events have arrived since, if something that waited then still does: a target may
-// refuse some of them alone. The time between two attempts is shorter.
+// errorDisplayPeriod is how long an error stays visible despite later successes, as long as events
+// from before the error are still queued. A target may reject only some events. The period is
+// longer than the retry interval.
 const stillFails = time.Minute
 
-// denialShown is how long a denial is shown although other events have arrived since. Denied events
+// denialDisplayPeriod is how long a denial stays visible despite later successes. Denied events
 // leave no backlog, so a busy bucket would otherwise hide the denials of another.
 const denialShown = 15 * time.Minute
 
 // Denied reports whether LastError is about events that were discarded for lack of permission.
 func (s *Status) Denied() bool { return strings.HasPrefix(s.LastError, outbox.ErrDenied.Error()) }
 
-// fill sums up what the groups know. A store may lack versions since a time, zero: only those that wait.
+// aggregate fills in s from the target states and outboxes of all groups. If since is not zero, an
+// unfinished scan means that the target may be missing versions from that time on.
 func (s *Status) fill(states []*metapb.TargetState, boxes []*metapb.Outbox, since, now time.Time) {
 	var success, failed int64
 	for _, one := range states {

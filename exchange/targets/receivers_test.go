@@ -32,13 +32,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// receiver is a server that takes events, and tells which messages it has, in order.
+// receiver is a test server that accepts events and returns the received messages in order.
 type receiver struct {
 	target Target
 	has    func(t *testing.T, n int) []string
 }
 
-// freePort is a port of the loopback interface that nobody else uses before the test ends.
+// freePort reserves a loopback port until the test ends.
 func freePort(t *testing.T) string {
 	t.Helper()
 	address, release, err := ports.Reserve("127.0.0.1")
@@ -50,7 +50,7 @@ func freePort(t *testing.T) string {
 	return port
 }
 
-// runServer starts a program, and returns when its port answers.
+// runServer starts a program and waits until its port accepts connections.
 func runServer(t *testing.T, port string, env []string, name string, args ...string) {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
@@ -62,7 +62,7 @@ func runServer(t *testing.T, port string, env []string, name string, args ...str
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	// A script that starts the server does not end it.
+	// Kill the whole process group, because a wrapper script would leave the server running.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
@@ -149,10 +149,11 @@ func natsReceiver(t *testing.T) receiver {
 	}}
 }
 
-// kafkaReceiver is a small imitation, or the broker at HOLDFAST_TEST_KAFKA, which gets a new topic.
+// kafkaReceiver uses a fake broker, or a new topic on the broker at HOLDFAST_TEST_KAFKA if that is
+// set.
 func kafkaReceiver(t *testing.T) receiver {
 	if broker := os.Getenv("HOLDFAST_TEST_KAFKA"); broker != "" {
-		topic := "events-" + rand.Text() // new: its first message is that of the next lines
+		topic := "events-" + rand.Text() // created by the dummy record produced below
 		c, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.AllowAutoTopicCreation())
 		if err != nil {
 			t.Fatal(err)
@@ -189,7 +190,8 @@ func consume(t *testing.T, brokers, topic string, n int) (all []string) {
 	return all
 }
 
-// runRabbitMQ starts one, and returns its port and how to have it evaluate an Erlang expression.
+// runRabbitMQ starts RabbitMQ and returns its port and a function that evaluates an Erlang
+// expression in it.
 func runRabbitMQ(t *testing.T) (port string, eval func(string)) {
 	t.Helper()
 	if os.Getenv("HOLDFAST_TEST_RABBITMQ") == "" {
@@ -197,7 +199,8 @@ func runRabbitMQ(t *testing.T) (port string, eval func(string)) {
 	}
 	dir, names, control := t.TempDir(), freePort(t), freePort(t)
 	port = freePort(t)
-	runServer(t, names, nil, "epmd", "-address", "127.0.0.1", "-port", names) // else Erlang starts one that stays
+	// otherwise Erlang starts an epmd that outlives the test
+	runServer(t, names, nil, "epmd", "-address", "127.0.0.1", "-port", names)
 	runServer(t, port, []string{"RABBITMQ_NODE_PORT=" + port, "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODENAME=events" + port + "@localhost", "RABBITMQ_DIST_PORT=" + control,
 		"RABBITMQ_MNESIA_BASE=" + dir, "RABBITMQ_LOG_BASE=" + dir, "RABBITMQ_ENABLED_PLUGINS_FILE=" + dir + "/plugins", "HOME=" + dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + names,
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}"}, "/usr/lib/rabbitmq/bin/rabbitmq-server")
@@ -239,7 +242,7 @@ func amqpReceiver(t *testing.T) receiver {
 	}}
 }
 
-// TestReceiversGetAllInOrder sends the same events to each kind of target.
+// TestReceiversGetAllEventsInOrder sends the same events to each kind of target.
 func TestReceiversGetAllInOrder(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T) receiver{Webhook: webhookReceiver, Redis: redisReceiver, NATS: natsReceiver, Kafka: kafkaReceiver, AMQP: amqpReceiver} {
 		t.Run(kind, func(t *testing.T) {
@@ -281,7 +284,7 @@ func TestReceiversGetAllInOrder(t *testing.T) {
 	}
 }
 
-// TestUnreachableReceiversFail: nothing counts as arrived.
+// TestUnreachableReceiversFail checks that no event counts as delivered to an unreachable receiver.
 func TestUnreachableReceiversFail(t *testing.T) {
 	t.Parallel()
 	port := freePort(t)

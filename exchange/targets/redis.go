@@ -17,7 +17,7 @@ import (
 // maxIdleRedisConns is the number of connections kept open for concurrent deliveries to one target.
 const maxIdleRedisConns = 16
 
-// redisSender appends events to a list.
+// redisSender appends events to a Redis list.
 type redisSender struct {
 	options        *redisOptions
 	user, password string
@@ -78,7 +78,7 @@ func (r *redisSender) authenticate(ctx context.Context, conn redis.Conn) error {
 	// With a user name, AUTH also succeeds on a server that needs no password.
 	_, err := redis.DoContext(conn, ctx, "AUTH", cmp.Or(r.user, "default"), r.password)
 	var rejected redis.Error
-	if r.user == "" && errors.As(err, &rejected) { // Redis has users since version 6
+	if r.user == "" && errors.As(err, &rejected) { // Redis versions before 6 do not support user names
 		_, err = redis.DoContext(conn, ctx, "AUTH", r.password)
 	}
 	if errors.As(err, &rejected) {

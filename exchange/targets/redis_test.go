@@ -100,7 +100,7 @@ func TestRedisAuthenticates(t *testing.T) {
 	try(address, "", Credentials{User: "open"}, false)
 	try(address, "?auth_empty_password=true", Credentials{User: "open"}, true)
 
-	// Redis quotes the arguments of a command that it does not know.
+	// Redis echoes the arguments of an unknown command.
 	address, _ = startRedis(t, "--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
 	try(address, "", Credentials{Password: "hidden"}, false)
 }
@@ -124,7 +124,7 @@ func TestRedisReconnectsAfterServerClosesIdleConnection(t *testing.T) {
 }
 
 func TestRedisVerifiesCertificate(t *testing.T) {
-	ts := httptest.NewTLSServer(http.NotFoundHandler()) // for its certificate
+	ts := httptest.NewTLSServer(http.NotFoundHandler()) // used only for its certificate
 	ts.Close()
 	der, err := x509.MarshalPKCS8PrivateKey(ts.TLS.Certificates[0].PrivateKey)
 	if err != nil {

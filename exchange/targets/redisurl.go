@@ -30,7 +30,7 @@ type redisOptions struct {
 	database                 int
 	clientName               string
 	authEmptyPassword        bool          // authenticate a user who has no password
-	maxIdleTime, maxLifetime time.Duration // of a connection; no limit unless positive
+	maxIdleTime, maxLifetime time.Duration // connection limits; unlimited unless positive
 }
 
 // parseRedisURL parses redis://HOST:PORT/DATABASE?OPTIONS. Its errors quote no part of the query,

@@ -8,7 +8,8 @@ import (
 	"holdfast/identity/sigv4"
 )
 
-// TestAStoreStaysWhileRulesNameIt: one that "mc replicate add" has defined goes with the last rule, which may be disabled; others would fail.
+// TestImplicitTargetIsKeptWhileReferenced checks that a target created by "mc replicate add" is
+// removed only with the last rule that refers to it, even if that rule is disabled.
 func TestAStoreStaysWhileRulesNameIt(t *testing.T) {
 	s := newTenants(t)
 	if _, err := s.all.Add(t.Context(), Target{Name: "dr", Kind: S3, URL: "https://127.0.0.1:1", Implicit: true}, Credentials{User: "operator", Password: "the-key-of-the-target"}); err != nil {

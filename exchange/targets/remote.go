@@ -19,17 +19,18 @@ import (
 	"holdfast/object"
 )
 
-// Remote is a bucket of another store, with the access to it.
+// Remote describes a destination bucket in another store and the credentials for it.
 type Remote struct {
-	From   string // the bucket here that is replicated
+	From   string // local source bucket
 	URL    string
-	Region string // "": that of the cluster
-	Bucket string // there
+	Region string // empty selects the cluster's region
+	Bucket string // destination bucket
 	Credentials
 }
 
-// Connect returns the name of the target that has a remote bucket's store. If no target has its address and access key, it defines one,
-// which Release removes again. With a name, it changes that target.
+// Connect returns the name of the target for a remote bucket. If no target has the same address and
+// access key, it creates an implicit one, which Release removes later. If name is not empty,
+// Connect updates that target instead.
 func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, error) {
 	if err := t.read(ctx, 0); err != nil {
 		return "", err
@@ -67,7 +68,8 @@ func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, e
 	return target.Name, t.allowOwner(ctx, target.Name, &r)
 }
 
-// allowOwner lets the account of a bucket replicate it to the remote bucket: an operator asks for that.
+// grantBucketOwner allows the owner of the source bucket to replicate to the remote bucket. This is
+// safe because the request comes from an operator.
 func (t *Targets) allowOwner(ctx context.Context, name string, r *Remote) error {
 	b, err := t.cfg.Buckets.HeadBucket(ctx, r.From)
 	if err != nil {
@@ -81,7 +83,8 @@ func (t *Targets) allowOwner(ctx context.Context, name string, r *Remote) error 
 	return err
 }
 
-// match finds the target of a remote bucket, or prepares a new one. known says that nothing about it changes.
+// matchTarget returns the existing target for a remote bucket, or prepares a new one. It also
+// reports whether the stored target is already up to date.
 func (t *Targets) match(name string, r *Remote) (target Target, known bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +99,7 @@ func (t *Targets) match(name string, r *Remote) (target Target, known bool, err 
 		if e.Kind != S3 || plainAddress(e.URL) != r.URL {
 			continue
 		}
-		target.CA = e.CA // one of the same store is right for other access keys, too
+		target.CA = e.CA // the store's CA also applies to other access keys
 		c, err := t.credentials(e)
 		if err == nil && c.User == r.User {
 			return e.Target, c.Password == r.Password && (r.Region == "" || r.Region == e.Region), nil
@@ -106,7 +109,7 @@ func (t *Targets) match(name string, r *Remote) (target Target, known bool, err 
 	return target, false, nil
 }
 
-// freeName makes a name of an address. mu is held.
+// uniqueName derives an unused target name from an address. t.mu must be held.
 func (t *Targets) freeName(address string) string {
 	_, host, _ := strings.Cut(address, "://")
 	host = strings.Trim(strings.Map(func(r rune) rune {
@@ -123,7 +126,7 @@ func (t *Targets) freeName(address string) string {
 	return name
 }
 
-// plainAddress is an address without the port that its scheme has anyway.
+// normalizeAddress returns the scheme and lower-case host of an address, without the default port.
 func plainAddress(address string) string {
 	u, err := url.Parse(strings.TrimSpace(address))
 	if err != nil || u.Host == "" {
@@ -135,7 +138,8 @@ func plainAddress(address string) string {
 	return u.Scheme + "://" + strings.ToLower(u.Host)
 }
 
-// try finds out whether the remote bucket can get replicas, and introduces this cluster to another Holdfast: r then has the credentials for that.
+// probeAndRegister checks that the remote bucket can receive replicas. If the store is a Holdfast
+// cluster, it registers this cluster as a source and replaces the credentials in r.
 func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
 	if r.User == "" || r.Password == "" {
 		return invalid("The remote bucket needs an access key and a secret key.")
@@ -160,7 +164,8 @@ func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
 	return err
 }
 
-// secretOf is the secret key that goes with an access key at some target. The store may have several addresses.
+// lookupSecretKey returns the secret key that any S3 target uses with accessKey, or "". It searches
+// all targets because a store may have several addresses.
 func (t *Targets) secretOf(accessKey string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -175,7 +180,7 @@ func (t *Targets) secretOf(accessKey string) string {
 	return ""
 }
 
-// Ping measures how long a store takes to answer. A refusal is an answer, too.
+// Ping measures the response time of a store. An error response also counts as a response.
 func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) {
 	_, s, err := t.find(ctx, name)
 	if err != nil {
@@ -189,7 +194,7 @@ func (t *Targets) Ping(ctx context.Context, name string) (time.Duration, error) 
 	return t.cfg.Now().Sub(began), err
 }
 
-// UsedBy lists the buckets whose replication rules name a store.
+// UsedBy returns the buckets whose replication rules refer to the named target.
 func (t *Targets) UsedBy(ctx context.Context, name string) (used []string, err error) {
 	err = t.eachBucket(ctx, func(b *object.BucketInfo) {
 		if names(b, name) {
@@ -199,7 +204,7 @@ func (t *Targets) UsedBy(ctx context.Context, name string) (used []string, err e
 	return used, err
 }
 
-// eachBucket looks at the settings of all buckets.
+// forEachBucket calls fn with the full configuration of every bucket.
 func (t *Targets) eachBucket(ctx context.Context, look func(*object.BucketInfo)) error {
 	for after := ""; ; {
 		page, more, err := t.cfg.Buckets.ListBuckets(ctx, "", after, bucketPage)
@@ -223,10 +228,10 @@ func (t *Targets) eachBucket(ctx context.Context, look func(*object.BucketInfo))
 	}
 }
 
-// bucketPage is how many buckets are asked for at a time.
+// bucketPageSize is the number of buckets requested per listing page.
 const bucketPage = 1000
 
-// names reports whether a bucket has a rule for a store, enabled or not.
+// referencesTarget reports whether a bucket has a replication rule for the target, enabled or not.
 func names(b *object.BucketInfo, store string) bool {
 	doc := b.Documents[object.DocumentReplication]
 	if len(doc) == 0 {
@@ -234,14 +239,14 @@ func names(b *object.BucketInfo, store string) bool {
 	}
 	config, err := replication.Parse(string(doc))
 	if err != nil {
-		return true // it may
+		return true // assume that unparsable rules do
 	}
 	return slices.ContainsFunc(config.Rules, func(r replication.Rule) bool {
 		return cmp.Or(r.Destination.Store(), string(b.Documents[object.DocumentReplicaStore])) == store
 	})
 }
 
-// Release removes a target that Connect has defined, if no rule names it any more.
+// Release removes a target that Connect created, unless a rule still refers to it.
 func (t *Targets) Release(ctx context.Context, name string) error {
 	if err := t.read(ctx, 0); err != nil {
 		return err
@@ -258,7 +263,7 @@ func (t *Targets) Release(ctx context.Context, name string) error {
 	return t.Remove(ctx, name, true)
 }
 
-// credentials opens those of a target.
+// decryptCredentials returns the credentials of a target.
 func (t *Targets) credentials(e *entry) (c Credentials, err error) {
 	if len(e.Sealed) == 0 {
 		return c, nil

@@ -14,7 +14,8 @@ import (
 	"holdfast/internal/kind"
 )
 
-// TestConnectFindsTheStore: one target has all buckets of a store for an access key, and its CA is right for other keys.
+// TestConnectReusesTarget checks that rules for the same store and access key share one target, and
+// that a store's CA is reused for other keys.
 func TestConnectFindsTheStore(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t)
 	if err := there.MakeBucket(t.Context(), "copies", minio.MakeBucketOptions{ObjectLocking: true}); err != nil {
@@ -45,7 +46,7 @@ func TestConnectFindsTheStore(t *testing.T) {
 	if again, err := all.Connect(t.Context(), "", r); err != nil || again != made {
 		t.Errorf("the second rule has the target %q, %v", again, err)
 	}
-	// The other cluster has named this one as a source, and root's key is not kept.
+	// The other cluster has registered this one as a source, and the root key is not stored.
 	sources, err := there.Who.Sources(t.Context())
 	if err != nil || len(sources) != 1 || !slices.Equal(sources[0].Buckets, []string{"copies"}) {
 		t.Fatalf("%+v, %v", sources, err)
@@ -67,7 +68,7 @@ func TestConnectFindsTheStore(t *testing.T) {
 	if _, err := all.Ping(t.Context(), made); err != nil {
 		t.Error(err)
 	}
-	for _, name := range []string{"dr", made} { // the operator's own stays
+	for _, name := range []string{"dr", made} { // the explicitly added target is kept
 		if err := all.Release(t.Context(), name); err != nil {
 			t.Error(err)
 		}
@@ -77,7 +78,8 @@ func TestConnectFindsTheStore(t *testing.T) {
 	}
 }
 
-// TestAStoreWithTwoAddresses is named one source here, which both targets go on with.
+// TestStoreWithTwoAddressesSharesSource checks that two targets for the same store share one source
+// registration and both keep working.
 func TestAStoreWithTwoAddresses(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t)
 	there.AnswerSources()
@@ -117,7 +119,7 @@ func TestAStoreWithTwoAddresses(t *testing.T) {
 	}
 }
 
-// TestStoresHaveTheirRegion: requests are signed for it.
+// TestS3TargetSignsForItsRegion checks that requests are signed for the target's region.
 func TestStoresHaveTheirRegion(t *testing.T) {
 	here, there := storetest.New(t), storetest.New(t, func(c *s3.Config) { c.Region = "eu-west-1" })
 	all, err := New(Config{Metadata: here.Meta, Outboxes: here.Engine, Versions: here.Engine, Buckets: here.Engine, Accounts: here.Who, Secret: here.Secret, Region: "us-east-1"})

@@ -9,25 +9,25 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// sender is a connection to a target. Safe for concurrent use.
+// sender is a connection to a target. It must be safe for concurrent use.
 type sender interface {
-	// send returns when the target has the message.
+	// send blocks until the target has accepted the message.
 	send(ctx context.Context, m *message) error
 	close()
 }
 
-// bulkSender sends many messages in less time than one by one.
+// bulkSender is a sender that can deliver a batch faster than individual messages.
 type bulkSender interface {
-	// sendAll returns how many of the first messages the target has.
+	// sendAll returns the number of leading messages that the target accepted.
 	sendAll(ctx context.Context, all []message) (int, error)
 }
 
-// eventSender has a use for the events themselves.
+// eventSender is a sender that consumes events directly instead of encoded messages.
 type eventSender interface {
 	sendEvents(ctx context.Context, events []*metapb.Event) (int, error)
 }
 
-// open makes the sender of a target. It does not connect yet.
+// newSender returns a sender for a target. It does not connect to the target.
 func (t *Targets) open(target *Target, c *Credentials) (sender, error) {
 	if target.Kind == S3 {
 		return t.newStore(target, c)
@@ -54,7 +54,7 @@ func openReceiver(t *Target, c *Credentials) (sender, error) {
 	return nil, errors.New("this version does not know targets of kind " + t.Kind)
 }
 
-// plainError takes the address out of an error of net/http: it may have a token.
+// stripURL removes the URL from a net/http error, because it may contain a token.
 func plainError(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
@@ -63,7 +63,7 @@ func plainError(err error) error {
 	return err
 }
 
-// deliver sends events and returns how many of the first arrived.
+// deliver sends events and returns the number of leading events that were delivered.
 func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	if all, ok := s.(eventSender); ok {
 		return all.sendEvents(ctx, events)
@@ -85,7 +85,7 @@ func deliver(ctx context.Context, s sender, t *Target, events []*metapb.Event) (
 	return deliverKeys(ctx, s, t, events)
 }
 
-// orderOf names what must stay in order.
+// orderingKey returns the key within which events must stay in order.
 func orderOf(e *metapb.Event) string { return e.GetSource().GetBucket() + "/" + e.Key }
 
 func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
@@ -103,7 +103,8 @@ func deliverBatches(ctx context.Context, s sender, t *Target, events []*metapb.E
 	return len(events), nil
 }
 
-// deliverKeys sends each event by itself: those of one key in order, those of some keys at the same time.
+// deliverByKey sends each event as a separate message. Events for the same key are sent in order,
+// and different keys concurrently.
 func deliverKeys(ctx context.Context, s sender, t *Target, events []*metapb.Event) (int, error) {
 	if len(events) == 1 {
 		return deliverBatches(ctx, s, &Target{Batch: 1, Format: t.Format}, events)

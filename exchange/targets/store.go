@@ -12,11 +12,11 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// storeConnections is how many versions are sent to another store at the same time. More would wait in each of the groups, and a new
-// connection costs more than a small version.
+// maxS3Connections is the maximum number of versions sent to one S3 target concurrently. Across all
+// groups many more may be ready, and opening a connection costs more than sending a small version.
 const storeConnections = 64
 
-// store sends versions to another store. It has no use for messages.
+// s3Sender replicates versions to an S3 target. It does not deliver messages.
 type store struct{ *replicator.Peer }
 
 func (t *Targets) newStore(target *Target, c *Credentials) (sender, error) {
@@ -36,7 +36,7 @@ func (t *Targets) newStore(target *Target, c *Credentials) (sender, error) {
 		CheckAuthor: t.cfg.CheckAuthor}, t.cfg.Logger)}, nil
 }
 
-// send tests the connection: only tests send messages to stores.
+// send only checks the connection, because the only messages sent to S3 targets are test events.
 func (s store) send(ctx context.Context, _ *message) error { return s.Test(ctx) }
 
 func (s store) sendEvents(ctx context.Context, events []*metapb.Event) (int, error) {
@@ -45,7 +45,8 @@ func (s store) sendEvents(ctx context.Context, events []*metapb.Event) (int, err
 
 func (s store) close() { s.Close() }
 
-// Replicated is what this node has brought to the stores since it connected to them.
+// ReplicationStats returns this node's replication counters for each S3 target, since it connected
+// to that target.
 func (t *Targets) Replicated() (all []telemetry.Replicas) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,7 +58,8 @@ func (t *Targets) Replicated() (all []telemetry.Replicas) {
 	return all
 }
 
-// Find completes the name of a store that buckets are replicated to: "" is the only one there is. It returns "" if there is none.
+// Find returns the name of the matching S3 target, or "" if there is none. An empty name matches
+// the only S3 target if exactly one exists.
 func (t *Targets) Find(ctx context.Context, name string) (string, error) {
 	if err := t.read(ctx, 0); err != nil {
 		return "", err

@@ -10,64 +10,71 @@ import (
 	"holdfast/internal/kind"
 )
 
-// The kinds of targets.
+// Target kinds.
 const (
 	Webhook = "webhook"
 	Kafka   = "kafka"
 	NATS    = "nats"
 	AMQP    = "amqp"
 	Redis   = "redis"
-	S3      = "s3" // another store, to which buckets are replicated
+	S3      = "s3" // a replication destination
 )
 
-// The formats of messages.
+// Message formats.
 const (
 	FormatAWS   = "aws"
 	FormatMinIO = "minio"
 )
 
-// MaxTargets bounds the targets of a cluster: each node may hold a connection to each.
+// MaxTargets is the maximum number of targets per cluster. Every node may hold a connection to
+// every target.
 const MaxTargets = 100
 
-// maxBatch bounds the events in one request to a webhook.
+// maxBatch is the maximum number of events per webhook request.
 const maxBatch = 1000
 
-// Target is a receiver of events.
+// Target is an event receiver or a replication destination.
 type Target struct {
 	Name   string `json:"name"`
 	Kind   string `json:"kind"`
 	URL    string `json:"url"`
 	Format string `json:"format"`
-	// Topic is a topic of Kafka, a subject of NATS, a routing key of AMQP or a list of Redis.
+	// Topic is the Kafka topic, NATS subject, AMQP routing key or Redis list.
 	Topic string `json:"topic,omitempty"`
-	// Exchange of AMQP; "" is the default exchange, whose routing keys are the names of queues.
+	// Exchange is the AMQP exchange. If it is empty, the default exchange is used, which routes by
+	// queue name.
 	Exchange string `json:"exchange,omitempty"`
-	// Batch is how many events a request to a webhook may have. 1: each event is a request.
+	// Batch is the maximum number of events per webhook request.
 	Batch int `json:"batch,omitempty"`
-	// Core has NATS publish without JetStream: subscribers that are not connected miss events.
+	// Core selects core NATS instead of JetStream. Subscribers then miss events while they are
+	// disconnected.
 	Core bool `json:"core,omitempty"`
-	// AllowHTTP takes a store without TLS: anybody on the network path can read and change what is replicated.
+	// AllowHTTP permits an S3 target without TLS. Anyone on the network path can then read and
+	// modify replicated data.
 	AllowHTTP bool `json:"allow_http,omitempty"`
-	// Region is what requests to a store are signed for; "": that of the cluster.
+	// Region is the signing region of an S3 target. It defaults to the cluster's region.
 	Region string `json:"region,omitempty"`
-	// Implicit: "mc replicate add" has defined the store. It is removed with the last rule that names it.
+	// Implicit marks a target created by "mc replicate add". It is removed together with the last
+	// rule that refers to it.
 	Implicit bool `json:"implicit,omitempty"`
-	// Allow are the accounts whose buckets may have rules with the target. Empty only as 0.2.0 stored it: see grants.
+	// Allow lists the accounts that may use the target. It is empty only for targets stored by
+	// release 0.2.0; see effectiveGrants.
 	Allow  []Grant   `json:"allow,omitempty"`
-	CA     string    `json:"ca,omitempty"` // certificates in PEM form; "": those of the system
+	CA     string    `json:"ca,omitempty"` // PEM certificates; empty selects the system roots
 	Added  time.Time `json:"added"`
-	Sealed []byte    `json:"sealed,omitempty"` // Credentials in JSON
+	Sealed []byte    `json:"sealed,omitempty"` // encrypted JSON encoding of Credentials
 
-	at *address // URL, parsed
+	at *address // parsed form of URL
 }
 
-// Credentials are what a target wants to see. All fields may be empty.
+// Credentials authenticate this cluster to a target. All fields are optional.
 type Credentials struct {
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
-	// Token is sent to a webhook as "Authorization: Bearer TOKEN", or as it is if it has a space; and to NATS.
+	// Token is the NATS token or the webhook bearer token. A webhook token that contains a space is
+	// sent as the entire Authorization header.
 	Token string `json:"token,omitempty"`
-	// Certificate and Key of the client, in PEM form.
+	// Certificate and Key are the PEM-encoded TLS client certificate and its private key.
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
 }
@@ -76,7 +83,7 @@ func invalid(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-// check completes a target, or says what is wrong with it.
+// validate checks the target's settings and fills in defaults.
 func (t *Target) check() error {
 	if err := t.parse(); err != nil {
 		return err
@@ -104,7 +111,7 @@ func (t *Target) check() error {
 	return nil
 }
 
-// tls is the configuration of connections; nil without TLS.
+// tlsConfig returns the TLS configuration for the target, or nil if it does not use TLS.
 func (t *Target) tls(c *Credentials) (*tls.Config, error) {
 	if !t.at.secure {
 		return nil, nil

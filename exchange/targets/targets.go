@@ -24,45 +24,46 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// collection is where targets are in the system group.
+// collection is the system group collection that stores targets.
 const collection = "event-targets"
 
-// Outboxes says what waits in the groups; *object.Engine does.
+// Outboxes provides access to the event queues of all groups. It is implemented by *object.Engine.
 type Outboxes interface {
 	EventsStatus(ctx context.Context) (object.EventsStatus, error)
 	ForgetTarget(ctx context.Context, target string) error
 }
 
-// Buckets are those of all accounts; *object.Engine has them.
+// Buckets provides access to the buckets of all accounts. It is implemented by *object.Engine.
 type Buckets interface {
 	ListBuckets(ctx context.Context, prefix, after string, limit int) (page []object.BucketInfo, more bool, err error)
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 }
 
-// refreshEvery is for how long a node believes what it knows of targets.
+// refreshInterval is how long a node caches the list of targets.
 const refreshEvery = 5 * time.Second
 
-// Config is what Targets are made of.
+// Config configures Targets.
 type Config struct {
-	// Metadata keeps the targets. Required.
+	// Metadata stores the targets. Required.
 	Metadata documents.Group
-	// Outboxes of all groups. Required.
+	// Outboxes holds the queued events. Required.
 	Outboxes Outboxes
-	// Secret is the cluster's root key, under which credentials are sealed. Required.
+	// Secret is the cluster's root key, used to encrypt credentials. Required.
 	Secret secret.Cluster
-	// Versions are what is replicated to other stores. nil: nothing is.
+	// Versions provides the versions to replicate. If it is nil, replication is disabled.
 	Versions replicator.Engine
-	// Buckets have the rules that name targets. Required.
+	// Buckets provides the rules that refer to targets. Required.
 	Buckets Buckets
-	// Accounts own them. Required.
+	// Accounts resolves bucket owners. Required.
 	Accounts Accounts
-	// Decrypts reports whether a principal, by its unique ID, may have a master key open data keys. nil: nobody may.
+	// CanDecrypt reports whether a principal, given by unique ID, may decrypt data keys with a
+	// master key. If it is nil, no principal may.
 	Decrypts func(ctx context.Context, principal, key string) (bool, error)
 	// CheckAuthor checks each version before it is replicated. nil allows all versions.
 	CheckAuthor replicator.AuthorCheck
-	// Region is in the ARNs that status shows.
+	// Region is the region used in target ARNs.
 	Region string
-	// Rand is crypto/rand.Reader but in tests.
+	// Rand is the source of randomness. The default is crypto/rand.Reader.
 	Rand   io.Reader
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -85,28 +86,28 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Targets are those of the cluster, as this node knows them.
+// Targets manages the cluster's targets and this node's connections to them.
 type Targets struct {
 	cfg   Config
 	box   access.Box
-	first string // ID of the first account
+	first string
 
 	mu       sync.Mutex
 	all      map[string]*entry
-	revision uint64    // of the collection
-	asked    time.Time // when it was read
+	revision uint64    // revision of the cached collection
+	asked    time.Time // time of the last refresh
 
-	closing sync.WaitGroup // connections
+	closing sync.WaitGroup // senders that are being closed
 }
 
-// entry is a target with its sender, which is opened when it is needed.
+// entry holds a target and its lazily created sender.
 type entry struct {
 	Target
 	revision uint64
 	sender   sender
 }
 
-// New makes Targets.
+// New returns a Targets for the given configuration.
 func New(cfg Config) (*Targets, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -122,10 +123,10 @@ func New(cfg Config) (*Targets, error) {
 	return &Targets{cfg: cfg, box: box, first: first.ID, all: map[string]*entry{}}, nil
 }
 
-// closeTime is how long Close waits for receivers that do not answer.
+// closeTimeout is how long Close waits for unresponsive receivers.
 const closeTime = 5 * time.Second
 
-// Close ends all connections.
+// Close closes all connections.
 func (t *Targets) Close() {
 	t.mu.Lock()
 	for _, e := range t.all {
@@ -145,14 +146,15 @@ func (t *Targets) Close() {
 	}
 }
 
-// hangUp ends the connection of a target, and waits for nobody: a receiver that hangs must not hold up the others.
+// closeSenderAsync closes a target's sender in the background, so that a hung receiver does not
+// block the others.
 func (t *Targets) hangUp(e *entry) {
 	if s := e.sender; s != nil {
 		t.closing.Go(s.close)
 	}
 }
 
-// read brings the targets up to date, if what is known is older than it may be.
+// refresh reloads the targets if the cache is older than maxAge.
 func (t *Targets) read(ctx context.Context, age time.Duration) error {
 	now := t.cfg.Now()
 	t.mu.Lock()
@@ -168,14 +170,15 @@ func (t *Targets) read(ctx context.Context, age time.Duration) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.asked = now
-	if is == revision && is != 0 || is < t.revision { // nothing is new, or another has read more meanwhile
+	if is == revision && is != 0 || is < t.revision { // unchanged, or a concurrent refresh loaded a newer revision
 		return nil
 	}
 	t.revision = is
 	return t.take(all)
 }
 
-// take replaces what is known. Targets that have not changed keep their connections. mu is held.
+// replaceEntries replaces the cached targets. Unchanged targets keep their connections. t.mu must
+// be held.
 func (t *Targets) take(documents []*metapb.Document) error {
 	all := map[string]*entry{}
 	for _, d := range documents {
@@ -187,7 +190,7 @@ func (t *Targets) take(documents []*metapb.Document) error {
 		if err := json.Unmarshal(d.Value, &e.Target); err != nil {
 			return kind.Wrap(kind.Damaged, err, "targets: the record of %q", d.Name)
 		}
-		if err := e.parse(); err != nil { // a later version may know more kinds
+		if err := e.parse(); err != nil { // may be a kind added by a later release
 			t.cfg.Logger.Error("cannot use a target of events or replication", "target", d.Name, "error", err)
 		}
 		if e.exposed() && !e.AllowHTTP {
@@ -204,7 +207,8 @@ func (t *Targets) take(documents []*metapb.Document) error {
 	return nil
 }
 
-// find is a target with its sender. One that is not known is looked for again.
+// lookup returns a target and its sender. On a cache miss it reloads the targets before returning
+// outbox.ErrNoTarget.
 func (t *Targets) find(ctx context.Context, name string) (*Target, sender, error) {
 	if err := t.read(ctx, refreshEvery); err != nil {
 		return nil, nil, err
@@ -241,14 +245,15 @@ func (t *Targets) known(name string) (*Target, sender, error) {
 	return &e.Target, e.sender, nil
 }
 
-// Names are those of the targets that this node knows.
+// Names returns the names of the targets in this node's cache.
 func (t *Targets) Names() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.all))
 }
 
-// Refused is how many versions of objects a store could never take, since this node connected to it.
+// FailureCount returns the number of versions that permanently failed to replicate to a target
+// since this node connected to it.
 func (t *Targets) Refused(name string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -266,7 +271,7 @@ func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Eve
 	if err != nil {
 		return 0, err
 	}
-	if target.Kind != S3 { // of stores, the rules say the bucket as well
+	if target.Kind != S3 { // S3 targets are checked later, when the destination bucket is known
 		if err := t.permitOwner(target, events[0].GetSource().GetBucketOwner(), ""); err != nil {
 			return 0, err
 		}
@@ -274,7 +279,7 @@ func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Eve
 	return deliver(ctx, s, target, events)
 }
 
-// Known reports whether there is a target of this name.
+// Known reports whether an event target with the given name exists. S3 targets do not count.
 func (t *Targets) Known(ctx context.Context, name string) (bool, error) {
 	target, _, err := t.find(ctx, name)
 	if errors.Is(err, outbox.ErrNoTarget) {

@@ -29,13 +29,13 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// hook is a webhook that answers by status, and remembers requests.
+// fakeWebhook records requests and responds with a configurable status.
 type hook struct {
 	*httptest.Server
 	mu      sync.Mutex
 	status  func(n int, body string) int
 	header  []http.Header
-	arrived []string // with an answer of 200
+	arrived []string // bodies of the requests that got status 200
 }
 
 func newHook(t *testing.T) *hook {
@@ -67,7 +67,7 @@ func (o *outboxes) ForgetTarget(context.Context, string) error {
 	return nil
 }
 
-// onlyFirst is a cluster whose first account owns everything.
+// singleAccount simulates a cluster in which the first account owns everything.
 type onlyFirst struct{ first access.Account }
 
 func (f onlyFirst) Account(string) (access.Account, bool) { return f.first, true }
@@ -81,7 +81,7 @@ func (onlyFirst) ListBuckets(context.Context, string, string, int) ([]object.Buc
 	return nil, false, nil
 }
 
-// node makes Targets of a node of a cluster.
+// newTestTargets returns the Targets of one node in a test cluster.
 func node(t *testing.T, groups *metatest.Groups, root secret.Cluster, boxes Outboxes) *Targets {
 	t.Helper()
 	first, err := access.FirstAccount(access.Config{Secret: root})
@@ -104,7 +104,8 @@ func newRoot(t *testing.T) secret.Cluster {
 	return root
 }
 
-// TestCredentialsReachTheWebhookAlone: they are in its requests, and in no record, status or error.
+// TestCredentialsAreSentOnlyToWebhook checks that credentials appear in webhook requests but not in
+// stored records, status output or errors.
 func TestCredentialsReachTheWebhookAlone(t *testing.T) {
 	h, groups, root := newHook(t), metatest.New(1), newRoot(t)
 	one, other := node(t, groups, root, &outboxes{}), node(t, groups, root, &outboxes{})
@@ -118,7 +119,7 @@ func TestCredentialsReachTheWebhookAlone(t *testing.T) {
 	if s.ARN != "arn:aws:sqs:us-east-1::hook" {
 		t.Error(s.ARN)
 	}
-	// Another node learns of the target when somebody names it.
+	// Another node loads the target on first use.
 	if n, err := other.Deliver(t.Context(), "hook", []*metapb.Event{event("a", 1)}); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
@@ -144,7 +145,8 @@ func TestCredentialsReachTheWebhookAlone(t *testing.T) {
 	}
 }
 
-// TestWebhookFailuresKeepTheOrder: an event counts as arrived after all earlier ones, and none of its key overtakes it.
+// TestWebhookFailuresPreserveOrder checks that an event counts as delivered only after all earlier
+// ones, and that events for the same key are never reordered.
 func TestWebhookFailuresKeepTheOrder(t *testing.T) {
 	h := newHook(t)
 	h.status = func(n int, _ string) int { return []int{200, 200, 500, 200, 302, 200, 404}[n%7] }
@@ -241,7 +243,8 @@ func TestWrongTargetsAreRefused(t *testing.T) {
 	}
 }
 
-// TestKeysSurviveTheirEncoding: every key comes back, in both formats, and the message is valid JSON.
+// TestKeyEncodingRoundTrip checks that any key survives encoding in both formats, and that the
+// message is valid JSON.
 func TestKeysSurviveTheirEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := event(rapid.String().Draw(t, "key"), 1)
@@ -278,18 +281,19 @@ func TestMinIOFormat(t *testing.T) {
 	}
 }
 
-// TestErrorsAreShownWhileEventsWait: those that other events do not meet, too.
+// TestErrorIsShownWhileEventsAreQueued checks that an error stays visible even if other events are
+// delivered.
 func TestErrorsAreShownWhileEventsWait(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 	for _, c := range []struct {
-		failed, arrived, oldest time.Duration // ago; 0: nothing waits
+		failed, arrived, oldest time.Duration // ages; an oldest of 0 means an empty queue
 		want                    string
 	}{
 		{5 * time.Second, time.Second, time.Hour, "refused"},
-		{5 * time.Second, time.Second, 2 * time.Second, ""}, // what was refused has arrived
+		{5 * time.Second, time.Second, 2 * time.Second, ""}, // the rejected event has since been delivered
 		{5 * time.Second, time.Second, 0, ""},
-		{5 * time.Minute, time.Second, time.Hour, ""}, // it takes events again, and has much to catch up
+		{5 * time.Minute, time.Second, time.Hour, ""}, // the target has recovered and is catching up
 		{5 * time.Minute, time.Hour, time.Hour, "refused"},
 	} {
 		s, boxes := Status{Target: Target{Name: "x"}}, []*metapb.Outbox{}
@@ -303,7 +307,7 @@ func TestErrorsAreShownWhileEventsWait(t *testing.T) {
 	}
 }
 
-// event returns the n-th event for a key.
+// newEvent returns the nth event for a key.
 func event(key string, n int) *metapb.Event {
 	return &metapb.Event{Name: "ObjectCreated:Put", Rule: "r", TimeMs: 1_700_000_000_123, Sequence: uint64(n), Key: key, Size: 3, Etag: "e", ContentType: "text/plain",
 		Source: &metapb.EventSource{Bucket: "photos", Region: "us-east-1", Principal: "AWS:me"}}

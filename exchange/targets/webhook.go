@@ -15,20 +15,22 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	// sendTimeout bounds one request or message. A receiver that hangs is tried again after that.
+	// sendTimeout is the timeout for one request or message. Delivery is retried after a timeout.
 	sendTimeout = 10 * time.Second
-	// webhookConnections is how many keys of an outbox are sent at the same time.
+	// webhookConnections is the number of keys per outbox that are sent concurrently.
 	webhookConnections = 4
-	// maxAnswer is how much of an answer is read, so that its connection can be used again, in bytes.
+	// maxDrainSize is the maximum number of response bytes that are read so that the connection can
+	// be reused.
 	maxAnswer = 64 << 10
 )
 
 // webhook sends events as POST requests.
 type webhook struct {
 	url    *url.URL
-	header http.Header // of each request; nobody changes it
-	// transport sends requests by itself: an http.Client would follow redirects, and cost a goroutine for each request. A redirect
-	// would take the event, and the token with it, to an address that no operator chose.
+	header http.Header // shared by all requests; read-only
+	// transport is used directly because an http.Client would follow redirects and start a
+	// goroutine per request. A redirect would send the event and the token to an address that no
+	// operator approved.
 	transport *http.Transport
 }
 
