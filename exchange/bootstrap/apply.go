@@ -136,11 +136,11 @@ func (a *Applier) Apply(ctx context.Context) (all bool) {
 	known := a.Problems()
 	for _, p := range left {
 		if !slices.ContainsFunc(known, func(old Problem) bool { return old.String() == p.String() }) {
-			a.Logger.Error("a part of the bootstrap file is not applied; it will be tried again", "what", p.What, "error", p.Why)
+			a.Logger.Error("cannot apply bootstrap entry; will retry", "what", p.What, "error", p.Why)
 		}
 	}
 	if len(known) > 0 && len(left) == 0 {
-		a.Logger.Info("all of the bootstrap file is applied now")
+		a.Logger.Info("bootstrap file fully applied")
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -166,7 +166,7 @@ func (a *Applier) steps(ctx context.Context) (left []Problem) {
 		case err == nil:
 			a.done[s.what] = true
 			if changed {
-				a.Logger.Info("the bootstrap file changed something", "what", s.what)
+				a.Logger.Info("bootstrap change applied", "what", s.what)
 			}
 		case errors.As(err, &refused) || access:
 			left = append(left, Problem{s.what, err})
@@ -242,7 +242,7 @@ func (a *Applier) makeBucket(ctx context.Context, name string, b *Bucket) (bool,
 		h.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
 	if res, err = a.S3.Ask(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
-		return false, fmt.Errorf("%w A name has 3 to 63 lower-case letters, digits, dots and hyphens", err)
+		return false, fmt.Errorf("%w Bucket names must consist of 3 to 63 lower-case letters, digits, dots and hyphens", err)
 	} else if err != nil {
 		return false, err
 	}

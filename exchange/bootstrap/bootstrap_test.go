@@ -86,7 +86,7 @@ func TestFileIsAppliedOnce(t *testing.T) {
 	s := storetest.New(t)
 	f := source(t, file, "secret-of-app")
 	f.Buckets = []string{"photos", "extra"}
-	if log := apply(t, s, f); strings.Contains(log, "ERROR") || strings.Count(log, "changed something") != 15 {
+	if log := apply(t, s, f); strings.Contains(log, "ERROR") || strings.Count(log, "change applied") != 15 {
 		t.Errorf("the first start:\n%s", log)
 	}
 	if log := apply(t, s, f); log != "" {
@@ -117,8 +117,8 @@ func TestMistakeStopsNothingElse(t *testing.T) {
 	f := source(t, "buckets:\n  Wrong_Name: {}\n  right: {tags: {\"aws:x\": y}}\nusers:\n  app: {policies: [missing, readwrite]}\n", "")
 	log := apply(t, s, f)
 	for _, what := range []string{"bucket Wrong_Name", "bucket right: tagging", "user app: policy missing"} {
-		if !strings.Contains(log, `level=ERROR msg="a part of the bootstrap file is not applied; it will be tried again" what="`+what) {
-			t.Errorf("no word of %s in\n%s", what, log)
+		if !strings.Contains(log, `level=ERROR msg="cannot apply bootstrap entry; will retry" what="`+what) {
+			t.Errorf("missing %s in log:\n%s", what, log)
 		}
 	}
 	if there, err := s.BucketExists(t.Context(), "right"); !there || err != nil {
@@ -141,7 +141,7 @@ func TestMistakeIsNamed(t *testing.T) {
 		"buckets:\n  b: {}\npolicies:\n  p: text\n":                                                     "policy p: line 4",
 		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k, secret_key_file: /missing}]}\n": "user u: access key k: secret_key_file: open /missing",
 		`{"buckets": {"a": {"version": true}, "b": {}}, "users": {"u": {}}}`:                            "bucket a: line 1: unknown setting",
-		"buckets: {b: {}}\nusers:\n  u: {access_keys: {access_key: k, secret_key_file: SECRET}}\n  w: {access_keys: {access_key: k, secret_key_file: SECRET}}\n": "user w: access key k is also given to user u",
+		"buckets: {b: {}}\nusers:\n  u: {access_keys: {access_key: k, secret_key_file: SECRET}}\n  w: {access_keys: {access_key: k, secret_key_file: SECRET}}\n": "user w: access key k is also assigned to user u",
 	} {
 		f, err := bootstrap.Load(source(t, text, "secret").Path)
 		must(t, err)
@@ -185,7 +185,7 @@ func TestSecretThatComesLaterIsApplied(t *testing.T) {
 	}
 	c, there, err := s.Who.Lookup(t.Context(), "app-key")
 	if err != nil || !there || c.SecretKey != "secret-of-app" {
-		t.Errorf("the key is there: %t, %v", there, err)
+		t.Errorf("key exists: %t, %v", there, err)
 	}
 	if u, err := s.Engine.Usage(t.Context(), "photos"); err != nil || u.Quota != 5 {
 		t.Errorf("quota %d, %v", u.Quota, err)
@@ -204,11 +204,11 @@ func TestAKeyStaysSwitchedOff(t *testing.T) {
 			t.Error(log)
 		}
 		if k, err := s.Who.Key(t.Context(), "app-key"); err != nil || k.Active {
-			t.Errorf("with %q it is on again: %v", secret, err)
+			t.Errorf("key was re-enabled with secret %q: %v", secret, err)
 		}
 	}
 	if same, err := s.Who.HasSecret(t.Context(), "app-key", "another-secret"); err != nil || !same {
-		t.Errorf("it does not have the secret of the file: %v", err)
+		t.Errorf("key does not have the secret from the file: %v", err)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestFileTakesSettingsBack(t *testing.T) {
 	off := "buckets:\n  photos: {versioning: false, quota: 0, tags: {}, encryption: none, expire: []}\n" +
 		"users:\n  ann: {}\n  bob: {access_keys: [{access_key: app-key, secret_key_file: SECRET}]}\n"
 	for _, changes := range []int{6, 0} {
-		if log := apply(t, s, source(t, off, "secret-of-app")); strings.Contains(log, "ERROR") || strings.Count(log, "changed something") != changes {
+		if log := apply(t, s, source(t, off, "secret-of-app")); strings.Contains(log, "ERROR") || strings.Count(log, "change applied") != changes {
 			t.Errorf("want %d changes:\n%s", changes, log)
 		}
 	}
@@ -240,6 +240,6 @@ func TestFileTakesSettingsBack(t *testing.T) {
 	k, err := s.Who.Key(t.Context(), "app-key")
 	must(t, err)
 	if owner, _, err := s.Who.Find(t.Context(), k.User); err != nil || owner.Name != "bob" {
-		t.Errorf("the key is of %+v, %v", owner, err)
+		t.Errorf("key owner is %+v, %v", owner, err)
 	}
 }

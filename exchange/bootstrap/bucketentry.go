@@ -67,7 +67,7 @@ func parseBucket(v yamlfile.Value) (b Bucket, err error) {
 		},
 	})
 	if err == nil && b.ObjectLock && b.Versioning != nil && !*b.Versioning {
-		err = errors.New("object_lock needs versioning: leave versioning out, or set it to true")
+		err = errors.New("object_lock requires versioning: omit versioning or set it to true")
 	}
 	return b, err
 }

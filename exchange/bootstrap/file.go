@@ -93,7 +93,7 @@ func fields(v yamlfile.Value, known map[string]func(yamlfile.Value) error) error
 		parse := known[e.Name]
 		switch {
 		case parse == nil:
-			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; there are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
+			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; valid settings are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(known)), ", ")))
 		case !e.Null():
 			if err := parse(e.Value); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", e.Name, err))

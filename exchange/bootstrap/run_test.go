@@ -63,10 +63,10 @@ func TestHalfSavedFileIsReadAgain(t *testing.T) {
 			select {
 			case <-ended:
 			case <-time.After(time.Hour):
-				t.Error("it looks at the file for ever")
+				t.Error("Run did not return")
 			}
 			if !slices.Equal(s.names, []string{"a", "b"}) {
-				t.Errorf("begun with %q: the buckets %q were made", begin, s.names)
+				t.Errorf("initial contents %q: created buckets %q", begin, s.names)
 			}
 		})
 	}
@@ -84,14 +84,14 @@ func TestFileWaitsForTheCluster(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-ended:
-			t.Fatal("it has given up")
+			t.Fatal("Run returned before the file was applied")
 		default:
 		}
 		s.away.Store(false)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if !slices.Equal(s.names, []string{"a"}) {
-			t.Errorf("the buckets %q were made", s.names)
+			t.Errorf("created buckets %q", s.names)
 		}
 		<-ended
 	})

@@ -31,7 +31,7 @@ func parsePolicy(v yamlfile.Value) (string, error) {
 		return text, nil
 	}
 	if _, err := v.Entries(); err != nil || v.Null() {
-		return "", fmt.Errorf("line %d: a policy is a mapping with Version and Statement, or a text with JSON", v.Line())
+		return "", fmt.Errorf("line %d: a policy must be a mapping with Version and Statement, or a JSON string", v.Line())
 	}
 	b, err := json.Marshal(v.Any())
 	return string(b), err
@@ -75,7 +75,7 @@ func (f *File) readSecrets() {
 		for _, k := range u.AccessKeys {
 			err := k.read()
 			if owner, taken := owners[k.AccessKey]; err == nil && taken {
-				err = fmt.Errorf("access key %s is also given to user %s", k.AccessKey, owner)
+				err = fmt.Errorf("access key %s is also assigned to user %s", k.AccessKey, owner)
 			}
 			if err != nil {
 				f.problem("user "+name, err)

@@ -85,7 +85,7 @@ func New(address, ca, region string, credentials sigv4.Credentials, connections 
 	if ca != "" {
 		roots = x509.NewCertPool()
 		if !roots.AppendCertsFromPEM([]byte(ca)) {
-			return nil, errors.New("the CA file has no certificate in PEM form")
+			return nil, errors.New("the CA file contains no PEM certificate")
 		}
 	}
 	return NewWithRoots(address, roots, region, credentials, connections)
@@ -131,9 +131,9 @@ func endpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
-		return nil, errors.New("the address of a store is http://HOST:PORT or https://HOST:PORT")
+		return nil, errors.New("the store address must be http://HOST:PORT or https://HOST:PORT")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil:
-		return nil, errors.New("the address of a store has no path, query or user: give the credentials in a file")
+		return nil, errors.New("the store address must not contain a path, query or user; provide credentials in a file")
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
@@ -191,11 +191,11 @@ func refusal(res *http.Response) error {
 	}
 	switch {
 	case res.StatusCode < 400:
-		e.Code, e.Message = "Redirect", fmt.Sprintf("the store redirects to %q, which is not followed: use that address", res.Header.Get("Location"))
+		e.Code, e.Message = "Redirect", fmt.Sprintf("the store redirects to %q; redirects are not followed, so use that address instead", res.Header.Get("Location"))
 	case res.StatusCode >= 500 && res.StatusCode != http.StatusNotImplemented || res.StatusCode == http.StatusTooManyRequests:
 		return fmt.Errorf("%w: %w", ErrAway, e)
 	case e.Code == "" && res.StatusCode == http.StatusNotFound:
-		e.Code, e.Message = "NotFound", "it is not there"
+		e.Code, e.Message = "NotFound", "the resource does not exist"
 	}
 	return e
 }
@@ -231,7 +231,7 @@ func (c *Client) document(ctx context.Context, limit time.Duration, method, buck
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrAway, err)
 	case len(text) > MaxDocument:
-		return nil, fmt.Errorf("an answer of the store is longer than %d MiB", MaxDocument>>20)
+		return nil, fmt.Errorf("the store's response exceeds %d MiB", MaxDocument>>20)
 	}
 	return text, nil
 }

@@ -34,7 +34,7 @@ func (c *Client) Begin(ctx context.Context, bucket, key string, header http.Head
 	defer res.Body.Close()
 	var begun struct{ UploadId string } //nolint:revive,staticcheck // the name of the XML element
 	if err := xml.NewDecoder(io.LimitReader(res.Body, MaxDocument)).Decode(&begun); err != nil || begun.UploadId == "" {
-		return nil, fmt.Errorf("%w: it gave no upload ID", ErrAway)
+		return nil, fmt.Errorf("%w: the response has no upload ID", ErrAway)
 	}
 	return &Upload{client: c, bucket: bucket, key: key, id: begun.UploadId}, nil
 }
@@ -61,7 +61,7 @@ func (u *Upload) Complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return late(answer, "it did not complete an upload: ")
+	return late(answer, "cannot complete multipart upload: ")
 }
 
 // embeddedError returns the error in the body of a 200 response, if any. S3 reports errors this way

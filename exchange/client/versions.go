@@ -78,7 +78,7 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 			v := &page.Versions[i]
 			if len(all) > 0 && v.Key != all[0].Key {
 				if v.Key < all[0].Key {
-					return fmt.Errorf("the store lists %q after %q: only listings in the order of UTF-8 bytes can be read", v.Key, all[0].Key)
+					return fmt.Errorf("the store listed %q after %q: listings must be sorted in UTF-8 byte order", v.Key, all[0].Key)
 				}
 				if err := give(); err != nil {
 					return err
@@ -91,7 +91,7 @@ func (c *Client) Histories(ctx context.Context, bucket, prefix, after string, us
 			return give()
 		}
 		if !page.Next(q) {
-			return errors.New("the store repeats a page of its listing")
+			return errors.New("the store returned the same listing page twice")
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (c *Client) Versions(ctx context.Context, bucket string, q url.Values) (*Ve
 	}
 	page, err := readVersions(text)
 	if err != nil {
-		return nil, fmt.Errorf("read a listing of the store: %w", err)
+		return nil, fmt.Errorf("parse version listing: %w", err)
 	}
 	return page, nil
 }

@@ -21,7 +21,7 @@ const countShare = 20
 func (r *run) after(ctx context.Context, job *Job, m *Moved) error {
 	c, err := r.copier(ctx, job, m)
 	if kind.Is(err, kind.NoSuchBucket) {
-		m.Notes, m.Left, m.Waiting = []string{"clients have deleted this bucket here since the switch"}, &Left{Counted: time.Now().UTC()}, ""
+		m.Notes, m.Left, m.Waiting = []string{"a client deleted the local bucket after the switch"}, &Left{Counted: time.Now().UTC()}, ""
 		m.uncompared(job)
 		r.note(ctx, m)
 		return nil
@@ -32,7 +32,7 @@ func (r *run) after(ctx context.Context, job *Job, m *Moved) error {
 	if m.unverified(job) {
 		err := r.bucket(ctx, job, m)
 		if client.IsCode(err, "NoSuchBucket") {
-			m.uncompared(job, Failure{Reason: "the source does not have this bucket any more"})
+			m.uncompared(job, Failure{Reason: "the bucket no longer exists at the source"})
 			r.note(ctx, m)
 			err = nil
 		}

@@ -41,7 +41,7 @@ const clockError = time.Hour
 func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) error {
 	var a abandoned
 	if text := b.Documents[abandonedSetting]; len(text) == 0 || json.Unmarshal(text, &a) != nil || a.Source != r.name {
-		return errors.New("a bucket of this name is here already, and has objects")
+		return errors.New("a bucket with this name already exists and has objects")
 	}
 	s := &shelf{engine: here, bucket: b.Name}
 	for {
@@ -60,7 +60,7 @@ func (r *remote) again(ctx context.Context, here Engine, b *object.BucketInfo) e
 		}
 		for _, e := range younger {
 			if !slices.ContainsFunc(there, func(v version) bool { return v.ID == e.Identity }) {
-				return fmt.Errorf("clients have changed %q here since the import was given up, and the source does not have its version %s: copy it there, then delete that version or the whole bucket here", e.Key, e.VersionID)
+				return fmt.Errorf("a client changed %q after the import was abandoned, and version %s does not exist at the source: copy it to the source, then delete that version or the whole bucket from this cluster", e.Key, e.VersionID)
 			}
 		}
 	}

@@ -27,13 +27,13 @@ func (r *run) makeBucket(ctx context.Context, m *Moved) error {
 		header := http.Header{}
 		lock := objectLock()
 		if f, err := r.from.setting(ctx, m.Bucket, &lock); err != nil {
-			return fmt.Errorf("read the setting %s at the source: %w", lock.name, err)
+			return fmt.Errorf("read %s setting from the source: %w", lock.name, err)
 		} else if f.text != nil {
 			header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 		}
 		res, err := r.here.Ask(ctx, http.MethodPut, m.Bucket, "", nil, header, nil)
 		if err != nil {
-			return fmt.Errorf("make the bucket: %w", err)
+			return fmt.Errorf("create bucket: %w", err)
 		}
 		res.Body.Close()
 	}
@@ -53,7 +53,7 @@ func (i *Importer) free(ctx context.Context, from *remote, name string) (ours bo
 		return false, fmt.Errorf("the bucket is being imported from %s", other)
 	}
 	if from.owner != "" && b.Owner != from.owner {
-		return false, errors.New("a bucket of this name is here already, and belongs to another account, which could read everything")
+		return false, errors.New("a bucket with this name already exists and belongs to another account, which would gain access to the imported data")
 	}
 	page, err := i.cfg.Engine.ListVersions(ctx, object.ListVersionsRequest{Bucket: name, Limit: 1})
 	if err == nil && len(page.Entries) > 0 {
@@ -72,7 +72,7 @@ func (r *run) close(ctx context.Context, name string) error {
 	if err == nil && j.State != Stopped && slices.Contains(j.Buckets, name) {
 		return nil
 	}
-	return errors.Join(errors.New("the bucket is not to be imported any more"), err, r.i.giveUp(ctx, r.source.Name, []string{name}))
+	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.giveUp(ctx, r.source.Name, []string{name}))
 }
 
 // checkImportable returns an error if any bucket of the job cannot be copied, so that the operator
@@ -89,7 +89,7 @@ func (i *Importer) possible(ctx context.Context, j *Job) error {
 			err = from.keeps(ctx, name)
 		}
 		if err != nil && !errors.Is(err, client.ErrAway) {
-			return invalid("The bucket %q cannot be imported: %v. Solve that, or leave the bucket out with: holdfast admin import skip %s %s",
+			return invalid("The bucket %q cannot be imported: %v. Fix the problem, or skip the bucket with: holdfast admin import skip %s %s",
 				name, err, shell.Word(j.Source, "SOURCE"), shell.Word(name, "BUCKET"))
 		}
 	}
@@ -105,7 +105,7 @@ func (i *Importer) missed(ctx context.Context, j *Job) ([]string, error) {
 	defer from.Close()
 	names, err := from.buckets(ctx)
 	if err != nil {
-		return nil, invalid("The source does not list its buckets: %v. Repeat the command when it does.", err)
+		return nil, invalid("Cannot list the buckets of the source: %v. Retry when the source is available.", err)
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
@@ -120,7 +120,7 @@ func (i *Importer) whole(ctx context.Context, j *Job) error {
 	if err != nil || len(missed) == 0 {
 		return err
 	}
-	return invalid("The source has buckets that are not imported: %s. To copy them, run: holdfast admin import start %s. To leave one out: holdfast admin import skip %s %s",
+	return invalid("The source has buckets that are not imported: %s. To copy them, run: holdfast admin import start %s. To skip one, run: holdfast admin import skip %s %s",
 		strings.Join(missed, ", "), shell.Word(j.Source, "SOURCE"), shell.Word(j.Source, "SOURCE"), shell.Word(missed[0], "BUCKET"))
 }
 
@@ -128,11 +128,11 @@ func (i *Importer) whole(ctx context.Context, j *Job) error {
 // opened for writes.
 func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*Job, error) {
 	if len(buckets) == 0 {
-		return nil, invalid("Name the buckets to leave out.")
+		return nil, invalid("Specify the buckets to skip.")
 	}
 	j, err := i.change(ctx, source, func(j *Job) error {
 		if j.over() {
-			return invalid("The import has ended: clients write to the buckets here.")
+			return invalid("The import has ended: clients already write to the buckets in this cluster.")
 		}
 		if err := i.offered(ctx, j, buckets); err != nil {
 			return err
@@ -140,7 +140,7 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		j.Skipped = union(j.Skipped, buckets)
 		j.Buckets = slices.DeleteFunc(j.Buckets, func(name string) bool { return slices.Contains(buckets, name) })
 		if len(j.Buckets) == 0 {
-			return invalid("No bucket would be left. To give the import up, run: holdfast admin import finish %s --abandon", shell.Word(source, "SOURCE"))
+			return invalid("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", shell.Word(source, "SOURCE"))
 		}
 		return nil
 	})
@@ -180,7 +180,7 @@ func (i *Importer) offered(ctx context.Context, j *Job, buckets []string) error 
 	}
 	all = append(all, missed...)
 	if n := slices.IndexFunc(buckets, strange); n >= 0 {
-		return invalid("The bucket %q is not imported from %s.", buckets[n], j.Source)
+		return invalid("The bucket %q is not being imported from %s.", buckets[n], j.Source)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func TestTakenNameHoldsNothingUp(t *testing.T) {
 	})
 	arrived(t, i, "bbb", "ccc")
 	if _, err := i.Switch(t.Context(), "old", false, false); err == nil || !strings.Contains(err.Error(), `"aaa"`) || !strings.Contains(err.Error(), "import skip old aaa") {
-		t.Fatalf("a switch that cannot end: %v", err)
+		t.Fatalf("switch with a conflicting bucket: %v", err)
 	}
 	_, err := i.Skip(t.Context(), "old", []string{"aaa"})
 	must(t, err)
@@ -115,7 +115,7 @@ func TestUnreachableBucketHoldsNothingUp(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := i.Skip(t.Context(), "old", []string{"ccc"}); err == nil {
-		t.Error("an import without buckets")
+		t.Error("skipping the last bucket succeeded")
 	}
 }
 

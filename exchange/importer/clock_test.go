@@ -82,10 +82,10 @@ func TestComparisonIsForItsRequest(t *testing.T) {
 	_, err = i.Verify(ctx, "old")
 	must(t, err)
 	if s := await(t, i, "the next comparison", compared); s.Moved[0].Verified.Settled != 1 {
-		t.Errorf("the result of an earlier comparison: %+v", s.Moved[0].Verified)
+		t.Errorf("got the result of an earlier verification: %+v", s.Moved[0].Verified)
 	}
 	edit(t, to, "imports", "old", func(j *importer.Job) { j.Verify = j.Verify.Add(time.Hour) })
-	await(t, i, "a comparison that a node with a clock ahead asked for", compared)
+	await(t, i, "a verification requested by a node with a fast clock", compared)
 }
 
 // TestClockSkewDoesNotLoseClientWrites writes an object after an import was abandoned, through a

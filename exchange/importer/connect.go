@@ -24,7 +24,7 @@ func (i *Importer) source(ctx context.Context, name string) (*Source, string, er
 			return &all[n], string(key), err
 		}
 	}
-	return nil, "", kind.New(kind.NotFound, "There is no source %q. Add it with: holdfast admin import source add %s", name, shell.Word(name, "NAME"))
+	return nil, "", kind.New(kind.NotFound, "Source %q does not exist. Add it with: holdfast admin import source add %s", name, shell.Word(name, "NAME"))
 }
 
 func (i *Importer) connect(ctx context.Context, name string) (*remote, error) {

@@ -50,7 +50,7 @@ type export struct {
 func readExport(text []byte) (*export, error) {
 	z, err := zip.NewReader(bytes.NewReader(text), int64(len(text)))
 	if err != nil {
-		return nil, fmt.Errorf("the source's export of users is no ZIP archive: %w", err)
+		return nil, fmt.Errorf("the source's IAM export is not a ZIP archive: %w", err)
 	}
 	e := &export{}
 	files := map[string]any{
@@ -69,10 +69,10 @@ func readExport(text []byte) (*export, error) {
 		b, err := io.ReadAll(io.LimitReader(r, client.MaxDocument+1))
 		r.Close()
 		if err == nil && len(b) > client.MaxDocument {
-			err = fmt.Errorf("it is longer than %d MiB", client.MaxDocument>>20)
+			err = fmt.Errorf("file exceeds %d MiB", client.MaxDocument>>20)
 		}
 		if err == nil && json.Unmarshal(b, to) != nil { // discard the JSON error, which could quote a secret
-			err = errors.New("it is not as MinIO writes it")
+			err = errors.New("file is not in MinIO's export format")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", f.Name, err)

@@ -21,7 +21,7 @@ import (
 )
 
 // errCustomerKeyRequired indicates that the object cannot be read without the client's SSE-C key.
-var errCustomer = errors.New("the object is encrypted with a client's key (SSE-C)")
+var errCustomer = errors.New("the object is encrypted with a customer-provided key (SSE-C)")
 
 // errSourceChanged indicates that the object changed after it was listed. The next pass picks up
 // the change.
@@ -64,7 +64,7 @@ func (r *remote) adoption(ctx context.Context, bucket string, v *version) (a *ob
 	if !a.Multipart {
 		if res.ContentLength != v.Size {
 			done()
-			return nil, nil, fmt.Errorf("%w: it has %d bytes, and the listing says %d", errChanged, res.ContentLength, v.Size)
+			return nil, nil, fmt.Errorf("%w: size is %d bytes, but the listing reported %d", errChanged, res.ContentLength, v.Size)
 		}
 		a.Checksum = checksumOf(res.Header)
 		// a composite checksum is unusable without the part boundaries
@@ -124,7 +124,7 @@ func (r *remote) get(ctx context.Context, bucket string, v *version, part int) (
 	switch {
 	case err == nil && res.ContentLength < 0:
 		res.Body.Close()
-		return nil, errors.New("the source does not say how long the object is")
+		return nil, errors.New("the source did not report the object's size")
 	case v.customer != nil && client.IsCode(err, "AccessDenied", "InvalidArgument", "InvalidRequest"):
 		return nil, seal.ErrWrongKey()
 	case client.IsCode(err, "PreconditionFailed", "NoSuchKey", "NoSuchVersion"):
@@ -145,7 +145,7 @@ func (r *remote) headers(v *version) (http.Header, error) {
 		return h, nil
 	}
 	if !r.Secure() {
-		return nil, kind.New(kind.InvalidRequest, "This object is still at %q and encrypted with your key, which is sent over TLS only. The source has to be added with an https:// address.", r.name)
+		return nil, kind.New(kind.InvalidRequest, "This object is still stored at %q and is encrypted with your key, which can only be sent over TLS. The source must be added with an https:// address.", r.name)
 	}
 	return h, v.customer.Forward(func(algorithm, key, keyMD5 string) {
 		const prefix = "X-Amz-Server-Side-Encryption-Customer-"
@@ -204,7 +204,7 @@ func (r *remote) tags(ctx context.Context, bucket string, v *version) (string, e
 	}
 	set, err := tagging.ParseObject(string(text))
 	if err != nil {
-		return "", fmt.Errorf("read the tags: %w", err)
+		return "", fmt.Errorf("parse tags: %w", err)
 	}
 	return set.Header(), nil
 }

@@ -62,7 +62,7 @@ func (i *Importer) ServeReads(ctx context.Context) {
 				select {
 				case f := <-i.later:
 					if err := i.bring(ctx, f.from, f.v, f.key); err != nil && ctx.Err() == nil {
-						i.cfg.Logger.Warn("cannot copy an object that a client reads; it is tried again with the next read", "source", f.from.name, "bucket", f.v.Bucket, "error", err)
+						i.cfg.Logger.Warn("cannot copy object from import source; will retry on the next read", "source", f.from.name, "bucket", f.v.Bucket, "error", err)
 					}
 					f.key.Zero()
 				case <-ctx.Done():
@@ -77,7 +77,7 @@ func (i *Importer) ServeReads(ctx context.Context) {
 func (i *Importer) Fetch(ctx context.Context, v *object.AwayVersion, customer *seal.CustomerKey, all bool) (*object.Elsewhere, error) {
 	from, err := i.remoteOf(ctx, v.Origin.Source)
 	if kind.Is(err, kind.NotFound) {
-		return nil, kind.New(kind.NoSuchKey, "The data of this object was not copied from %q before that import was finished.", v.Origin.Source)
+		return nil, kind.New(kind.NoSuchKey, "The data of this object was not copied from %q before the import was finished.", v.Origin.Source)
 	}
 	if err != nil {
 		return nil, err
@@ -156,13 +156,13 @@ func (i *Importer) explain(err error, from *remote, customer *seal.CustomerKey) 
 	var refused *client.Error
 	switch {
 	case errors.Is(err, client.ErrAway):
-		return kind.Wrap(kind.Unavailable, err, "the data of this object is still at %q, from which it is being imported", from.name)
+		return kind.Wrap(kind.Unavailable, err, "the data of this object has not been imported yet, and source %q is unavailable", from.name)
 	case errors.Is(err, errChanged):
-		return kind.Wrap(kind.NoSuchKey, err, "the data of this object is not at %q any more", from.name)
+		return kind.Wrap(kind.NoSuchKey, err, "the data of this object no longer exists at source %q", from.name)
 	case errors.As(err, &refused) && customer != nil:
 		return seal.ErrWrongKey()
 	case errors.As(err, &refused):
-		return kind.Wrap(kind.Unavailable, err, "%q refuses to send the data of this object, which is being imported", from.name)
+		return kind.Wrap(kind.Unavailable, err, "source %q rejected the request for the data of this object, which is still being imported", from.name)
 	}
 	return err
 }
@@ -204,10 +204,10 @@ func (r *remote) read(ctx context.Context, bucket string, v *version, off, n int
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusPartialContent && off > 0 {
-		return errors.New("the source does not send ranges")
+		return errors.New("the source does not support range requests")
 	}
 	if got, err := io.CopyN(w, res.Body, n); err != nil {
-		return fmt.Errorf("%w: it sent %d of %d bytes: %w", client.ErrAway, got, n, err)
+		return fmt.Errorf("%w: received %d of %d bytes: %w", client.ErrAway, got, n, err)
 	}
 	return nil
 }

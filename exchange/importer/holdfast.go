@@ -79,13 +79,13 @@ func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
 	}
 	text, err := r.Document(ctx, http.MethodPost, adminAPI, accountsCall+"/export", url.Values{"to": {base64.RawURLEncoding.EncodeToString(key.Public())}}, nil)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the source does not export its users: %w", err)
+		return nil, nil, fmt.Errorf("cannot export users from the source: %w", err)
 	}
 	var answer struct {
 		Sealed []byte `json:"sealed"`
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, nil, fmt.Errorf("read the users of the source: %w", err)
+		return nil, nil, fmt.Errorf("parse the source's user export: %w", err)
 	}
 	return key, answer.Sealed, nil
 }
@@ -93,12 +93,12 @@ func (r *remote) export(ctx context.Context) (*access.Importer, []byte, error) {
 // importHoldfastUsers imports accounts, users and access keys from a Holdfast cluster.
 func (i *Importer) importCluster(ctx context.Context, r *remote, root string) (*ImportedUsers, error) {
 	if r.kind.first.ID == r.here.ID {
-		return nil, invalid("The source is this cluster itself.")
+		return nil, invalid("Cannot import users from a cluster into itself.")
 	}
 	out := &ImportedUsers{Notes: []string{}}
 	key, sealed, err := r.export(ctx)
 	if err != nil {
-		return nil, invalid("The users cannot be copied: %v", err)
+		return nil, invalid("Cannot import users: %v", err)
 	}
 	o := access.ImportOptions{Update: true}
 	if j, err := i.job(ctx, r.name); err == nil && j.over() { // after the switch, users are managed in this cluster
@@ -132,7 +132,7 @@ func (i *Importer) rootUser(ctx context.Context, name string, out *ImportedUsers
 		}
 		if err == nil {
 			out.Users++
-			out.Notes = append(out.Notes, fmt.Sprintf("access keys of the source's root belong to the user %s here, who has the policy %s", name, rootPolicy))
+			out.Notes = append(out.Notes, fmt.Sprintf("the access keys of the source's root now belong to user %s, which has the policy %s", name, rootPolicy))
 			e, err = i.cfg.Users.Get(ctx, account, access.User, name)
 		}
 	}
@@ -140,7 +140,7 @@ func (i *Importer) rootUser(ctx context.Context, name string, out *ImportedUsers
 		return "", err
 	}
 	if len(e.Inline)+len(e.Groups) > 0 || slices.ContainsFunc(e.Attached, func(a access.Attachment) bool { return a.ARN != canned.ARN }) {
-		return "", invalid("The user %q is here already and has other rights than %s. Choose another name for --root.", name, rootPolicy)
+		return "", invalid("User %q already exists and has permissions other than %s. Choose a different name for --root.", name, rootPolicy)
 	}
 	return e.ID, nil
 }

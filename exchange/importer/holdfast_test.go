@@ -67,7 +67,7 @@ func TestHoldfastBringsEverything(t *testing.T) {
 	must(t, err)
 	await(t, i, "two passes", passed(2))
 	if _, err := to.as(t, "ann-key", "secret-of-ann").StatObject(ctx, "kept", "checked", minio.StatObjectOptions{}); err != nil {
-		t.Errorf("ann reads what the policy of the bucket allows: %v", err)
+		t.Errorf("ann cannot read an object that the bucket policy allows: %v", err)
 	}
 	for bucket, setting := range map[string]string{"mixed": "ownershipControls", "plain": "publicAccessBlock"} {
 		if want, got := from.document(t, bucket, setting, ""), to.document(t, bucket, setting, ""); want != got {
@@ -145,11 +145,11 @@ func TestPolicyNamesNoStranger(t *testing.T) {
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	s := await(t, i, "two passes", passed(2))
-	if text := strings.Join(s.Moved[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Who.First().ID+":user/ann is somebody else here") {
+	if text := strings.Join(s.Moved[0].Settings, ""); !strings.HasPrefix(text, "policy: arn:aws:iam::"+to.Who.First().ID+":user/ann is a different identity in this cluster") {
 		t.Errorf("the reason is %q", text)
 	}
 	if _, err := to.as(t, "ann-here", "secret-of-ann").StatObject(ctx, "kept", "k", minio.StatObjectOptions{}); err == nil {
-		t.Error("another ann reads what the source has")
+		t.Error("the unrelated local user ann can read the imported object")
 	}
 }
 
@@ -192,7 +192,7 @@ func TestRemovedSettingsGo(t *testing.T) {
 	}
 	for _, setting := range []string{"acl", "requestPayment"} {
 		if text := to.document(t, "mixed", setting, ""); strings.Contains(text, "AllUsers") || strings.Contains(text, "Requester") {
-			t.Errorf("it stays: %s", text)
+			t.Errorf("setting was not removed: %s", text)
 		}
 	}
 	_, err = i.Verify(ctx, "old")
@@ -259,6 +259,6 @@ func TestHoldfastRootKeysGetNoRoot(t *testing.T) {
 	app := to.as(t, "root-app", "secret-of-app")
 	must(t, app.MakeBucket(ctx, "photos", minio.MakeBucketOptions{}))
 	if k, err := to.Who.Key(ctx, "root-app"); err != nil || k.User == "" {
-		t.Errorf("the key is the root's: %v, %v", k, err)
+		t.Errorf("the key belongs to root: %v, %v", k, err)
 	}
 }

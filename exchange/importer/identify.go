@@ -46,13 +46,13 @@ func (r *run) identify(ctx context.Context, bucket string, text []byte, last boo
 	if r.people == nil || r.people.last != last || time.Since(r.people.read) > peopleFor {
 		key, sealed, err := r.from.export(ctx)
 		if err != nil {
-			return fmt.Errorf("whether the users that it names are the same here is not known: %w", err)
+			return fmt.Errorf("cannot verify that the policy's principals are the same in this cluster: %w", err)
 		}
 		r.people = &people{key, sealed, time.Now(), last}
 	}
 	strangers, err := r.i.cfg.Users.Strangers(ctx, r.people.key, r.people.sealed, named)
 	if err == nil && len(strangers) > 0 {
-		err = fmt.Errorf("%s is somebody else here, who would get the rights: rename or delete one of the two and run \"holdfast admin import users\", or put a policy of your own after the switch", strings.Join(strangers, ", "))
+		err = fmt.Errorf("%s is a different identity in this cluster and would gain these permissions: rename or delete one of the two and run \"holdfast admin import users\", or set your own policy after the switch", strings.Join(strangers, ", "))
 	}
 	return err
 }

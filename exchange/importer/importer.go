@@ -48,7 +48,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Engine == nil || c.Metadata == nil || c.S3 == nil || c.Secret.IsZero() {
-		return errors.New("importer: Config needs Engine, Metadata, S3 and Secret")
+		return errors.New("importer: Config requires Engine, Metadata, S3 and Secret")
 	}
 	c.Rest = cmp.Or(c.Rest, 30*time.Second)
 	c.Poll = cmp.Or(c.Poll, 2*time.Second)
@@ -144,7 +144,7 @@ func (i *Importer) jobs(ctx context.Context) []Job {
 	defer cancel()
 	jobs, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
 	if err != nil {
-		i.cfg.Logger.Debug("cannot read the imports", "error", err)
+		i.cfg.Logger.Debug("cannot read import jobs", "error", err)
 	}
 	return jobs
 }

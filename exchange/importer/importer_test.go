@@ -118,7 +118,7 @@ func await(t *testing.T, i *importer.Importer, what string, is func(*importer.St
 			return &all[0]
 		}
 		if time.Now().After(end) {
-			t.Fatalf("not in time: %s: %+v", what, all[0])
+			t.Fatalf("timed out waiting for %s: %+v", what, all[0])
 		}
 	}
 }
@@ -248,7 +248,7 @@ func same(t *testing.T, from, to *store, without func(line string) bool) {
 	}
 	for _, line := range got {
 		if !slices.Contains(want, line) {
-			t.Errorf("only here:\n%s", line)
+			t.Errorf("only in the destination:\n%s", line)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (c *copier) below(ctx context.Context, v *version, held []object.VersionEnt
 	at := slices.IndexFunc(held, func(e object.VersionEntry) bool { return e.Identity == v.ID })
 	switch {
 	case at < 0:
-		return fmt.Errorf("version %s is not here, and newer ones are", v.Name)
+		return fmt.Errorf("version %s is missing locally, but newer versions exist", v.Name)
 	case held[at].Customer:
 		out.customer++
 	case held[at].Away && !c.quick:
@@ -138,7 +138,7 @@ func (c *copier) prune(ctx context.Context, h history, held []object.VersionEntr
 func (c *copier) ours(ctx context.Context) error {
 	b, err := c.to.HeadBucket(ctx, c.bucket)
 	if err == nil && string(b.Documents[Setting]) != c.source {
-		err = errors.New("the bucket is not being imported any more")
+		err = errors.New("the bucket is no longer being imported")
 	}
 	return err
 }

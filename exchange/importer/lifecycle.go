@@ -24,7 +24,7 @@ func fitLifecycle(_ context.Context, _ *remote, text []byte) (fitted, error) {
 		} `xml:"Rule"`
 	}
 	if err := xml.Unmarshal(text, &c); err != nil {
-		return fitted{}, fmt.Errorf("read the rules: %w", err)
+		return fitted{}, fmt.Errorf("parse lifecycle rules: %w", err)
 	}
 	const begin, end = "<LifecycleConfiguration>", "</LifecycleConfiguration>"
 	f, left := fitted{}, ""

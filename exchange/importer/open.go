@@ -16,7 +16,7 @@ import (
 func (r *run) open(ctx context.Context, passed *Job) error {
 	job, err := r.i.change(ctx, passed.Source, func(j *Job) error {
 		if j.State != Switching || !j.Asked.Equal(passed.Asked) || !slices.Equal(j.Buckets, passed.Buckets) {
-			return errors.New("an operator has changed the import during the last pass")
+			return errors.New("an operator changed the import during the final pass")
 		}
 		if j.Switched.IsZero() {
 			j.Switched = time.Now().UTC()
@@ -39,7 +39,7 @@ func (r *run) open(ctx context.Context, passed *Job) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		r.i.cfg.Logger.Warn("clients cannot write to all imported buckets yet; it is tried again", "source", job.Source, "error", err)
+		r.i.cfg.Logger.Warn("cannot open all imported buckets for writes; will retry", "source", job.Source, "error", err)
 		_ = beat.Pause(ctx, firstWait)
 	}
 }

@@ -107,10 +107,10 @@ func TestInterruptedSwitchGoesOn(t *testing.T) {
 	to.put(t, "aaa", "mine", []byte("of a client"), minio.PutObjectOptions{})
 	must(t, to.RemoveObject(ctx, "aaa", "k", minio.RemoveObjectOptions{}))
 	if _, err := i.Skip(ctx, "old", []string{"aaa"}); err == nil {
-		t.Error("a bucket was left out in which clients write")
+		t.Error("Skip succeeded after buckets were opened for writes")
 	}
 	if _, err := i.Stop(ctx, "old"); err == nil {
-		t.Error("the import was stopped when clients wrote")
+		t.Error("Stop succeeded after buckets were opened for writes")
 	}
 	first.Store(false)
 	second.Store(true)
@@ -122,7 +122,7 @@ func TestInterruptedSwitchGoesOn(t *testing.T) {
 	to.holds(t, "aaa", "large", large)
 	to.holds(t, "aaa", "mine", []byte("of a client"))
 	if _, err := to.StatObject(ctx, "aaa", "k", minio.StatObjectOptions{}); err == nil {
-		t.Error("what a client has deleted came back")
+		t.Error("an object deleted by a client was restored")
 	}
 }
 
@@ -155,7 +155,7 @@ func TestFinishOpensAllBuckets(t *testing.T) {
 	arrived(t, i, "aaa", "bbb", "ccc")
 	e.bucket.Store("aaa")
 	if _, err := i.Skip(t.Context(), "old", []string{"aaa"}); err == nil {
-		t.Fatal("the bucket is open")
+		t.Fatal("Skip succeeded although the bucket cannot be opened")
 	}
 	e.bucket.Store("")
 	switchOver(t, i)
@@ -226,7 +226,7 @@ func TestReplicationRulesMissNothing(t *testing.T) {
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	if !slices.Equal(seen.found, []int{2}) {
-		t.Errorf("versions that were there when the rules were set: %d", seen.found)
+		t.Errorf("version counts when the rules were set: %d", seen.found)
 	}
 }
 
@@ -248,7 +248,7 @@ func TestSettingIsNotedFirst(t *testing.T) {
 	})
 	arrived(t, i, "aaa")
 	if !known.Load() {
-		t.Error("the policy was set before anybody knew that it is the source's")
+		t.Error("the policy was set before it was recorded as imported")
 	}
 }
 

@@ -37,7 +37,7 @@ func invalid(format string, args ...any) error {
 // any source with the same name.
 func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*Source, error) {
 	if !sourceName.MatchString(s.Name) {
-		return nil, invalid("A source's name has lower-case letters, digits, '.', '_' and '-', and begins with a letter or digit.")
+		return nil, invalid("A source name must start with a letter or digit and contain only lower-case letters, digits, '.', '_' and '-'.")
 	}
 	r, err := newRemote(&s, secretKey)
 	if err != nil {
@@ -45,7 +45,7 @@ func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*
 	}
 	defer r.Close()
 	if _, err := r.buckets(ctx); err != nil {
-		return nil, invalid("The source does not list its buckets: %v", err)
+		return nil, invalid("Cannot list the buckets of the source: %v", err)
 	}
 	if s.Sealed, err = i.box.Seal([]byte(secretKey), s.Name); err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (r *remote) list(ctx context.Context) (l bucketList, err error) {
 		return l, err
 	}
 	if err := xml.Unmarshal(text, &l); err != nil {
-		return l, fmt.Errorf("this is no S3 store: %w", err)
+		return l, fmt.Errorf("the response is not from an S3 store: %w", err)
 	}
 	return l, nil
 }
@@ -140,7 +140,7 @@ func (i *Importer) Plan(ctx context.Context, source string, only []string) ([]Pl
 		out[n].Settings, out[n].Notes = expected[n].Settings, expected[n].Notes
 		switch {
 		case counting.Err() != nil && problems[n] != nil:
-			out[n].Problem = "its settings could not be read in time: name fewer buckets"
+			out[n].Problem = "timed out reading the bucket's settings; specify fewer buckets"
 		case problems[n] != nil:
 			out[n].Problem = problems[n].Error()
 		}
@@ -206,10 +206,10 @@ func (i *Importer) agreed(ctx context.Context) bool {
 // the job.
 func (i *Importer) Start(ctx context.Context, source string, only []string, parallel int, rate int64) (*Job, error) {
 	if parallel < 0 || parallel > maxParallel || rate < 0 {
-		return nil, invalid("Copy 1 to %d keys at the same time, at a rate of 0 (no limit) or more bytes per second.", maxParallel)
+		return nil, invalid("Parallelism must be between 1 and %d, and the rate must be 0 (unlimited) or a positive number of bytes per second.", maxParallel)
 	}
 	if !i.agreed(ctx) {
-		return nil, kind.New(kind.Conflict, "Not all nodes run a version that can import. Finish the upgrade first: see \"holdfast admin upgrade status\".")
+		return nil, kind.New(kind.Conflict, "Some nodes run a version that does not support imports. Finish the upgrade first: see \"holdfast admin upgrade status\".")
 	}
 	r, err := i.connect(ctx, source)
 	if err != nil {
@@ -221,14 +221,14 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 		return nil, err
 	}
 	if len(names) == 0 {
-		return nil, invalid("The source shows no buckets to these credentials.")
+		return nil, invalid("No buckets at the source are visible with these credentials.")
 	}
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {
 			*j = Job{Source: source, State: Stopped, Started: time.Now().UTC()}
 		}
 		if j.over() {
-			return invalid("Clients write to the imported buckets here already. Run \"holdfast admin import finish %s\" before you import from this source again.", shell.Word(source, "SOURCE"))
+			return invalid("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", shell.Word(source, "SOURCE"))
 		}
 		if j.State == Stopped {
 			j.State = Copying
@@ -249,7 +249,7 @@ func (i *Importer) Start(ctx context.Context, source string, only []string, para
 func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 	return i.change(ctx, source, func(j *Job) error {
 		if j.over() {
-			return invalid("The import has ended: clients write to the buckets here.")
+			return invalid("The import has ended: clients already write to the buckets in this cluster.")
 		}
 		j.State = Stopped
 		return nil
@@ -332,7 +332,7 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 	case err != nil:
 		return err
 	case j.State != Switched && !abandon:
-		return invalid("The import is not switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep what was copied so far.", shell.Word(source, "SOURCE"))
+		return invalid("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", shell.Word(source, "SOURCE"))
 	case !abandon:
 		if err := i.complete(ctx, source); err != nil {
 			return err
@@ -375,7 +375,7 @@ func (i *Importer) complete(ctx context.Context, source string) error {
 	if left.Versions+left.Customer == 0 {
 		return nil
 	}
-	return invalid("%d objects are still being copied from %s, and %d under SSE-C come here only when clients read them. They are in %s. Finish with --abandon to lose the data of these objects.",
+	return invalid("%d objects are still being copied from %s, and %d SSE-C objects are copied only when clients read them. Affected buckets: %s. Finishing with --abandon loses the data of these objects.",
 		left.Versions, source, left.Customer, strings.Join(union(buckets, nil), ", "))
 }
 
@@ -440,7 +440,7 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 		out = append(out, s)
 	}
 	if source != "" && len(out) == 0 {
-		return nil, kind.New(kind.NotFound, "Nothing is imported from %q.", source)
+		return nil, kind.New(kind.NotFound, "There is no import from %q.", source)
 	}
 	return out, nil
 }

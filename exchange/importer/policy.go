@@ -171,13 +171,13 @@ func adminOnly(actions []string) bool {
 // notes describes the changes that the translation made.
 func (t *translated) notes() (all []string) {
 	if t.withAdmin {
-		all = append(all, "the rights for MinIO's administration (admin:…) were left out; they have no effect here")
+		all = append(all, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
 	}
 	if len(t.added) > 0 {
-		all = append(all, "MinIO understands more by what it says, so this was added: "+strings.Join(t.added, ", "))
+		all = append(all, "added entries that MinIO implies: "+strings.Join(t.added, ", "))
 	}
 	if len(t.skipped) > 0 {
-		all = append(all, "for MinIO, "+strings.Join(t.skipped, ", ")+" covers the buckets, too; to allow requests about these, name the buckets")
+		all = append(all, "in MinIO, "+strings.Join(t.skipped, ", ")+" also covers the buckets themselves; list the buckets explicitly to allow bucket-level requests")
 	}
 	return all
 }

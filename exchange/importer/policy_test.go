@@ -78,7 +78,7 @@ func TestRulesOfTheirOwnAreNamed(t *testing.T) {
 	}
 	for _, id := range []string{"newest", "markers", "versions", "tier"} {
 		if !slices.ContainsFunc(f.lost, func(s string) bool { return strings.HasPrefix(s, "rule "+id+": ") }) {
-			t.Errorf("no word of %s in %q", id, f.lost)
+			t.Errorf("missing %s in %q", id, f.lost)
 		}
 	}
 	if f, err := fitLifecycle(t.Context(), nil, []byte(`<LifecycleConfiguration>`+rule("markers", `<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>`)+`</LifecycleConfiguration>`)); err != nil || f.text != nil || len(f.lost) != 1 {

@@ -32,7 +32,7 @@ func (r *remote) quota(ctx context.Context, bucket string) (int64, error) {
 		Quota int64 `json:"quota"` // used by older releases
 	}
 	if err := json.Unmarshal(text, &q); err != nil {
-		return 0, fmt.Errorf("read the quota: %w", err)
+		return 0, fmt.Errorf("parse quota: %w", err)
 	}
 	return cmp.Or(q.Size, q.Quota), nil
 }
@@ -54,7 +54,7 @@ func (r *run) otherQuota(ctx context.Context, bucket string) (string, error) {
 	case errors.Is(err, client.ErrAway):
 		return "", err
 	case err != nil:
-		return fmt.Sprintf("%s: it cannot be read at the source: %v", quotaName, err), nil
+		return fmt.Sprintf("%s: cannot read from the source: %v", quotaName, err), nil
 	case want <= 0:
 		return "", nil
 	}

@@ -76,7 +76,7 @@ func TestImportShowsRootKeys(t *testing.T) {
 	_, _, err := to.Who.CreateKey(t.Context(), to.Who.First().ID, "", &access.GivenKey{AccessKey: "SERVICE2", SecretKey: "secret-of-service2"}, time.Time{})
 	must(t, err)
 	if _, notes := importFrom(t, to, exported(), "rooter"); !strings.Contains(notes, "SERVICE2 is a key of the root") {
-		t.Errorf("no word of it in:\n%s", notes)
+		t.Errorf("missing root key warning in:\n%s", notes)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestImportRefusesWrongRoots(t *testing.T) {
 	add(t, i, from)
 	for _, root := range []string{"ann", "uid=x,dc=example,dc=org", "SERVICE1"} {
 		if _, err := i.ImportUsers(t.Context(), "old", root); err == nil || !strings.Contains(err.Error(), "root") {
-			t.Errorf("%s passes for the root: %v", root, err)
+			t.Errorf("%s was accepted as root: %v", root, err)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func TestImportKeepsStrangersApart(t *testing.T) {
 	_, notes := importFrom(t, to, files, "")
 
 	if keys := to.keysOf(t, "ann"); !slices.Equal(keys, []string{"ann"}) {
-		t.Errorf("ann has the keys %v of a stranger", keys)
+		t.Errorf("ann received keys of an unrelated user: %v", keys)
 	}
 	for _, row := range []struct {
 		kind access.Kind
@@ -133,7 +133,7 @@ func TestImportKeepsStrangersApart(t *testing.T) {
 	}
 	for _, word := range []string{"user ann", "group team", "policy photos", "policy readwrite"} {
 		if !strings.Contains(notes, word) {
-			t.Errorf("no word of the %s in:\n%s", word, notes)
+			t.Errorf("missing %s in:\n%s", word, notes)
 		}
 	}
 }

@@ -102,7 +102,7 @@ func (r *remote) showsAll(ctx context.Context, bucket string) (lost []string, er
 	example := listed(&page.Versions[n])
 	v := &example
 	if _, err := r.tags(ctx, bucket, v); lacks(err, "") != nil {
-		lost = append(lost, fmt.Sprintf("tags of objects: %v", lacks(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
+		lost = append(lost, fmt.Sprintf("object tags: %v", lacks(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
 	}
 	lock := objectLock()
 	if f, err := r.setting(ctx, bucket, &lock); err != nil || f.text == nil {
@@ -110,7 +110,7 @@ func (r *remote) showsAll(ctx context.Context, bucket string) (lost []string, er
 	}
 	err = r.locks(ctx, bucket, v, http.Header{})
 	if refused := lacks(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
-		return lost, fmt.Errorf("read the lock of an object: %w", refused)
+		return lost, fmt.Errorf("read object lock: %w", refused)
 	}
 	if errors.Is(err, client.ErrAway) {
 		return lost, err

@@ -90,7 +90,7 @@ func (r *run) now(ctx context.Context) (Job, context.Context, context.CancelFunc
 func (r *run) work(ctx context.Context) {
 	defer close(r.done)
 	log := r.i.cfg.Logger.With("source", r.name)
-	log.Info("the import runs on this node")
+	log.Info("import running on this node")
 	for ctx.Err() == nil {
 		job, round, cancel, ok := r.now(ctx)
 		if !ok {
@@ -109,19 +109,19 @@ func (r *run) work(ctx context.Context) {
 			}
 		case round.Err() != nil:
 		case err != nil:
-			log.Warn("the import cannot go on now; it will be tried again", "error", err)
+			log.Warn("import round failed; will retry", "error", err)
 			r.rest(round, r.i.cfg.Rest)
 		case job.State == Switching && (failed == 0 || job.Force):
 			if err := r.open(round, &job); err != nil {
-				log.Warn("the switch is not done; it will be tried again", "error", err)
+				log.Warn("import switch failed; will retry", "error", err)
 				_ = beat.Pause(round, firstWait)
 				break
 			}
-			log.Info("clients can write to the imported buckets now")
+			log.Info("imported buckets opened for writes")
 			cancel()
 			return
 		case job.State == Switching:
-			log.Warn("the switch waits: some keys cannot be copied", "keys", failed)
+			log.Warn("import switch blocked by keys that cannot be copied", "keys", failed)
 			r.rest(round, r.i.cfg.Rest)
 		default:
 			r.rest(round, r.i.cfg.Rest)
@@ -326,7 +326,7 @@ func (r *run) note(ctx context.Context, m *Moved) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
 	defer cancel()
 	if err := r.i.note(ctx, m); err != nil {
-		r.i.cfg.Logger.Debug("cannot store the state of an import", "bucket", m.Bucket, "error", err)
+		r.i.cfg.Logger.Debug("cannot save import progress", "bucket", m.Bucket, "error", err)
 	}
 }
 

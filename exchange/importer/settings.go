@@ -76,7 +76,7 @@ func objectLock() setting {
 // bucketSettings returns the importable settings in the order in which they must be applied.
 func settings() []setting {
 	needsTarget := func(string, string) error {
-		return errors.New("these rules come along only if you define targets of the same names here before the switch: holdfast admin target add")
+		return errors.New("these rules are imported only if you define targets with the same names before the switch: holdfast admin target add")
 	}
 	return []setting{
 		parsed(setting{name: "versioning", right: policy.GetBucketVersioning, has: "<Status>", vital: true}, versioning.Parse),
@@ -124,7 +124,7 @@ func checkPolicy(bucket, text string) error {
 func lacks(err error, right string) error {
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Status == http.StatusForbidden {
-		return fmt.Errorf("the credentials of the source lack the right %s (%w)", right, err)
+		return fmt.Errorf("the source credentials lack the permission %s (%w)", right, err)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (r *remote) foresee(ctx context.Context, bucket string) (*Moved, error) {
 	for _, s := range settings() {
 		f, err := r.setting(ctx, bucket, &s)
 		if err != nil && (s.vital || errors.Is(err, client.ErrAway)) {
-			return m, fmt.Errorf("read the setting %s: %w", s.name, err)
+			return m, fmt.Errorf("read %s setting: %w", s.name, err)
 		}
 		if err == nil && f.text != nil && s.check != nil {
 			err = s.check(bucket, string(f.text))
@@ -198,7 +198,7 @@ func (r *remote) keeps(ctx context.Context, bucket string) error {
 			continue
 		}
 		if _, err := r.setting(ctx, bucket, &s); err != nil {
-			return fmt.Errorf("read the setting %s at the source: %w", s.name, err)
+			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
 	}
 	return nil

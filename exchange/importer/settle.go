@@ -52,7 +52,7 @@ func (r *run) takeOver(ctx context.Context, m *Moved, all []setting, last bool) 
 	for n := range all {
 		s, err := &all[n], error(nil)
 		if found[n], err = r.from.setting(ctx, m.Bucket, s); err != nil && s.vital {
-			return fmt.Errorf("read the setting %s at the source: %w", s.name, err)
+			return fmt.Errorf("read %s setting from the source: %w", s.name, err)
 		}
 		// remove it first, because it may forbid other settings
 		if err == nil && found[n].none && slices.Contains(m.Taken, s.name) {
@@ -115,7 +115,7 @@ func (r *run) unset(ctx context.Context, m *Moved, s *setting) error {
 	}
 	res, err := r.here.Ask(ctx, method, m.Bucket, "", url.Values{s.name: {""}}, header, body)
 	if err != nil {
-		return fmt.Errorf("the source has it no more, and it cannot be removed here: %w", err)
+		return fmt.Errorf("the setting was removed at the source but cannot be removed locally: %w", err)
 	}
 	m.Taken = slices.DeleteFunc(m.Taken, func(name string) bool { return name == s.name })
 	return res.Body.Close()
@@ -156,7 +156,7 @@ func (r *run) differences(ctx context.Context, bucket string, switched bool) (al
 		}
 		switch {
 		case err != nil:
-			all = append(all, fmt.Sprintf("%s: it cannot be read at the source: %v", s.name, err))
+			all = append(all, fmt.Sprintf("%s: cannot read from the source: %v", s.name, err))
 		case len(f.lost) > 0:
 			all = append(all, s.name+": "+strings.Join(f.lost, "; "))
 		case f.text != nil && !r.has(ctx, bucket, &s, f.text):

@@ -140,5 +140,5 @@ const Setting = "import"
 // WriteBlockedError returns the error for a client write before the switch. SDKs retry this error,
 // so writes that arrive during the switch eventually succeed.
 func Refusal(source string) error {
-	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has ended.", source)
+	return kind.New(kind.Importing, "This bucket is being imported from %q. Write to that store until \"holdfast admin import switch\" has completed.", source)
 }

@@ -30,7 +30,7 @@ func (i *Importer) job(ctx context.Context, source string) (*Job, error) {
 }
 
 func noJob(source string) error {
-	return kind.New(kind.NotFound, "Nothing is imported from %q. Start with: holdfast admin import start %s", source, shell.Word(source, "SOURCE"))
+	return kind.New(kind.NotFound, "There is no import from %q. Start one with: holdfast admin import start %s", source, shell.Word(source, "SOURCE"))
 }
 
 // modifyJob applies modify to an existing job and stores the result.

@@ -132,16 +132,16 @@ func TestReadsWhileDataIsAtSource(t *testing.T) {
 		return string(text) + info.Metadata.Get("X-Amz-Meta-Key")
 	}
 	if got := read("read", minio.GetObjectOptions{}); got != "0123read" {
-		t.Errorf("it reads %q", got)
+		t.Errorf("read %q", got)
 	}
 	if got := read("customer", minio.GetObjectOptions{ServerSideEncryption: customerKey(t)}); got != "0123" {
-		t.Errorf("under a client's key it reads %q", got)
+		t.Errorf("read %q with SSE-C", got)
 	}
 	_, err := to.Core.CopyObject(ctx, "plain", "renamed", "plain", "new", nil, minio.CopySrcOptions{}, minio.PutObjectOptions{})
 	must(t, err)
 	must(t, to.RemoveObject(ctx, "plain", "deleted", minio.RemoveObjectOptions{}))
 	if err := i.Finish(ctx, "old", false); err == nil || !strings.Contains(err.Error(), "still being copied") {
-		t.Errorf("the source was forgotten: %v", err)
+		t.Errorf("Finish did not report the remaining data: %v", err)
 	}
 	held.Store(false)
 	for _, key := range []string{"read", "renamed", "retained", "new"} {
@@ -155,7 +155,7 @@ func TestReadsWhileDataIsAtSource(t *testing.T) {
 		return !slices.ContainsFunc(s.Moved, func(m importer.Moved) bool { return !m.Left.None() })
 	})
 	if _, err := to.StatObject(context.WithoutCancel(ctx), "plain", "deleted", minio.StatObjectOptions{}); minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
-		t.Errorf("what was deleted came back: %v", err)
+		t.Errorf("a deleted object was restored: %v", err)
 	}
 	must(t, i.Finish(ctx, "old", false))
 }

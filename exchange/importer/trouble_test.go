@@ -71,7 +71,7 @@ func TestImportWaitsForSource(t *testing.T) {
 	})
 	_, err := i.Start(t.Context(), "old", []string{"plain"}, 0, 0)
 	must(t, err)
-	await(t, i, "that it waits", func(s *importer.Status) bool {
+	await(t, i, "the waiting status", func(s *importer.Status) bool {
 		return len(s.Moved) == 1 && strings.Contains(s.Moved[0].Waiting, "not reachable")
 	})
 	from.in(nil)
@@ -154,7 +154,7 @@ func TestImportRefusesLies(t *testing.T) {
 	must(t, err)
 	await(t, i, "another pass", func(s *importer.Status) bool { return s.Moved[0].Last.Began.After(s.Asked) })
 	if all, err := i.Status(t.Context(), "old"); err != nil || all[0].State != importer.Switching {
-		t.Errorf("it was switched without two keys: %+v, %v", all, err)
+		t.Errorf("switched although two keys failed: %+v, %v", all, err)
 	}
 	_, err = i.Switch(t.Context(), "old", true, false)
 	must(t, err)

@@ -54,7 +54,7 @@ type ImportedUsers struct {
 // For MinIO, it must be the name of the source's root user.
 func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*ImportedUsers, error) {
 	if i.cfg.Users == nil {
-		return nil, errors.New("importer: there are no users")
+		return nil, errors.New("importer: no user store is configured")
 	}
 	r, err := i.connect(ctx, source)
 	if err != nil {
@@ -62,13 +62,13 @@ func (i *Importer) ImportUsers(ctx context.Context, source, root string) (*Impor
 	}
 	defer r.Close()
 	if c, err := r.cluster(ctx); err != nil {
-		return nil, invalid("The source does not tell what it is: %v", err)
+		return nil, invalid("Cannot determine the type of the source: %v", err)
 	} else if c.first.ID != "" {
 		return i.importCluster(ctx, r, root)
 	}
 	text, err := r.Document(ctx, http.MethodGet, "minio", "admin/v3/export-iam", url.Values{}, nil)
 	if err != nil {
-		return nil, invalid("The source does not export its users: %v. Only Holdfast does, to its root credentials, and MinIO, to credentials with the right admin:ExportIAM.", err)
+		return nil, invalid("Cannot export users from the source: %v. This requires Holdfast with root credentials, or MinIO with the admin:ExportIAM permission.", err)
 	}
 	e, err := readExport(text)
 	if err != nil {
@@ -88,7 +88,7 @@ func (e *export) checkRoot(root string) error {
 	_, mapped := e.ofUser[root]
 	_, service := e.services[root]
 	if root != "" && (user || mapped || service) {
-		return invalid("%q is not the root of the source: it is a user or a service account there. The root's name is MINIO_ROOT_USER in the settings of that MinIO.", root)
+		return invalid("%q is a user or service account at the source, not its root. The root user's name is the value of MINIO_ROOT_USER on that MinIO server.", root)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (u *userImport) done(count *int, what string, err error) error {
 	case ok && refused.Code == access.CodeAlreadyExists:
 		u.out.Kept++
 	case ok:
-		u.note("%s was not taken over: %v", what, err)
+		u.note("%s was not imported: %v", what, err)
 	default:
 		return fmt.Errorf("%s: %w", what, err)
 	}
@@ -143,7 +143,7 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 				here, err = u.to.PolicyByName(ctx, u.account, name)
 			}
 			if original = doc.text; len(doc.added) > 0 && err == nil && samePolicy(here, doc.plain) {
-				u.note("policy %s was imported before without %s: add that, if users miss something", name, strings.Join(doc.added, ", "))
+				u.note("policy %s was previously imported without %s: add these entries if users lack access", name, strings.Join(doc.added, ", "))
 				original, doc.added = doc.plain, nil
 			}
 			for _, text := range doc.notes() {
@@ -155,11 +155,11 @@ func (u *userImport) addPolicies(ctx context.Context) error {
 		}
 		if samePolicy(here, original) {
 			if more := translate([]byte(original), false).added; here.Account == "aws" && len(more) > 0 {
-				u.note("policy %s is built in here and lacks %s, which MinIO includes: if users need that, attach a policy of your own", name, strings.Join(more, ", "))
+				u.note("policy %s is built in here and lacks %s, which MinIO includes: attach a custom policy if users need this access", name, strings.Join(more, ", "))
 			}
 			u.policies[name] = here.ARN()
 		} else {
-			u.note("policy %s is another one here, so nobody got it: attach it yourself if it fits, or rename it and repeat", name)
+			u.note("policy %s differs from the existing local policy and was not attached: attach it manually if appropriate, or rename it and import again", name)
 		}
 	}
 	return nil
@@ -175,7 +175,7 @@ func (u *userImport) addUser(ctx context.Context, name string) (bool, error) {
 			return false, err
 		}
 		if !made {
-			u.note("user %s is somebody else here, with another secret key, and stays as before: rename one of the two and repeat", name)
+			u.note("user %s already exists with a different secret key and was left unchanged: rename one of the two users and import again", name)
 			return false, nil
 		}
 		u.out.Kept++
@@ -218,7 +218,7 @@ func (u *userImport) addGroups(ctx context.Context) error {
 	for _, name := range sorted(u.from.groups) {
 		g := u.from.groups[name]
 		if g.Status == "disabled" {
-			u.note("group %s is disabled at the source; it was not taken over, because its members would get its rights", name)
+			u.note("group %s is disabled at the source and was not imported, because its members would gain its permissions", name)
 			continue
 		}
 		_, err := u.to.Create(ctx, access.Entity{Kind: access.Group, Account: u.account, Name: name})
@@ -235,13 +235,13 @@ func (u *userImport) addGroups(ctx context.Context) error {
 				return err
 			}
 			if !same {
-				u.note("group %s has other rights or members here, and stays as it is: add members yourself if it fits, or rename it and repeat", name)
+				u.note("group %s already exists with different permissions or members and was left unchanged: add members manually if appropriate, or rename it and import again", name)
 				continue
 			}
 		}
 		for _, member := range g.Members {
 			if !u.users[member] {
-				u.note("member %s of group %s was not taken over", member, name)
+				u.note("member %s of group %s was not imported", member, name)
 				continue
 			}
 			if err := u.done(new(int), fmt.Sprintf("member %s of group %s", member, name), u.to.Join(ctx, u.account, name, member)); err != nil {
@@ -262,7 +262,7 @@ func (u *userImport) attach(ctx context.Context, k access.Kind, name, policies s
 		what := fmt.Sprintf("policy %s of %s %s", p, k, name)
 		arn := u.policies[p]
 		if arn == "" {
-			u.note("%s was not taken over", what)
+			u.note("%s was not imported", what)
 			continue
 		}
 		if err := u.done(new(int), what, u.to.Attach(ctx, u.account, k, name, arn)); err != nil {
@@ -288,7 +288,7 @@ func (u *userImport) addServices(ctx context.Context) error {
 		x := u.from.services[name]
 		// release 0.2.0 imported them as root keys
 		if slices.ContainsFunc(ofRoot, func(k *access.Key) bool { return k.AccessKey == name }) {
-			u.note("the access key %s is a key of the root here, and may do everything: delete it as the root, and repeat", name)
+			u.note("access key %s is a key of the root in this cluster and has full access: delete it as root and import again", name)
 			continue
 		}
 		_, local := u.from.users[x.Parent]
@@ -300,13 +300,13 @@ func (u *userImport) addServices(ctx context.Context) error {
 		case !local:
 			help := " (LDAP or OpenID)"
 			if u.root == "" && u.from.checkRoot(x.Parent) == nil {
-				help = ". If it is the root of the source, repeat with --root and this name"
+				help = ". If it is the source's root user, run the import again with --root set to this name"
 			}
-			u.note("the access key %s was not taken over: %s is not a local user%s", name, x.Parent, help)
+			u.note("access key %s was not imported: %s is not a local user%s", name, x.Parent, help)
 			continue
 		}
 		if !u.users[x.Parent] {
-			u.note("the access key %s was not taken over, as its user %s", name, x.Parent)
+			u.note("access key %s was not imported because its user %s was not imported", name, x.Parent)
 			continue
 		}
 		if err := u.addService(ctx, name, &x); err != nil {
@@ -321,7 +321,7 @@ func (u *userImport) addService(ctx context.Context, name string, x *exportedSer
 	// MinIO also denies access to the service accounts of a disabled user
 	if u.from.users[x.Parent].Status == "disabled" {
 		given.Off = true
-		u.note("the access key %s is inactive, because its user %s is disabled at the source", name, x.Parent)
+		u.note("access key %s is inactive because its user %s is disabled at the source", name, x.Parent)
 	}
 	if len(x.SessionPolicy) > 0 && string(x.SessionPolicy) != "null" {
 		// never drop the policy, or the key would get all of its user's permissions
@@ -345,7 +345,7 @@ func (u *userImport) addRoot(ctx context.Context) error {
 	if u.users[u.root] = ok; err != nil || !ok {
 		return err
 	}
-	u.note("service accounts of the source's root belong to the user %s here, who has the policy %s", u.root, rootPolicy)
+	u.note("the service accounts of the source's root now belong to user %s, which has the policy %s", u.root, rootPolicy)
 	canned, _ := policy.FindCanned(rootPolicy)
 	return u.done(new(int), "policy of user "+u.root, u.to.Attach(ctx, u.account, access.User, u.root, canned.ARN))
 }

@@ -80,7 +80,7 @@ func TestUsersKeepTheirKeys(t *testing.T) {
 		notes := strings.Join(u.Notes, "\n")
 		for _, word := range []string{"SERVICE3", "uid=x", "admin:", "missing"} {
 			if !strings.Contains(notes, word) {
-				t.Errorf("no word of %s in:\n%s", word, notes)
+				t.Errorf("missing %s in:\n%s", word, notes)
 			}
 		}
 		if strings.Contains(notes, "secret-of") {

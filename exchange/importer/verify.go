@@ -29,9 +29,9 @@ func (c *copier) compare(ctx context.Context, h history, held []object.VersionEn
 		case at < 0:
 			continue
 		case at < last:
-			return fmt.Errorf("version %s has another place among the versions of the key here: %w", v.Name, errDiffers)
+			return fmt.Errorf("version %s is at a different position in the local version history: %w", v.Name, errDiffers)
 		case held[at].DeleteMarker != v.Marker, held[at].Modified.Sub(v.Modified).Abs() >= sameTime:
-			return fmt.Errorf("version %s has another time here: %w", v.Name, errDiffers)
+			return fmt.Errorf("version %s has a different modification time locally: %w", v.Name, errDiffers)
 		}
 		if last = at; v.Marker {
 			continue
@@ -55,7 +55,7 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	// The metadata of an SSE-C object cannot be read without the client's key.
 	same := a.Origin.Customer || maps.Equal(a.Headers, here.Headers) && maps.Equal(a.Metadata, here.Metadata)
 	if !same || here.Size != v.Size || here.ETag != v.ETag {
-		return fmt.Errorf("version %s has other metadata here: %w", v.Name, errDiffers)
+		return fmt.Errorf("version %s has different metadata locally: %w", v.Name, errDiffers)
 	}
 	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: e.VersionID, BypassGovernance: true}
 	if a.Tags != here.Tags {
@@ -74,7 +74,7 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 	case u.Tags == nil && u.Retention == nil && u.LegalHold == nil:
 		return nil
 	case c.closed:
-		return fmt.Errorf("version %s has other tags or locks here: %w", v.Name, errDiffers)
+		return fmt.Errorf("version %s has different tags or locks locally: %w", v.Name, errDiffers)
 	}
 	out.settled++
 	_, err = c.to.Update(ctx, u)
@@ -83,7 +83,7 @@ func (c *copier) compareVersion(ctx context.Context, v *version, e *object.Versi
 
 // errMismatch indicates that a version differs from the source. After the switch, a client may have
 // changed it.
-var errDiffers = errors.New("it differs from the source")
+var errDiffers = errors.New("mismatch with the source")
 
 func sameRetention(a, b *object.Retention) bool {
 	if a == nil || b == nil {

@@ -94,7 +94,7 @@ func TestSwitchWaitsForWhatDiffers(t *testing.T) {
 		return s.State == importer.Switched || first > 0 && m.Last.Number > first+1
 	})
 	if m := s.Moved[0]; s.State != importer.Switching || m.Last.Failed != 1 {
-		t.Errorf("it is %s after %+v", s.State, m.Last)
+		t.Errorf("state is %s after %+v", s.State, m.Last)
 	}
 	_, err = i.Switch(t.Context(), "old", true, true)
 	must(t, err)
@@ -187,7 +187,7 @@ func TestLaterBucketsAreMissed(t *testing.T) {
 		t.Errorf("the switch: %v", err)
 	}
 	if _, err := i.Skip(t.Context(), "old", []string{"other"}); err == nil {
-		t.Error("an unknown bucket was left out")
+		t.Error("skipping an unknown bucket succeeded")
 	}
 	_, err = i.Skip(t.Context(), "old", []string{"late"})
 	must(t, err)

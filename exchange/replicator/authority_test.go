@@ -71,7 +71,7 @@ func replica(n int, fields string) string {
 func (s *receiver) deliver(key string, n int, fields string) {
 	s.t.Helper()
 	if status, text := s.send(s.request(s.source, http.MethodPut, "/bucket/"+key, "x", headerReplica, replica(n, fields))); status != http.StatusOK {
-		s.t.Fatalf("the replica was refused: %d %s", status, text)
+		s.t.Fatalf("replica rejected: %d %s", status, text)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestOnlySourcesDeliver(t *testing.T) {
 		}
 	}
 	for o := range s.ListObjects(t.Context(), "bucket", minio.ListObjectsOptions{WithVersions: true, Recursive: true}) {
-		t.Errorf("there is %s %s, %v", o.Key, o.VersionID, o.Err)
+		t.Errorf("unexpected version %s %s, %v", o.Key, o.VersionID, o.Err)
 	}
 	for _, target := range []string{"/", "/bucket?versioning"} {
 		if status, text := s.send(s.request(s.source, http.MethodGet, target, "")); status != http.StatusOK || strings.Contains(text, "other") {
@@ -198,7 +198,7 @@ func TestReplicasAreUploads(t *testing.T) {
 		t.Errorf("it has the headers %q", i.Headers)
 	}
 	if i.SSE.Method == 0 {
-		t.Error("it is in the clear")
+		t.Error("the replica is not encrypted")
 	}
 	if i.Retention == nil || i.Retention.Mode != metapb.Retention_COMPLIANCE || time.Until(i.Retention.Until) < 9*24*time.Hour {
 		t.Errorf("it has the retention %+v", i.Retention)

@@ -58,7 +58,7 @@ func (p *Peer) bring(ctx context.Context, to string, same bool, i *object.Info, 
 		return err
 	}
 	if missing, err = p.lacks(to, answer); missing > 0 {
-		return errors.New("the target did not keep the object")
+		return errors.New("the target did not store the object")
 	}
 	return err
 }
@@ -92,7 +92,7 @@ func (p *Peer) bringChanges(ctx context.Context, to string, same bool, i *object
 func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading, version string, missing int) error {
 	for missing > 0 {
 		if missing > len(whole.PartList) {
-			return fmt.Errorf("the target wants part %d of %d", missing, len(whole.PartList))
+			return fmt.Errorf("the target requested part %d of %d", missing, len(whole.PartList))
 		}
 		first, length, parts := int64(0), int64(0), whole.PartList[missing-1:]
 		for _, part := range whole.PartList[:missing-1] {
@@ -110,7 +110,7 @@ func (p *Peer) bringParts(ctx context.Context, to string, whole *object.Reading,
 			return err
 		}
 		if next > 0 && next <= missing {
-			return fmt.Errorf("the target did not keep part %d", missing)
+			return fmt.Errorf("the target did not store part %d", missing)
 		}
 		missing = next
 	}

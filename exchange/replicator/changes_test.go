@@ -30,7 +30,7 @@ func sendNewest(t *testing.T, engine replicator.Engine, from, to *site, key, eve
 	defer peer.Close()
 	n, err := peer.SendAll(t.Context(), []*metapb.Event{{Name: event, Key: key, VersionId: page.Entries[0].Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
 	if n != 1 || err != nil {
-		t.Fatalf("%d have arrived, %v", n, err)
+		t.Fatalf("delivered %d events, %v", n, err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestRemovedTargetsAreWaitedFor(t *testing.T) {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatal("nobody looks for what was dropped")
+			t.Fatal("the dropped event did not trigger a rescan")
 		}
 	}
 	time.Sleep(100 * time.Millisecond) // ten scanner polls

@@ -32,17 +32,17 @@ func Probe(ctx context.Context, to *client.Client, bucket string) error {
 	var refused *client.Error
 	switch authority := (x509.UnknownAuthorityError{}); {
 	case errors.As(err, &authority):
-		return invalid("The certificate of %s is from an unknown authority. Define the store with its CA, then repeat the command: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", to.Address(), shell.Word(to.Address(), "URL"))
+		return invalid("The certificate of %s is signed by an unknown authority. Add the target with its CA certificate, then retry: holdfast admin replication target add NAME --url %s --target-credentials FILE --target-ca ca.pem", to.Address(), shell.Word(to.Address(), "URL"))
 	case client.IsCode(err, "NoSuchBucket", "NotFound"):
-		return invalid("The bucket %q does not exist at %s. Make it with versioning: mc mb --with-versioning ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+		return invalid("The bucket %q does not exist at %s. Create it with versioning enabled: mc mb --with-versioning ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
 	case errors.As(err, &refused) && !errors.Is(err, client.ErrAway):
-		return invalid("%s refuses access to the bucket %q. Check the access key, its secret key, its policies and the region. It says: %v", to.Address(), bucket, refused)
+		return invalid("%s denied access to the bucket %q. Check the access key, secret key, policies and region. The response was: %v", to.Address(), bucket, refused)
 	case err != nil:
 		return invalid("Cannot reach %s from this server: %v", to.Address(), err)
 	}
 	var state struct{ Status versioning.State } // ignore the extra elements that other stores return
 	if len(text) > 0 && xml.Unmarshal(text, &state) == nil && state.Status != versioning.Enabled {
-		return invalid("The bucket %q at %s has no versioning. Switch it on: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
+		return invalid("The bucket %q at %s does not have versioning enabled. Enable it with: mc version enable ALIAS/%s", bucket, to.Address(), shell.Word(bucket, "BUCKET"))
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func Introduce(ctx context.Context, to *client.Client, cluster, bucket string, k
 		}
 	}
 	if refused := new(client.Error); errors.As(err, &refused) && !errors.Is(err, client.ErrAway) {
-		return nil, invalid("%s takes replicas from its replication sources only. Its operator can make credentials, over HTTPS: holdfast admin replication source add NAME --buckets %s. "+
+		return nil, invalid("%s accepts replicas only from registered replication sources. Its operator can create credentials over HTTPS with: holdfast admin replication source add NAME --buckets %s. "+
 			"Use them for the remote bucket: https://KEY:SECRET@HOST/%s", to.Address(), shell.Word(bucket, "BUCKET"), bucket)
 	}
 	if err != nil {
@@ -94,7 +94,7 @@ func nameSource(ctx context.Context, to *client.Client, what string, q url.Value
 	}
 	defer res.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(res.Body, client.MaxDocument)).Decode(&made); err != nil {
-		return made, fmt.Errorf("%w: it did not name this cluster as a source", client.ErrAway)
+		return made, fmt.Errorf("%w: invalid response to the replication source request", client.ErrAway)
 	}
 	return made, nil
 }

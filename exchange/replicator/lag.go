@@ -54,7 +54,7 @@ func Scans(ctx context.Context, m documents.Asker) ([]Scan, error) {
 	all := make([]Scan, len(stored))
 	for i, d := range stored {
 		if err := json.Unmarshal(d.Value, &all[i]); err != nil {
-			return nil, kind.Wrap(kind.Damaged, err, "the record of %s %q", collection, d.Name)
+			return nil, kind.Wrap(kind.Damaged, err, "invalid %s record %q", collection, d.Name)
 		}
 		all[i].revision = d.Revision
 	}

@@ -24,7 +24,7 @@ const headerVersion = "X-Amz-Meta-Holdfast-Version"
 
 // errNotNewest indicates that a version was skipped because the destination receives only the
 // newest version of each key.
-var errNotNewest = errors.New("a newer version is there")
+var errNotNewest = errors.New("a newer version exists")
 
 // replicateCurrent replicates a version to a store that assigns its own version IDs. Such stores
 // receive only the newest version.

@@ -62,7 +62,7 @@ func (s *site) scanned(t *testing.T) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("the scan stands at %+v", all)
+			t.Fatalf("scan did not finish: %+v", all)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestAVersionIsNotReplacedBecauseNobodyKnows(t *testing.T) {
 	peer := replicator.NewPeer(leaderless{a.Engine}, "other", store, replicator.Rights{}, slog.New(slog.DiscardHandler))
 	n, err := peer.SendAll(t.Context(), []*metapb.Event{{Name: object.ReplicaExisting, Key: "k", VersionId: page.Entries[0].Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
 	if n != 0 || !errors.Is(err, errNoLeader) {
-		t.Errorf("%d are said to have arrived, %v", n, err)
+		t.Errorf("reported %d events as delivered, %v", n, err)
 	}
 }
 

@@ -35,7 +35,7 @@ func (p *Peer) uploadParts(ctx context.Context, to string, i *object.Info, versi
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
 		if abort := upload.Abort(ctx); abort != nil {
-			p.log.Warn("an unfinished upload is left at the target", "target", p.name, "bucket", to, "error", abort)
+			p.log.Warn("cannot abort multipart upload at the target", "target", p.name, "bucket", to, "error", abort)
 		}
 	}
 	return err

@@ -102,8 +102,8 @@ func (p *Peer) Test(ctx context.Context) error {
 		return err
 	}
 	if res.Header.Get(headerReplica) == refused {
-		err = errors.New("it is a Holdfast cluster, which takes replicas from its sources only, and this is the access key of a user. " +
-			"Run there: holdfast admin replication source add NAME --buckets BUCKET. Then add the target again with the credentials that it prints")
+		err = errors.New("the target is a Holdfast cluster, which accepts replicas only from registered sources, but this access key belongs to a user. " +
+			"On that cluster, run: holdfast admin replication source add NAME --buckets BUCKET. Then add the target again with the credentials that it prints")
 	}
 	return errors.Join(err, res.Body.Close())
 }

@@ -99,7 +99,7 @@ type Scanner struct {
 // NewScanner returns a Scanner. Call Run to start it.
 func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Store == nil || cfg.Metadata == nil {
-		return nil, errors.New("replicator: ScannerConfig needs Store and Metadata")
+		return nil, errors.New("replicator: ScannerConfig requires Store and Metadata")
 	}
 	cfg.Poll = cmp.Or(cfg.Poll, 5*time.Second)
 	cfg.Settle = cmp.Or(cfg.Settle, 5*time.Second)
@@ -150,7 +150,7 @@ func (s *Scanner) Run(ctx context.Context) {
 		if s.cfg.Groups == nil || !s.cfg.Groups.Leads(meta.SystemGroup) {
 			s.noteLags(nil)
 		} else if err := s.round(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("cannot replicate existing objects now; it is tried again", "error", err)
+			s.cfg.Logger.Warn("replication scan failed; will retry", "error", err)
 		}
 		select {
 		case <-tick.C:

@@ -100,7 +100,7 @@ func (s *shelf) finish(t *testing.T, all *Scanner) (most int) {
 			return most
 		}
 	}
-	t.Fatal("the scan does not end")
+	t.Fatal("the scan did not finish")
 	return 0
 }
 
@@ -113,7 +113,7 @@ func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
 	s.add("b", 2*outbox.Keep+1)
 	s.add("c", 3)
 	if most := s.finish(t, s.scanner(t)); most > outbox.Keep/2 {
-		t.Errorf("%d versions were announced at once", most)
+		t.Errorf("%d versions were enqueued in one round", most)
 	}
 	var older *object.VersionEntry
 	seen := map[string]bool{}
@@ -127,7 +127,7 @@ func TestAKeyOfManyVersionsFitsItsOutbox(t *testing.T) {
 		older, seen[v.VersionID] = v, true
 	}
 	if len(seen) != len(s.versions) || len(s.posted) != len(s.versions) {
-		t.Errorf("%d of %d versions were announced, %d times", len(seen), len(s.versions), len(s.posted))
+		t.Errorf("%d of %d versions were enqueued, in %d events", len(seen), len(s.versions), len(s.posted))
 	}
 }
 
@@ -149,7 +149,7 @@ func TestNewRulesAreForAllKeys(t *testing.T) {
 	}
 	s.finish(t, all)
 	if n := len(s.posted) - earlier; earlier == 0 || n != len(s.versions) {
-		t.Errorf("%d of %d versions were announced for the new rules", n, len(s.versions))
+		t.Errorf("%d of %d versions were enqueued for the new rules", n, len(s.versions))
 	}
 }
 
@@ -166,6 +166,6 @@ func TestRemovedRulesAreRemembered(t *testing.T) {
 	}
 	s.finish(t, all)
 	if len(s.posted) != 1 {
-		t.Errorf("%d versions were announced", len(s.posted))
+		t.Errorf("%d versions were enqueued", len(s.posted))
 	}
 }

@@ -287,7 +287,7 @@ func (p *Peer) noteFailure(bucket string, err error) {
 		p.unsaid++
 		return
 	}
-	p.log.Warn("a version cannot be replicated", "bucket", bucket, "target", p.name, "error", err, "others_since_last_message", p.unsaid)
+	p.log.Warn("cannot replicate version", "bucket", bucket, "target", p.name, "error", err, "others_since_last_message", p.unsaid)
 	p.logged, p.unsaid = time.Now(), 0
 }
 

@@ -25,7 +25,7 @@ func (s *site) sent(t *testing.T) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%d events wait", waiting)
+			t.Fatalf("%d events are still queued", waiting)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestDeletedVersionsStayDeleted(t *testing.T) {
 	b.sent(t)
 	for key := range bodies {
 		if n := a.versions(t)[key]; n != 0 {
-			t.Errorf("%s is back", key)
+			t.Errorf("%s was recreated", key)
 		}
 		b.status(t, key, "REPLICA", minio.StatObjectOptions{})
 	}
@@ -90,7 +90,7 @@ func TestLostChangesAreFound(t *testing.T) {
 		t.Errorf("the other site has the legal hold %v, %v", hold, err)
 	}
 	if n := b.versions(t)["quiet"]; n != 0 {
-		t.Error("the rules are not for objects that were there before")
+		t.Error("an object that predates the rules was replicated")
 	}
 }
 

@@ -50,6 +50,6 @@ func (p *Peer) spare(ctx context.Context, to string, i *object.Info) error {
 	case refused.Status == http.StatusNotFound || refused.Status == http.StatusMethodNotAllowed:
 		return nil
 	}
-	return fmt.Errorf("%w: %s has no versioning there, and has the only copy of data that was not imported yet. This write would destroy it. Switch versioning on: mc version enable ALIAS/%s",
+	return fmt.Errorf("%w: destination bucket %s is not versioned and holds the only copy of data that has not been imported yet. This write would destroy it. Enable versioning: mc version enable ALIAS/%s",
 		outbox.ErrBucket, to, shell.Word(to, "BUCKET"))
 }

@@ -38,7 +38,7 @@ func (p *Peer) speaks(ctx context.Context, bucket string) (bool, error) {
 		}
 	}
 	if err != nil {
-		return false, fmt.Errorf("bucket %s of the target: %w", bucket, err)
+		return false, fmt.Errorf("destination bucket %s: %w", bucket, err)
 	}
 	res.Body.Close()
 	same := res.Header.Get(headerReplica) != ""
@@ -71,7 +71,7 @@ func (p *Peer) lacks(bucket string, answer http.Header) (missing int, err error)
 		p.mu.Lock()
 		delete(p.known, bucket)
 		p.mu.Unlock()
-		return 0, fmt.Errorf("%w: it is no Holdfast any more", client.ErrAway)
+		return 0, fmt.Errorf("%w: the target is no longer a Holdfast cluster", client.ErrAway)
 	default:
 		return strconv.Atoi(text)
 	}

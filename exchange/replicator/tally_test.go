@@ -38,6 +38,6 @@ func TestTallySaysWhatIsMissing(t *testing.T) {
 		t.Errorf("the other site: %+v, %v", got, err)
 	}
 	if got, err := a.scanner.Tally(t.Context(), "bucket", "before"); err != nil || got.Versions != 3 {
-		t.Errorf("behind a key: %+v, %v", got, err)
+		t.Errorf("resuming after a key: %+v, %v", got, err)
 	}
 }

@@ -15,11 +15,11 @@ import (
 )
 
 var (
-	errUnknown  = errors.New("versioning was off at that time, so the object may have been there with other content: it is left as it is")
-	errSealed   = errors.New("it is encrypted with a key of a client (SSE-C): give the key to restore it")
-	errInClear  = errors.New("it is encrypted with a key of a client (SSE-C), which must not be sent without TLS: use an https endpoint")
-	errExpired  = errors.New("a lifecycle rule may have deleted its version of that time: it is left as it is")
-	errMeantime = errors.New("somebody else has changed it in the meantime: run the command again")
+	errUnknown  = errors.New("versioning was not enabled at the time, so the object's earlier content is unknown; left unchanged")
+	errSealed   = errors.New("the object is encrypted with a customer-provided key (SSE-C); provide the key to restore it")
+	errInClear  = errors.New("the object is encrypted with a customer-provided key (SSE-C), which requires TLS; use an https endpoint")
+	errExpired  = errors.New("a lifecycle rule may have deleted the version from that time; left unchanged")
+	errMeantime = errors.New("the object was modified during the restore; run the command again")
 )
 
 // action is the step needed to restore an object.
@@ -64,7 +64,7 @@ func (r *run) decide(versions []client.Version) (at int, what deed) {
 	return at, bring
 }
 
-const aMayBeOlder = "a lifecycle rule may have deleted its version of that time, and the one before was used"
+const aMayBeOlder = "a lifecycle rule may have deleted the version from that time, so an earlier version was used"
 
 // mayHaveExpiredGap reports whether a lifecycle rule with a tag or size filter may have deleted a
 // version between versions[at] and its successor. A rule without such a filter would have deleted
@@ -103,7 +103,7 @@ func (r *run) object(ctx context.Context, versions []client.Version) {
 			n.Restored++
 			n.Bytes += versions[at].Size
 			if what == uncover {
-				n.remark(now.Key, "its delete marker goes for good, because it cannot be copied: a later restoration will not delete it again")
+				n.remark(now.Key, "the object cannot be copied, so its delete marker is removed permanently; a later restore will not delete it again")
 			}
 			if r.mayBeOlder(versions, at) {
 				n.remark(now.Key, aMayBeOlder)

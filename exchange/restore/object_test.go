@@ -43,7 +43,7 @@ func TestAMomentIsFoundAmongVersions(t *testing.T) {
 			id = c.versions[at].ID
 		}
 		if id != c.then || what != c.what {
-			t.Errorf("%s: version %q, deed %d; want %q, %d", name, id, what, c.then, c.what)
+			t.Errorf("%s: version %q, action %d; want %q, %d", name, id, what, c.then, c.what)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestARuleThatSparesSomeVersionsIsNoticed(t *testing.T) {
 				t.Errorf("%s after %s days: %v", filter, days, got)
 			}
 			if r.mayBeOlder(versions, 0) {
-				t.Errorf("%s: the newest version is said to be an older one", filter)
+				t.Errorf("%s: reported a gap after the newest version", filter)
 			}
 		}
 	}

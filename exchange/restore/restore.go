@@ -168,16 +168,16 @@ func (r *run) check(ctx context.Context) error {
 	})
 	switch {
 	case err != nil:
-		return fmt.Errorf("look at bucket %s: %w", r.cfg.Bucket, err)
+		return fmt.Errorf("read versioning status of bucket %s: %w", r.cfg.Bucket, err)
 	case v.Status == "":
-		return fmt.Errorf("bucket %s has no versioning, so it keeps no earlier versions", r.cfg.Bucket)
+		return fmt.Errorf("bucket %s is not versioned, so it has no earlier versions", r.cfg.Bucket)
 	case v.Status != "Enabled":
 		return errSuspended
 	}
 	return r.readRules(ctx)
 }
 
-var errSuspended = errors.New("versioning of the bucket is suspended: what is restored would replace objects for good. Enable versioning first")
+var errSuspended = errors.New("bucket versioning is suspended, so a restore would permanently overwrite objects; enable versioning first")
 
 // loadLifecycleRules determines the shortest periods after which lifecycle rules delete noncurrent
 // versions.
@@ -193,7 +193,7 @@ func (r *run) readRules(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("look at the lifecycle rules of bucket %s: %w", r.cfg.Bucket, err)
+		return fmt.Errorf("read lifecycle rules of bucket %s: %w", r.cfg.Bucket, err)
 	}
 	return nil
 }

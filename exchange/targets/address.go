@@ -25,7 +25,7 @@ type address struct {
 func (t *Target) parse() error {
 	known := schemes[t.Kind]
 	if known == nil {
-		return invalid("The kind of a target is %s, %s, %s, %s, %s or %s, not %q.", Webhook, Kafka, NATS, AMQP, Redis, S3, t.Kind)
+		return invalid("The target kind must be %s, %s, %s, %s, %s or %s, not %q.", Webhook, Kafka, NATS, AMQP, Redis, S3, t.Kind)
 	}
 	text, more := strings.TrimSpace(t.URL), ""
 	if t.Kind == Kafka { // a list of brokers is not a valid URL
@@ -34,13 +34,13 @@ func (t *Target) parse() error {
 	u, err := url.Parse(text) // converts the scheme to lower case
 	switch {
 	case err != nil || u.Host == "" || !slices.Contains(known, u.Scheme): // omit err, which would quote the address
-		return invalid("The address of a target of kind %s begins with %s:// or, for TLS, %s://, and has a host.", t.Kind, known[0], known[1])
+		return invalid("The address of a target of kind %s must start with %s:// (or %s:// for TLS) and include a host.", t.Kind, known[0], known[1])
 	case u.User != nil || strings.Contains(more, "@"):
-		return invalid("The address of a target has no user and password. Give them in a file, with --target-credentials.")
+		return invalid("A target address must not contain a user or password. Provide them in a file with --target-credentials.")
 	case u.Fragment != "":
-		return invalid("The address of a target has no part after '#'.")
+		return invalid("A target address must not contain a '#' fragment.")
 	case strings.Contains(more, "://"):
-		return invalid("The address of a target of kind %s has its scheme once: %s://HOST:PORT,HOST:PORT.", t.Kind, u.Scheme)
+		return invalid("The address of a target of kind %s must contain the scheme only once: %s://HOST:PORT,HOST:PORT.", t.Kind, u.Scheme)
 	}
 	t.at = &address{url: u, secure: u.Scheme == known[1]}
 	_, rest, _ := strings.Cut(text, "://")
@@ -76,8 +76,8 @@ func (t *Targets) refuseHTTP(target Target) error {
 			return nil
 		}
 	}
-	return invalid("Objects would go to this store in clear text. Use an address with https://. " +
-		"If nobody can listen on the way, an operator can define the store with \"holdfast admin replication target add\" and --allow-http.")
+	return invalid("Objects would be sent to this store in clear text. Use an https:// address. " +
+		"On a trusted network, an operator can add the store with \"holdfast admin replication target add\" and --allow-http.")
 }
 
 // RedactedURL returns the address without its query string, which may contain a token.

@@ -76,7 +76,7 @@ func TestCapitalsKeepTLS(t *testing.T) {
 				cancel()
 				l.Close()
 				if <-tested == nil {
-					t.Error("a server that says nothing took an event")
+					t.Error("the test event succeeded although the server never responded")
 				}
 			}
 		}

@@ -71,7 +71,7 @@ func denial(target, account, bucket string) string {
 	if bucket != "" {
 		command += " " + shell.Word(bucket, "BUCKET")
 	}
-	return "Account " + account + " may not use the target " + target + " for this. An operator can allow it with: " + command
+	return "Account " + account + " is not allowed to use the target " + target + " for this purpose. An operator can allow it with: " + command
 }
 
 // checkOwnerAccess is like Permit but runs at delivery time and takes the bucket owner's canonical
@@ -205,7 +205,7 @@ func (t *Targets) regrant(ctx context.Context, name, account string, change func
 		err = t.change(ctx, &metapb.DocumentChange{Name: name, Value: value, IfRevision: e.revision})
 	}
 	if kind.Is(err, kind.Conflict) {
-		return nil, invalid("Somebody else has just changed the target %q. Repeat the command.", name)
+		return nil, invalid("The target %q was modified concurrently. Run the command again.", name)
 	}
 	if err != nil {
 		return nil, err
@@ -215,17 +215,17 @@ func (t *Targets) regrant(ctx context.Context, name, account string, change func
 
 func (t *Target) checkGrants() error {
 	if len(t.Allow) == 0 {
-		return invalid("No account could use the target %q any more. Allow another one first, or remove the target.", t.Name)
+		return invalid("No account would be left with access to the target %q. Allow another account first, or remove the target.", t.Name)
 	}
 	if len(t.Allow) > maxGrants {
-		return invalid("A target is for at most %d accounts.", maxGrants)
+		return invalid("A target can be granted to at most %d accounts.", maxGrants)
 	}
 	for _, g := range t.Allow {
 		if len(g.Buckets) > maxGrants {
-			return invalid("An account can have at most %d buckets of a target. Name none to allow all.", maxGrants)
+			return invalid("A grant can list at most %d buckets. Specify no buckets to allow all of them.", maxGrants)
 		}
 		if len(g.Buckets) > 0 && t.Kind != S3 {
-			return invalid("The target %q receives events and has no buckets. Name the account alone.", t.Name)
+			return invalid("The target %q receives events and has no buckets. Specify only the account.", t.Name)
 		}
 	}
 	return nil

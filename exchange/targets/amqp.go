@@ -102,7 +102,7 @@ func cutBlocked(news <-chan amqp.Blocking, conn net.Conn, why chan<- error) {
 			continue
 		}
 		select {
-		case why <- fmt.Errorf("the broker takes no messages now: %s", b.Reason):
+		case why <- fmt.Errorf("the broker is not accepting messages: %s", b.Reason):
 		default: // already reported
 		}
 		conn.Close()
@@ -176,7 +176,7 @@ func (a *amqpSender) sendAll(ctx context.Context, all []message) (int, error) {
 	select {
 	case r := <-a.returned: // a return always precedes the confirmation
 		a.hangUp()
-		return 0, fmt.Errorf("no queue takes the messages: %s", strings.ToLower(r.ReplyText))
+		return 0, fmt.Errorf("the messages were not routed to any queue: %s", strings.ToLower(r.ReplyText))
 	default:
 		return len(all), nil
 	}

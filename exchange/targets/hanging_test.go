@@ -105,7 +105,7 @@ func TestHangingReceiversHoldNobodyUp(t *testing.T) {
 // TestKafkaBrokerFailureTimesOut covers a broker that fails after it has received a record.
 func TestKafkaThatGoesAwayIsGivenUp(t *testing.T) {
 	if os.Getenv("HOLDFAST_TEST_KAFKA") != "" {
-		t.Skip("the broker is not ours to stop")
+		t.Skip("cannot stop an external broker")
 	}
 	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.SeedTopics(1, "events"))
@@ -140,14 +140,14 @@ func hangs(t *testing.T, target *Target, hang func()) {
 	go func() {
 		defer close(ended)
 		if n, err := deliver(t.Context(), s, target, []*metapb.Event{event("a", 2)}); n != 0 || err == nil {
-			t.Errorf("%d are said to have arrived, %v", n, err)
+			t.Errorf("reported %d events as delivered, %v", n, err)
 		}
 		s.close()
 	}()
 	select {
 	case <-ended:
 	case <-time.After(10 * sendTimeout):
-		t.Error("it still waits")
+		t.Error("delivery is still blocked")
 	}
 }
 
@@ -172,7 +172,7 @@ func TestNATSThatRefusesSaysWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)}); n != 0 || !errors.Is(err, nats.ErrPermissionViolation) {
-			t.Errorf("core %t: %d are said to have arrived, %v", core, n, err)
+			t.Errorf("core %t: reported %d events as delivered, %v", core, n, err)
 		}
 		s.close()
 	}
@@ -247,7 +247,7 @@ func TestRabbitMQSaysWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := deliver(t.Context(), s, &target, []*metapb.Event{event("a", 1)}); n != 0 || err == nil || !strings.Contains(err.Error(), c.why) {
-			t.Errorf("%d are said to have arrived, %v; want %s", n, err, c.why)
+			t.Errorf("reported %d events as delivered, %v; want %s", n, err, c.why)
 		}
 		s.close()
 	}

@@ -72,6 +72,6 @@ func TestStoresNeedTLS(t *testing.T) {
 		t.Errorf("a target of an earlier version: %v", err)
 	}
 	if !strings.Contains(log.String(), "without TLS") || !strings.Contains(log.String(), "target=old") {
-		t.Errorf("no word of it in the log: %s", log.String())
+		t.Errorf("missing warning in the log: %s", log.String())
 	}
 }

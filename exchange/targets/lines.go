@@ -20,7 +20,7 @@ func (t *Targets) SendLines(ctx context.Context, name, key string, lines [][]byt
 		return 0, err
 	}
 	if target.Kind == S3 {
-		return 0, kind.New(kind.InvalidArgument, "%s is a store, and takes no messages", name)
+		return 0, kind.New(kind.InvalidArgument, "%s is an S3 target and cannot receive messages", name)
 	}
 	if bulk, ok := s.(bulkSender); ok {
 		all := make([]message, len(lines))

@@ -27,6 +27,6 @@ func TestTargetsWithLargeCAsAreAllKnown(t *testing.T) {
 	}
 	n := node(t, groups, newRoot(t), &outboxes{})
 	if err := n.read(t.Context(), 0); err != nil || len(n.Names()) != 12 {
-		t.Errorf("known are %q, %v", n.Names(), err)
+		t.Errorf("loaded %q, %v", n.Names(), err)
 	}
 }

@@ -114,7 +114,7 @@ func (n *natsSender) sendAll(ctx context.Context, all []message) (done int, err 
 	case err == nil:
 		return done, nil
 	case errors.Is(err, jetstream.ErrNoStreamResponse):
-		return done, errors.New("no stream of JetStream has the subject; create one, or add the target with --core")
+		return done, errors.New("no JetStream stream matches the subject; create one, or add the target with --core")
 	case errors.Is(last, nats.ErrPermissionViolation):
 		err = last
 	}

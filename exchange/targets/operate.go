@@ -68,7 +68,7 @@ func (t *Targets) Add(ctx context.Context, target Target, c Credentials) (*Statu
 		target.Allow = old.Allow
 	}
 	if full {
-		return nil, invalid("A cluster has at most %d targets. Remove one first.", MaxTargets)
+		return nil, invalid("A cluster can have at most %d targets. Remove one first.", MaxTargets)
 	}
 	s, err := t.open(&target, &c)
 	if err != nil {
@@ -117,7 +117,7 @@ func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	case at < 0:
 		return notFound(name)
 	case all[at].Backlog > 0 && !force:
-		return invalid("%d events wait for the target %q. Wait until they are delivered, or drop them with --force.", all[at].Backlog, name)
+		return invalid("%d events are queued for the target %q. Wait until they are delivered, or drop them with --force.", all[at].Backlog, name)
 	}
 	if err := t.put(ctx, name, nil); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (t *Targets) TestFor(ctx context.Context, name string) error {
 	if err == nil || kind.Is(err, kind.NotFound) {
 		return err
 	}
-	return kind.New(kind.InvalidArgument, "The target %q did not take a test event: %v", name, err)
+	return kind.New(kind.InvalidArgument, "The target %q did not accept the test event: %v", name, err)
 }
 
 // Status returns the status of all targets, sorted by name.

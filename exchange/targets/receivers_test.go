@@ -78,13 +78,13 @@ func runServer(t *testing.T, port string, env []string, name string, args ...str
 		}
 		select {
 		case <-ended:
-			t.Fatalf("%s ended: %s\n%s", name, cmd.ProcessState, &out)
+			t.Fatalf("%s exited: %s\n%s", name, cmd.ProcessState, &out)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	cancel()
 	<-ended
-	t.Fatalf("%s does not answer:\n%s", name, &out)
+	t.Fatalf("%s is not accepting connections:\n%s", name, &out)
 }
 
 func webhookReceiver(t *testing.T) receiver {

@@ -54,7 +54,7 @@ func parseRedisURL(at *address) (*redisOptions, error) {
 	var errDatabase, errAuth, errIdle, errLifetime error
 	o.database, errDatabase = strconv.Atoi(cmp.Or(take("db"), strings.Trim(u.Path, "/"), "0"))
 	if errDatabase != nil || o.database < 0 {
-		return nil, invalid("The address of a Redis target is redis://HOST:PORT/DATABASE, where the database is a number.")
+		return nil, invalid("The address of a Redis target must be redis://HOST:PORT/DATABASE, where DATABASE is a number.")
 	}
 	o.authEmptyPassword, errAuth = strconv.ParseBool(cmp.Or(take("auth_empty_password"), "false"))
 	o.maxIdleTime, errIdle = parseRedisDuration(take("conn_max_idle_time", "idle_timeout"), defaultRedisIdleTime)

@@ -37,11 +37,11 @@ func TestAStoreStaysWhileRulesNameIt(t *testing.T) {
 			t.Fatalf("%d buckets have rules: %q, %v", left, used, err)
 		}
 		if gone() {
-			t.Fatalf("it went, and %q have rules", used)
+			t.Fatalf("target was removed although %q have rules", used)
 		}
 		s.call(http.MethodDelete, keys[used[0]], "?replication", "", http.StatusNoContent)
 	}
 	if !gone() {
-		t.Error("it stays, and no rule names it")
+		t.Error("target was kept although no rule refers to it")
 	}
 }

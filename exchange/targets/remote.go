@@ -46,7 +46,7 @@ func (t *Targets) Connect(ctx context.Context, name string, r Remote) (string, e
 			return "", err
 		}
 		if others = slices.DeleteFunc(others, func(b string) bool { return b == r.From }); len(others) > 0 {
-			return "", invalid("The target %q is also used by the bucket %s, so its address stays. Add a rule for the new address with \"mc replicate add\", and remove the old rule.", name, others[0])
+			return "", invalid("The address of the target %q cannot be changed because the bucket %s also uses it. Add a rule for the new address with \"mc replicate add\", and remove the old rule.", name, others[0])
 		}
 	}
 	target.Kind, target.URL, target.Region = S3, r.URL, cmp.Or(r.Region, target.Region)
@@ -142,7 +142,7 @@ func plainAddress(address string) string {
 // cluster, it registers this cluster as a source and replaces the credentials in r.
 func (t *Targets) try(ctx context.Context, target *Target, r *Remote) error {
 	if r.User == "" || r.Password == "" {
-		return invalid("The remote bucket needs an access key and a secret key.")
+		return invalid("The remote bucket requires an access key and a secret key.")
 	}
 	if err := t.refuseHTTP(*target); err != nil {
 		return err
@@ -273,7 +273,7 @@ func (t *Targets) credentials(e *entry) (c Credentials, err error) {
 		err = json.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return Credentials{}, kind.New(kind.Damaged, "targets: the credentials of %q cannot be opened: add the target again", e.Name)
+		return Credentials{}, kind.New(kind.Damaged, "targets: cannot decrypt the credentials of %q: add the target again", e.Name)
 	}
 	return c, nil
 }

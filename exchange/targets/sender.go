@@ -37,7 +37,7 @@ func (t *Targets) open(target *Target, c *Credentials) (sender, error) {
 
 func openReceiver(t *Target, c *Credentials) (sender, error) {
 	if t.at == nil {
-		return nil, errors.New("the address of the target " + t.Name + " cannot be read: add the target again")
+		return nil, errors.New("the address of the target " + t.Name + " is invalid: add the target again")
 	}
 	switch t.Kind {
 	case Webhook:
@@ -51,7 +51,7 @@ func openReceiver(t *Target, c *Credentials) (sender, error) {
 	case Redis:
 		return newRedis(t, c)
 	}
-	return nil, errors.New("this version does not know targets of kind " + t.Kind)
+	return nil, errors.New("this version does not support targets of kind " + t.Kind)
 }
 
 // stripURL removes the URL from a net/http error, because it may contain a token.

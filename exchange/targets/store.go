@@ -21,10 +21,10 @@ type store struct{ *replicator.Peer }
 
 func (t *Targets) newStore(target *Target, c *Credentials) (sender, error) {
 	if t.cfg.Versions == nil {
-		return nil, errors.New("buckets cannot be replicated here")
+		return nil, errors.New("replication is not available on this node")
 	}
 	if c.User == "" || c.Password == "" {
-		return nil, errors.New("a target of kind s3 needs an access key and a secret key: give them in a file, with --target-credentials")
+		return nil, errors.New("a target of kind s3 requires an access key and a secret key: provide them in a file with --target-credentials")
 	}
 	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: c.User, SecretKey: c.Password}, storeConnections)
 	if err != nil {

@@ -89,23 +89,23 @@ func (t *Target) check() error {
 		return err
 	}
 	if !notification.ValidTarget(t.Name) {
-		return invalid("The name of a target has letters, digits, '-' and '_', at most 80 of them.")
+		return invalid("A target name must consist of at most 80 letters, digits, '-' and '_'.")
 	}
 	switch t.Format {
 	case "":
 		t.Format = FormatAWS
 	case FormatAWS, FormatMinIO:
 	default:
-		return invalid("The format of a target is %s or %s, not %q.", FormatAWS, FormatMinIO, t.Format)
+		return invalid("The target format must be %s or %s, not %q.", FormatAWS, FormatMinIO, t.Format)
 	}
 	messages := t.Kind != Webhook && t.Kind != S3
 	switch {
 	case t.Kind != S3 && (t.Region != "" || t.AllowHTTP) || !messages && t.Topic != "" || t.Kind != AMQP && t.Exchange != "" || t.Kind != NATS && t.Core || t.Kind != Webhook && t.Batch > 1:
-		return invalid("A target of kind %s does not take one of these options: see \"holdfast admin target add --help\".", t.Kind)
+		return invalid("One of these options is not supported for targets of kind %s: see \"holdfast admin target add --help\".", t.Kind)
 	case messages && t.Topic == "" && (t.Kind != AMQP || t.Exchange == ""):
-		return invalid("A target of kind %s needs --topic.", t.Kind)
+		return invalid("A target of kind %s requires --topic.", t.Kind)
 	case t.Batch < 0 || t.Batch > maxBatch:
-		return invalid("A batch has 1 to %d events.", maxBatch)
+		return invalid("The batch size must be between 1 and %d events.", maxBatch)
 	}
 	t.Batch = max(1, t.Batch)
 	return nil
@@ -120,13 +120,13 @@ func (t *Target) tls(c *Credentials) (*tls.Config, error) {
 	if t.CA != "" {
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM([]byte(t.CA)) {
-			return nil, errors.New("the CA file has no certificate in PEM form")
+			return nil, errors.New("the CA file contains no PEM certificate")
 		}
 	}
 	if c.Certificate != "" || c.Key != "" {
 		pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
 		if err != nil {
-			return nil, errors.New("the client's certificate and key do not belong together, or are not in PEM form")
+			return nil, errors.New("the client certificate and key do not match or are not in PEM format")
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}

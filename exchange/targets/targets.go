@@ -71,7 +71,7 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Metadata == nil || c.Outboxes == nil || c.Secret.IsZero() || c.Buckets == nil || c.Accounts == nil {
-		return errors.New("targets: Config needs Metadata, Outboxes, Secret, Buckets and Accounts")
+		return errors.New("targets: Config requires Metadata, Outboxes, Secret, Buckets and Accounts")
 	}
 	if c.Decrypts == nil {
 		c.Decrypts = func(context.Context, string, string) (bool, error) { return false, nil }
@@ -188,13 +188,13 @@ func (t *Targets) take(documents []*metapb.Document) error {
 		}
 		e := &entry{revision: d.Revision}
 		if err := json.Unmarshal(d.Value, &e.Target); err != nil {
-			return kind.Wrap(kind.Damaged, err, "targets: the record of %q", d.Name)
+			return kind.Wrap(kind.Damaged, err, "targets: invalid record for %q", d.Name)
 		}
 		if err := e.parse(); err != nil { // may be a kind added by a later release
-			t.cfg.Logger.Error("cannot use a target of events or replication", "target", d.Name, "error", err)
+			t.cfg.Logger.Error("cannot use event or replication target", "target", d.Name, "error", err)
 		}
 		if e.exposed() && !e.AllowHTTP {
-			t.cfg.Logger.Warn("objects are replicated without TLS: give the store an address with https://, or add it again with --allow-http", "target", d.Name)
+			t.cfg.Logger.Warn("replicating without TLS; give the target an https:// address, or add it again with --allow-http", "target", d.Name)
 		}
 		all[d.Name] = e
 	}
@@ -307,5 +307,5 @@ func (t *Targets) Test(ctx context.Context, name string, src *metapb.EventSource
 }
 
 func notFound(name string) error {
-	return kind.New(kind.NotFound, "There is no target %q. Add it with: holdfast admin target add %s --kind KIND --url URL", name, shell.Word(name, "NAME"))
+	return kind.New(kind.NotFound, "The target %q does not exist. Add it with: holdfast admin target add %s --kind KIND --url URL", name, shell.Word(name, "NAME"))
 }

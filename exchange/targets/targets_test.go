@@ -224,12 +224,12 @@ func TestWrongTargetsAreRefused(t *testing.T) {
 	}{
 		{Target{Name: "a", Kind: "smtp", URL: "smtp://x"}, "kind"},
 		{Target{Name: "a b", Kind: Webhook, URL: "http://x"}, "name"},
-		{Target{Name: "a", Kind: Webhook, URL: "x.example.com"}, "begins with http://"},
+		{Target{Name: "a", Kind: Webhook, URL: "x.example.com"}, "must start with http://"},
 		{Target{Name: "a", Kind: Webhook, URL: "http://me:hidden@x"}, "--target-credentials"},
 		{Target{Name: "a", Kind: Kafka, URL: "kafka://x:1,me:hidden@y:1", Topic: "t"}, "--target-credentials"},
 		{Target{Name: "a", Kind: Kafka, URL: "kafkas://x:1,KAFKA://y:1", Topic: "t"}, "once"},
 		{Target{Name: "a", Kind: Redis, URL: "redis://x"}, "--topic"},
-		{Target{Name: "a", Kind: Webhook, URL: "http://x", Topic: "t"}, "does not take"},
+		{Target{Name: "a", Kind: Webhook, URL: "http://x", Topic: "t"}, "not supported"},
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Format: "xml"}, "format"},
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Batch: 1001}, "batch"},
 	} {

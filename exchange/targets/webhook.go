@@ -69,9 +69,9 @@ func (w *webhook) send(ctx context.Context, m *message) error {
 	_, _ = io.CopyN(io.Discard, res.Body, maxAnswer)
 	switch {
 	case res.StatusCode < 200 || res.StatusCode >= 400:
-		return fmt.Errorf("the webhook answers %d %s", res.StatusCode, http.StatusText(res.StatusCode))
+		return fmt.Errorf("the webhook returned %d %s", res.StatusCode, http.StatusText(res.StatusCode))
 	case res.StatusCode >= 300:
-		return fmt.Errorf("the webhook answers %d, and redirects are not followed: define the target with the address that it redirects to", res.StatusCode)
+		return fmt.Errorf("the webhook returned %d, but redirects are not followed: set the target's address to the redirect location", res.StatusCode)
 	}
 	return nil
 }
