@@ -63,7 +63,7 @@ func archive(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("7 objects, 5.0 MiB.")
 	s.put(t, "zip/b/large.bin", "changed", "text/plain")
 	p.Click("Download")
-	p.See("It changed or was deleted while the archive was made.")
+	p.See("The object was changed or deleted while the archive was being created.")
 	p.Click("Clear selection")
 }
 

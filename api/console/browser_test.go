@@ -69,7 +69,7 @@ func (s *stage) open(t *testing.T, access, secret string) *browsertest.Page {
 	p.Fill("Access key", access)
 	p.Fill("Secret key", "wrong"+secret)
 	p.Click("Sign in")
-	p.See("The access key or the secret key is wrong.")
+	p.See("The access key or secret key is incorrect.")
 	if access == servertest.Root.AccessKey {
 		s.shoot(p, "signin")
 	}

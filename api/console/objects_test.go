@@ -99,7 +99,7 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("No objects here")
 	s.put(t, "trip/kept.txt", "newer", "text/plain") // recreated, so the restore must not change it
 
-	p.Click("Look for deleted objects")
+	p.Click("Show deleted objects")
 	p.Click("trip/")
 	p.Click("a.txt Deleted")
 	p.See("Deleted on")
@@ -120,8 +120,8 @@ func restoreDeleted(t *testing.T, s *stage, p *browsertest.Page) {
 
 	p.Click("Select trip/")
 	p.Click("Delete")
-	p.Click("Delete all earlier versions, too")
-	p.See("Nobody can restore them.")
+	p.Click("Also delete all earlier versions")
+	p.See("This cannot be undone.")
 	p.Click("Delete")
 	p.See("No objects here")
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
@@ -155,9 +155,9 @@ func preview(t *testing.T, s *stage, p *browsertest.Page) {
 		p.Until("document.querySelector('.preview pre')?.innerText.includes('onload=')")
 	}
 	open("fake.png")
-	p.See("The browser cannot show this picture.")
+	p.See("The browser cannot display this image.")
 	open("long.log")
-	p.See("These are the first 256 KiB.")
+	p.See("Showing the first 256 KiB.")
 	p.Until("document.querySelector('.preview pre').innerText.length == 256 * 1024")
 	open("paper.pdf")
 	p.Until("!navigator.pdfViewerEnabled || document.querySelector('.preview iframe')?.src.startsWith('blob:')")
@@ -175,7 +175,7 @@ func findPlace(t *testing.T, s *stage, p *browsertest.Page) {
 		return "walk/" + string([]byte{'a' + byte(n/26), 'a' + byte(n%26)}) + ".txt", strings.Repeat("x", n)
 	})
 	p.Click("Buckets")
-	p.Fill("Find buckets whose names begin with", "s3://photos/wa")
+	p.Fill("Find buckets by prefix", "s3://photos/wa")
 	p.See("walk/")
 	p.Press("l", 'l') // the search field keeps the focus
 	p.Press("k", 'k')
@@ -211,7 +211,7 @@ func moveAndShare(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Move or copy")
 	p.Fill("Name", "taken.txt")
 	p.Click("Rename")
-	p.See("There is already an object with the name desk/taken.txt.")
+	p.See("An object named desk/taken.txt already exists.")
 	p.Fill("Name", "reply.txt")
 	p.Click("Rename")
 	p.See("reply.txt")

@@ -47,9 +47,9 @@ func TestAccessToAFolder(t *testing.T) {
 	p.Click("Give access")
 	p.See("photos/2026/")
 	p.Click("Create access key")
-	p.Choose("It works", "for 30 days")
+	p.Choose("Valid", "for 30 days")
 	p.Click("Create")
-	p.See("The key ends on")
+	p.See("The key expires on")
 	var access, secret string
 	p.Eval("findByName('Access key', 'input').value", &access)
 	p.Eval("findByName('Secret key', 'input').value", &secret)
@@ -64,7 +64,7 @@ func TestAccessToAFolder(t *testing.T) {
 	ann.See("summer.jpg")
 	ann.Until("!findByName('Upload', 'button')") // the user has read-only access
 	ann.Eval("location.hash = '#/cluster'", nil)
-	ann.See("You do not have permission to see the cluster. Only the root credentials of the server may do this.")
+	ann.See("You do not have permission to see the cluster. This action requires the server's root credentials.")
 	ann.Until("!findByName('Cluster', 'nav a') && !findByName('Users', 'nav a')")
 	s.shoot(ann, "closed")
 
@@ -76,9 +76,9 @@ func TestAccessToAFolder(t *testing.T) {
 	p.See("Uploaded")
 	s.shoot(p, "history")
 	p.Click("Activity")
-	p.Click("Who did what")
+	p.Click("Audit log")
 	p.See("iam:PutUserPolicy")
-	p.Fill("Key begins with", "2026/")
+	p.Fill("Key prefix", "2026/")
 	p.Click("Search")
 	p.Until("!document.body.innerText.includes('iam:PutUserPolicy') && document.body.innerText.includes('photos/2026/summer.jpg')")
 	s.shoot(p, "audit-log")
@@ -94,7 +94,7 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	p := s.open(t, servertest.Root.AccessKey, servertest.Root.SecretKey)
 	p.Click("Cluster")
 	p.Click("Drain " + s.Config.Data[0])
-	p.See("Free on the others")
+	p.See("Free on other drives")
 	s.shoot(p, "drain-cost")
 	p.Click("Back")
 	path := filepath.Join(s.Dir, "mistyped")
@@ -103,7 +103,7 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	p.See("is on the same file system as")
 	p.Until("document.querySelector('dialog button[type=submit]').disabled")
 	s.shoot(p, "add-drive")
-	p.Click("Add the drive there all the same")
+	p.Click("Add the drive anyway")
 	p.Click("Add drive")
 	p.Until("findByName('Drain " + path + "', 'button')")
 	if code, text := s.Ask(t, servertest.Root, "s3", http.MethodGet, "/-/admin/v1/status", ""); !strings.Contains(text, path) {
@@ -113,8 +113,8 @@ func TestClusterPageTellsTheTruth(t *testing.T) {
 	if err := s.End(); err != nil {
 		t.Fatal(err)
 	}
-	p.See("What you see below is from")
-	p.Until("document.querySelector('nav .mark')?.innerText.includes('does not respond')")
+	p.See("The data below was last updated at")
+	p.Until("document.querySelector('nav .mark')?.innerText.includes('not responding')")
 	s.shoot(p, "cluster-stopped")
 	var colour string
 	p.Eval("(() => { const e = document.querySelector('.figure'); return getComputedStyle(e.closest('.old')).filter + (e.innerText == 'Full' && e.parentElement.innerText.includes(' at ')); })()", &colour)
@@ -141,8 +141,8 @@ func scrubFindings(t *testing.T, s *stage, p *browsertest.Page) {
 		};
 	})()`, nil)
 	p.Click("Start deep scrub")
-	p.See("2 objects damaged.")
-	p.See("The shards of 1 object contradict each other.")
-	p.See("The last scrub could not read everything.")
+	p.See("Found corruption in 2 objects.")
+	p.See("The shards of 1 object are inconsistent.")
+	p.See("The last scrub could not read all data")
 	s.shoot(p, "scrub-findings")
 }

@@ -48,10 +48,10 @@ func policies(t *testing.T, s *stage, p *browsertest.Page) {
 	s.IAM(t, "PutUserPolicy", "UserName", "ann", "PolicyName", "access-photos", "PolicyDocument", policy("GetObject"))
 	now := func() string { return s.IAM(t, "GetUserPolicy", "UserName", "ann", "PolicyName", "access-photos") }
 	p.Eval("location.hash = '#/policy/' + encodeURIComponent('User/ann/access-photos')", nil)
-	p.See("No mistakes found")
+	p.See("No errors found")
 	s.IAM(t, "PutUserPolicy", "UserName", "ann", "PolicyName", "access-photos", "PolicyDocument", policy("PutObject"))
 	p.Fill("Policy document", policy("DeleteObject"))
-	p.See("No mistakes found")
+	p.See("No errors found")
 	p.Click("Save policy")
 	p.See("Nothing was saved, because this policy changed")
 	if !strings.Contains(now(), "PutObject") {
@@ -72,7 +72,7 @@ func policies(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Eval("location.hash = '#/policy/' + encodeURIComponent('"+arn+"')", nil)
 	p.Until("document.querySelector('h1').innerText == 'often'")
 	p.Fill("Policy document", policy("PutObject"))
-	p.See("No mistakes found")
+	p.See("No errors found")
 	p.Click("Save policy")
 	servertest.Eventually(t, "version 6 has taken the place of version 2", func() bool {
 		all := s.IAM(t, "ListPolicyVersions", "PolicyArn", arn)
@@ -83,7 +83,7 @@ func policies(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Give access")
 	p.Fill("Bucket", "photos")
 	p.Click("Give access")
-	p.See("somebody wrote the policy access-photos")
+	p.See("a custom policy named access-photos already exists")
 	if !strings.Contains(now(), "DeleteObject") {
 		t.Errorf("the policy is %s", now())
 	}
@@ -135,9 +135,9 @@ func driveComesBack(_ *testing.T, s *stage, p *browsertest.Page) {
 		location.hash = '#/cluster';
 	})()`, nil)
 	p.Click("Remove " + s.Config.Data[0])
-	p.See("Its copy of that data is given up.")
+	p.See("Its copy of that data will be marked as lost.")
 	p.Eval("away = false", nil)
-	p.See("This works only when it holds no data.")
+	p.See("It must be drained before it can be removed.")
 	p.Click("Cancel")
 }
 
@@ -204,7 +204,7 @@ func fileChanges(t *testing.T, s *stage, p *browsertest.Page) {
 		t.Fatal(err)
 	}
 	p.Eval("last()", nil)
-	p.See("The file changed while it was sent")
+	p.See("The file changed during the upload")
 	if got := s.keys(t, "mixed.mov"); got != "" {
 		t.Errorf("%s was stored", got)
 	}
@@ -236,9 +236,9 @@ func notKnown(_ *testing.T, s *stage, p *browsertest.Page) {
 		globalThis.fetch = (url, how) => (url.includes('policyStatus') ? Promise.resolve(new Response('', { status: 500 })) : real(url, how));
 		location.hash = '#/settings/photos';
 	})()`, nil)
-	p.See("The server did not say whether people who are not signed in have access.")
+	p.See("Could not determine whether this bucket allows anonymous access.")
 	p.Click("Buckets")
-	p.See("Perhaps public")
+	p.See("Possibly public")
 	s.shoot(p, "not-known")
 }
 
@@ -252,5 +252,5 @@ func silence(_ *testing.T, _ *stage, p *browsertest.Page) {
 		globalThis.fetch = (url, how) => (url.includes('policyStatus') ? real(url, how) : new Promise((_, reject) => how.signal?.addEventListener('abort', () => reject(how.signal.reason))));
 		location.hash = '#/objects/photos/silent%2F';
 	})()`, nil)
-	p.See("The server does not respond.")
+	p.See("The server is not responding.")
 }

@@ -28,7 +28,7 @@ import (
 // in other clients.
 func customerKey(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("SSE-C keys")
-	p.Fill("Name of a new key", "vault")
+	p.Fill("New key name", "vault")
 	p.Click("Generate key")
 	p.See("vault")
 	s.shoot(p, "keys")
@@ -57,7 +57,7 @@ func customerKey(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Forget")
 	p.See("No keys loaded")
 	p.Eval("history.back()", nil)
-	p.See("This object is encrypted with a key of its owner")
+	p.See("This object is encrypted with a customer-provided key")
 	s.shoot(p, "object-locked")
 	saved := filepath.Join(t.TempDir(), "vault.key")
 	if err := os.WriteFile(saved, key, 0o600); err != nil {
@@ -123,7 +123,7 @@ func users(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("Alow")
 	s.shoot(p, "policy-wrong")
 	p.Fill("Policy document", `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::photos"}]}`)
-	p.See("No mistakes found")
+	p.See("No errors found")
 	p.Click("Save policy")
 	p.Until("document.querySelector('h1')?.innerText == 'photos-only'")
 	p.Eval("location.hash = '#/user/ann'", nil)
@@ -133,7 +133,7 @@ func users(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Until("findByName('Remove photos-only', 'button')")
 	p.Click("Create access key")
 	p.Click("Create")
-	p.See("It is not shown again")
+	p.See("It will not be shown again")
 	var access, secret string
 	p.Eval("findByName('Access key', 'input').value", &access)
 	p.Eval("findByName('Secret key', 'input').value", &secret)
@@ -189,7 +189,7 @@ func settings(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Save")
 	p.See("On: replaced and deleted objects can be restored")
 	p.Click("Add rule to Lifecycle")
-	p.Fill("Objects whose names begin with", "logs/")
+	p.Fill("Object name prefix", "logs/")
 	p.Fill("Days until objects expire", "30")
 	s.shoot(p, "lifecycle")
 	p.Click("Save")
@@ -197,14 +197,14 @@ func settings(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Edit Encryption")
 	p.Choose("New objects are encrypted with", "SSE-S3")
 	p.Click("Save")
-	p.See("SSE-S3: the cluster keeps the key")
+	p.See("SSE-S3: cluster-managed key")
 	p.Click("Edit Size and quota")
-	p.Fill("Largest size in GiB", "5")
+	p.Fill("Maximum size in GiB", "5")
 	p.Click("Save")
 	p.See("Quota: 5.0 GiB")
 	p.Click("Edit Policy")
 	p.Click("Insert an example: anyone can read")
-	p.See("No mistakes found")
+	p.See("No errors found")
 	s.shoot(p, "bucket-policy")
 	p.Click("Save")
 	p.See("Show the policy")
@@ -281,7 +281,7 @@ func largeFolder(t *testing.T, s *stage, p *browsertest.Page) {
 	p.See("1 object on this page")
 	p.Click("Previous")
 	p.See("200 objects on this page")
-	p.Fill("Find objects in this folder whose names begin with", "1")
+	p.Fill("Find objects in this folder by prefix", "1")
 	p.See("100 objects on this page")
 	p.Press("9", '9') // the search field still has the focus
 	p.See("10 objects on this page")
@@ -290,7 +290,7 @@ func largeFolder(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Select many/")
 	p.Click("Delete")
 	p.See("This deletes everything in the folder: 201 objects, 201 bytes.")
-	p.See("The bucket keeps no versions: the data is gone for good.")
+	p.See("Versioning is off, so the data will be permanently deleted.")
 	p.Click("Delete")
 	p.See("Deleted 201 objects")
 	for o := range s.ListObjects(t.Context(), "photos", minio.ListObjectsOptions{Prefix: "many/"}) {
@@ -314,7 +314,7 @@ func events(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Settings of photos")
 	p.Click("Add rule to Events")
 	p.Fill("Target", "orders")
-	p.Fill("Names begin with", "new ") // the trailing space is significant
+	p.Fill("Name prefix", "new ") // the trailing space is significant
 	s.shoot(p, "events")
 	p.Click("Save")
 	p.See("uploads, deletions of new …")
@@ -358,7 +358,7 @@ func withoutWorker(t *testing.T, s *stage, _ *browsertest.Page) {
 	for _, name := range []string{"plain.txt", "sealed.txt"} {
 		other.Click("Download " + name)
 		if name == "plain.txt" {
-			other.See("1 file handed to the browser")
+			other.See("1 file sent to the browser")
 			s.shoot(other, "download-handed")
 		}
 		if got, err := io.ReadAll(s.browser.Saved(t, name)); err != nil || string(got) != name {
@@ -396,12 +396,12 @@ func replicated(t *testing.T, s *stage, p *browsertest.Page) {
 	p.Click("Settings of photos")
 	p.Click("Add rule to Replication")
 	p.Fill("Target", "dr")
-	p.Fill("Bucket there", "copy")
-	p.Fill("Objects whose names begin with", "new ") // the trailing space is significant
+	p.Fill("Destination bucket", "copy")
+	p.Fill("Object name prefix", "new ") // the trailing space is significant
 	s.shoot(p, "replication")
 	p.Click("Save")
 	p.See("To dr: copy")
-	p.See("begin with new , with deletions")
+	p.See("with the prefix new , with deletions")
 	if _, err := s.PutObject(t.Context(), "photos", "new plan.pdf", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}

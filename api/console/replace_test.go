@@ -60,7 +60,7 @@ func TestUploadsReplaceNothingUnasked(t *testing.T) {
 
 	upload(file("a.png", "another one"), file("b.png", "new"))
 	p.Click("Upload 2 files")
-	p.See("1 file has the name of an object that is there already")
+	p.See("1 file has the same name as an existing object")
 	s.shoot(p, "upload-taken")
 	p.Click("Upload 2 files")
 	arrived(p)
@@ -69,7 +69,7 @@ func TestUploadsReplaceNothingUnasked(t *testing.T) {
 
 	upload(file("a.png", "another one"))
 	p.Click("Upload")
-	p.Choose("Objects that are there already", "Replace")
+	p.Choose("Existing objects", "Replace")
 	p.Click("Upload")
 	arrived(p)
 	has("a.png", "another one")

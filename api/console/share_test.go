@@ -101,7 +101,7 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 	visitor.Eval("globalThis.real = fetch; globalThis.fetch = async () => { throw new TypeError('cut') }", nil)
 	visitor.Click("Download all")
-	visitor.See("The server does not respond") // must not be reported as a permission error
+	visitor.See("The server is not responding") // must not be reported as a permission error
 	visitor.Eval("globalThis.fetch = real", nil)
 	visitor.Click("Download all")
 	visitor.See("1 file cannot be opened with this link")
@@ -131,7 +131,7 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 	}
 	showsWhileListing(p, beside)
 	visitor.Eval("import('./api/shared.js').then((m) => m.openLink('"+guessed(t, link)+"')).then(() => 'opened', (error) => error.message)", &answer)
-	if !strings.Contains(answer, "does not work") {
+	if !strings.Contains(answer, "has been revoked") {
 		t.Errorf("a link without its secret: %s", answer)
 	}
 	client := s.withLink(t, visitor)
@@ -167,16 +167,16 @@ func TestFolderIsSharedByOneLink(t *testing.T) {
 		t.Error("link allows deletes")
 	}
 
-	s.browser.Open(t, link[:len(link)-9]).See("This link is not complete.")
+	s.browser.Open(t, link[:len(link)-9]).See("This link is incomplete.")
 	s.IAM(t, "DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKey)
 	if reads("photos", folder+want[0]) {
 		t.Error("link still works after its access key was deleted")
 	}
 	visitor.Click("Open " + want[1])
-	visitor.See("This link does not work any more")
+	visitor.See("This link has been revoked")
 	visitor.Eval("globalThis.old = true; setTimeout(() => location.reload())", nil)
 	visitor.Until("!globalThis.old")
-	visitor.See("This link does not work any more")
+	visitor.See("This link has been revoked")
 	s.shoot(visitor, "shared-ended")
 	for _, problem := range append(p.Problems(), visitor.Problems()...) {
 		t.Error(problem)
@@ -190,8 +190,8 @@ const otherSignIn = `(async () => {
 	const heard = new Promise((done) => { hears.onmessage = done; });
 	new BroadcastChannel('session').postMessage('in');
 	await heard;
-	const { kept } = await import('./kept.js');
-	const there = await kept() && await kept();
+	const { loadSession } = await import('./sessionstore.js');
+	const there = await loadSession() && await loadSession();
 	const { session } = await import('./session.js');
 	return there ? session.get()?.arn ?? 'nobody' : 'no other tab';
 })()`

@@ -168,7 +168,7 @@ func TestUploadsAreNotLost(t *testing.T) {
 	p.See("The bucket has reached its quota.")
 	s.shoot(p, "upload-failed")
 	quota("0")
-	p.Click("Try all 3 again")
+	p.Click("Retry all 3")
 	p.See("3 files done")
 	p.See("c.jpg")
 	for _, problem := range p.Problems() {
@@ -190,13 +190,13 @@ func TestSignInHoldsInAllTabs(t *testing.T) {
 	first := s.browser.Open(t, address+"#/users")
 	signIn(first)
 	second := first.Beside(address + "#/keys")
-	second.Fill("Name of a new key", "not saved")
+	second.Fill("New key name", "not saved")
 
 	second.Eval("dispatchEvent(new Event('keygone'))", nil) // simulates a response that the access key does not exist
-	second.See("The server does not accept your access key any more.")
+	second.See("Your access key is no longer valid.")
 	s.shoot(second, "signin-again")
 	signIn(second)
-	second.Until("!document.querySelector('dialog') && findByName('Name of a new key', 'input').value == 'not saved'")
+	second.Until("!document.querySelector('dialog') && findByName('New key name', 'input').value == 'not saved'")
 	second.Click("Generate key")
 	second.Click("Sign out")
 	second.See("You have not saved all of your SSE-C keys.")
@@ -225,10 +225,10 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 	address := "https://" + s.Address + console.Prefix + "#/settings/shared"
 	first := s.browser.Open(t, address)
 	signIn(first)
-	first.See("No rules: nothing is deleted by itself")
+	first.See("No rules: nothing is deleted automatically")
 	second := first.Beside(address)
 	second.Click("Add rule to Lifecycle")
-	second.Fill("Objects whose names begin with", "tmp/")
+	second.Fill("Object name prefix", "tmp/")
 
 	rules := lifecycle.NewConfiguration()
 	rules.Rules = []lifecycle.Rule{{ID: "logs", Status: "Enabled", RuleFilter: lifecycle.Filter{Prefix: "logs/"}, Expiration: lifecycle.Expiration{Days: 30}}}
@@ -247,7 +247,7 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 
 	second.Click("Edit Policy")
 	second.Click("Insert an example: anyone can read")
-	second.See("No mistakes found")
+	second.See("No errors found")
 	policy := `{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteBucket", "Resource": "arn:aws:s3:::shared"}]}`
 	if err := s.SetBucketPolicy(t.Context(), "shared", policy); err != nil {
 		t.Fatal(err)
@@ -261,7 +261,7 @@ func TestTabsKeepEachOthersRules(t *testing.T) {
 	second.Click("Cancel")
 
 	second.Click("Add rule to Other websites (CORS)")
-	second.Fill("Addresses of the websites", "https://www.example.com")
+	second.Fill("Allowed origins", "https://www.example.com")
 	second.Click("Save")
 	second.See("https://www.example.com may read")
 	s.shoot(second, "settings-groups")
